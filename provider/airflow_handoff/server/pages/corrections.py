@@ -13,7 +13,7 @@ from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.text import visible
 from airflow_handoff.server.pages.entered import Entered
 from airflow_handoff.server.pages.table import bulk
-from airflow_handoff.server.services import audit
+from airflow_handoff.server.services import masking
 
 
 class Made(NamedTuple):
@@ -32,7 +32,10 @@ def of(entered: Entered, user: Respondent) -> dict[str, Any]:
     state, formats, review = entered.request.state, entered.form.formats, entered.review
     if state is None:
         return {"corrections": [], "marked": set()}
-    found = [Made(one.by or "", [one.shown(formats)]) for one in authors.in_form(state, audit.masked)]
+    found = [
+        Made(one.by or "", [one.shown(formats)])
+        for one in authors.in_form(state, masking.for_result(state.result))
+    ]
     marked = {entered.form.row_id(one.changes[0].path) for one in found}
     if review:
         rows = [*authors.reverted_in_table(state, review), *authors.in_table(state, review)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -19,7 +19,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
-from airflow_handoff.server.services import masking, snapshots
+from airflow_handoff.server.services import snapshots
 from airflow_handoff.server.services.identity import require_session
 
 ANSWER, _OUTCOME = keys.Event.ANSWER, keys.Event.OUTCOME
@@ -91,11 +91,6 @@ def respondent_of(line: Line) -> Respondent:
 def unreadable(line: LogEntry[entries.Unreadable]) -> str:
     """Explain why an entry cannot be shown."""
     return f"The audit log entry {line.id} ({line.event}) cannot be read. {line.details.problem}"
-
-
-def masked(values: Mapping[str, Any]) -> dict[str, Any]:
-    """Mask known secrets and the values of fields with sensitive names."""
-    return masking.masked(values)
 
 
 def read(user: Any, query: AuditQuery) -> Audit:

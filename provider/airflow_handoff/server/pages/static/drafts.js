@@ -70,19 +70,20 @@
   }
 
   // Submitting before the page has finished loading replaces it in the history, so Back still leads away.
-  function restore(offer, saved) {
+  function restore(form, saved) {
+    const offer = document.querySelector("#restore-offer");
     write(saved);
-    offer.elements.saved.value = JSON.stringify(saved);
+    form.elements.saved.value = JSON.stringify(saved);
     offer.hidden = false;
-    offer.addEventListener("reset", () => {
+    form.addEventListener("reset", () => {
       localStorage.removeItem(saved.owner);
       offer.hidden = true;
     });
     // If the last attempt has ended on an error page, the user decides.
     if (sessionStorage.getItem(RESTORING) === saved.owner) return;
     sessionStorage.setItem(RESTORING, saved.owner);
+    form.requestSubmit(form.elements.go);
     document.querySelector("main").inert = true;
-    offer.submit();
   }
 
   function keep(form) {
@@ -90,12 +91,12 @@
     const { saved } = page;
     saved.cells = dictionary(saved.cells);
     saved.excluded = dictionary(saved.excluded);
-    const offer = document.querySelector("#restore");
+    const restoring = document.querySelector("#restore");
     const earlier = read(saved.owner)?.saved;
     form.addEventListener("input", ({ target }) => record(form, page, target));
-    if (offer && earlier) {
-      restore(offer, earlier);
+    if (restoring && earlier) {
       form.dataset.kept = "";
+      restore(restoring, earlier);
       return;
     }
     sessionStorage.removeItem(RESTORING);
