@@ -170,6 +170,7 @@ def test_next_shows_the_first_row_that_was_not_shown_yet(airflow, view):
     page = page.press("Next")
     assert numbers(page, "Id") == [str(number) for number in range(200, 250)]
     assert numbers(page.press("Previous").press("Next"), "Id")[0] == "200"
+    assert numbers(page.press("All"), "Id")[0] == "100"
 
 
 def test_downloads_have_the_matches_with_the_unsent_changes(airflow):

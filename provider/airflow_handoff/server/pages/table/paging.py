@@ -21,7 +21,8 @@ class Paging:
         matches, action = selection.matches, sent.get("go", "")
         table_rows = len(selection.rows.index.keys)
         passed: set[int] = set()
-        if focus is None and sent.get("selection") == selection.fingerprint:
+        starts_over = focus is not None or action.partition(":")[0] in ("filter", "apply")
+        if not starts_over and sent.get("selection") == selection.fingerprint:
             passed.update(rowsets.decode(sent.get("passed", ""), table_rows))
             if action == "next":
                 passed.update(rowsets.decode(sent.get("shown", ""), table_rows))
