@@ -4,7 +4,8 @@
     python scripts/other_airflows.py patches         # the guards on every patch release from 3.1.0
     python scripts/other_airflows.py 3.2.0 3.3.0     # the guards on these releases
 
-Each release is installed in a temporary environment. The exit code is 1 if one fails or cannot be installed.
+Each release is installed in a temporary environment. The exit code is 1 if one fails, or conflicts with
+Handoff's requirements.
 """
 
 from __future__ import annotations
@@ -42,22 +43,27 @@ def main() -> int:
     names = parser.parse_args().releases
     is_newest = names == ["newest"]
     if is_newest:
-        versions = published()[:1]
+        versions = published()
     elif names == ["patches"]:
         versions = [one for one in reversed(published()) if is_supported_patch(one)]
     else:
         versions = names
-    failed = False
+    results = []
     # One environment serves all releases, so that unchanged packages are not compiled again.
     with tempfile.TemporaryDirectory(prefix="handoff-airflow-") as folder:
         for version in versions:
+            if not is_complete(version, Path(folder)):
+                print(f"Airflow {version}: skipped (the index lacks a package that it requires)", flush=True)
+                continue
             passed, output = check_release(version, Path(folder), is_newest=is_newest)
             lines = output.strip().splitlines()
             if not passed:
                 print("\n".join(lines[-_SHOWN_LINES:]), file=sys.stderr, flush=True)
             print(f"Airflow {version}: {'ok' if passed else 'FAILED'} ({lines[-1]})", flush=True)
-            failed = failed or not passed
-    return int(failed)
+            results.append(passed)
+            if is_newest:
+                break
+    return 0 if results and all(results) else 1
 
 
 def published() -> list[str]:
@@ -102,12 +108,14 @@ def bounds_of(version: str) -> list[str]:
     return [pin for pin in pins if not pin.startswith("apache-airflow")]
 
 
-def install(version: str, folder: Path, *, bounds: list[str]) -> str | None:
-    """Create or update ``venv`` in a folder, and return the error if that fails."""
-    venv = folder / "venv"
-    created = ask_uv("venv", "--allow-existing", "--python", sys.executable, venv)
-    if created.returncode:
-        return created.stderr
+def is_complete(version: str, folder: Path) -> bool:
+    """Return whether a release can be installed without Handoff. Its packages are published one by one."""
+    options = resolver_options(version, folder)
+    return ask_uv("pip", "compile", "-", *options, typed=f"{CORE}=={version}").returncode == 0
+
+
+def resolver_options(version: str, folder: Path) -> list[str | Path]:
+    """Return the options with which uv can resolve a release."""
     # The metapackage is sometimes published after the others.
     has_metapackage = not ask_uv(
         "pip", "compile", "-", "--no-deps", typed=f"apache-airflow=={version}"
@@ -116,8 +124,17 @@ def install(version: str, folder: Path, *, bounds: list[str]) -> str | None:
     override.write_text("" if has_metapackage else "apache-airflow; python_full_version < '3'\n")
     # A pre-release pins other pre-releases, which uv accepts only if all are allowed.
     prereleases = [] if is_supported_patch(version) else ["--prerelease", "allow"]
+    return ["--override", override, *prereleases]
+
+
+def install(version: str, folder: Path, *, bounds: list[str]) -> str | None:
+    """Create or update ``venv`` in a folder, and return the error if that fails."""
+    venv = folder / "venv"
+    created = ask_uv("venv", "--allow-existing", "--python", sys.executable, venv)
+    if created.returncode:
+        return created.stderr
     done = ask_uv(
-        *("pip", "install", "--exact", "--upgrade", "--python", venv, "--override", override, *prereleases),
+        *("pip", "install", "--exact", "--upgrade", "--python", venv, *resolver_options(version, folder)),
         *("--editable", f".[{','.join(EXTRAS)}]", "--group", "fab", f"{CORE}=={version}", *bounds),
     )
     return done.stderr if done.returncode else None
