@@ -103,8 +103,11 @@ def bounds_of(version: str) -> list[str]:
     """Return the upper bounds without which an older release does not start."""
     minor = ".".join(version.split(".")[:2])
     pins = PINS.get(minor, [])
-    if minor == "3.1" and f"apache-airflow=={version}" not in pins:
-        pins = [*PINS["3.1.0"], "flask-jwt-extended<4.7.2"]  # Later versions need a later PyJWT.
+    if minor == "3.1" and version not in ("3.1.7", "3.1.8"):
+        # These releases fail with the PyJWT that later versions of flask-jwt-extended need.
+        pins = [*PINS["3.1.0"], "flask-jwt-extended<4.7.2"]
+    elif version == "3.1.7":
+        pins = [pin for pin in PINS["3.1.0"] if not pin.startswith("pyjwt")]
     return [pin for pin in pins if not pin.startswith("apache-airflow")]
 
 

@@ -7,7 +7,7 @@ from tests.model.payments import Payments, pay, step
 
 from airflow_handoff.operators.hitl import ApprovalOperator
 
-BULK_MARK = {"task_id": "pay", "new_state": "success", "include_upstream": True}
+BULK_MARK = {"task_id": "pay", "new_state": "success", "include_upstream": True, "map_index": -1}
 ACTIONS = {
     "mark the run": ("PATCH", "{run}", {"state": "success", "note": "Done"}),
     "mark the run with a mask": ("PATCH", "{run}?update_mask=state", {"state": "success"}),
@@ -55,8 +55,8 @@ def test_refused_action_changes_nothing(airflow, action):
     method, path, body = ACTIONS[action]
     path = path.format(run=run.path, dag=f"/api/v2/dags/{run.dag_id}")
     response = run.call("bob", method, path, **body)
-    assert response.status_code in (403, 409) or "without an answer" in response.text, response.text
     assert snapshot(run) == before
+    assert response.status_code in (403, 409) or "without an answer" in response.text, response.text
     run.answer("ask", "Approve")
     assert run.paid == [42]
 

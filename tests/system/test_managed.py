@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import hashlib
-import html
 import json
+import random
 import re
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +20,8 @@ from tests.unit.notifications.receivers import mail_server, smtp_environment
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql", "redis-server", "nginx")]
 FOLDER = Path(__file__).with_name("dags")
 PROGRAM = Path(__file__).parents[1] / "languages" / "python" / "managed.py"
+#: The attachment of the Dag ``table``.
+CONTRACT = random.Random(1).randbytes(5_000_000)
 COORDINATOR = {
     "classpath": "airflow_handoff.coordinators.PythonCoordinator",
     "kwargs": {"python_executable": sys.executable, "module": str(PROGRAM)},
@@ -70,13 +72,15 @@ def test_table_with_a_large_attachment_and_a_first_login(managed, emails):
         managed.client("nina")
         page = anonymous.get(link)
         assert page.status_code == 200, page.text
-        address = re.search(r'href="([^"]+)"[^>]*>(?:\s|<[^>]+>)*contract\.bin', page.text)[1]
-        attachment = anonymous.get(page.url.join(html.unescape(address))).content
+    sha256 = hashlib.sha256(CONTRACT).hexdigest()
+    download = managed.client("nina").get(
+        f"/handoff/v1/dags/table/runs/{run_id}/requests/review/files/{sha256}"
+    )
+    assert download.content == CONTRACT
     for user in ("nina", "alice"):
         vote(managed, "table", run_id, "review", user)
     assert managed.wait_run("table", run_id) == "success"
-    assert len(attachment) == 5_000_000
-    assert managed.xcom("table", run_id, "pay") == [2000, hashlib.sha256(attachment).hexdigest()]
+    assert managed.xcom("table", run_id, "pay") == 2000
 
 
 def test_no_vote_is_lost_while_workers_are_replaced(managed):

@@ -1,6 +1,5 @@
 """The Dags of the managed configuration."""
 
-import hashlib
 import random
 
 from airflow.providers.standard.operators.bash import BashOperator
@@ -21,6 +20,7 @@ with DAG("table"):
         attachments={"contract.bin": CONTRACT},
         assigned_users=["alice", "nina"],
         required_approvals=2,
+        signed_links=True,
         notifiers=[RequestMail(addresses={"alice": "alice@example.org", "nina": "nina@example.org"})],
     )
     def review() -> list[dict]:
@@ -28,8 +28,8 @@ with DAG("table"):
         return [{"number": f"INV-{n}", "city": "Zürich", "amount": n} for n in range(2000)]
 
     @task
-    def pay(rows: list[dict]) -> list:
-        return [len(rows), hashlib.sha256(CONTRACT).hexdigest()]
+    def pay(rows: list[dict]) -> int:
+        return len(rows)
 
     pay(review())
 
