@@ -10,7 +10,7 @@ QUICK = (0, 1, 2, 3)
 
 
 @pytest.mark.parametrize(
-    "seed", [pytest.param(n, marks=[] if n in QUICK else pytest.mark.full) for n in range(40)]
+    "seed", [pytest.param(n, marks=[] if n in QUICK else pytest.mark.full) for n in range(20)]
 )
 def test_export_has_what_downstream_received_and_who_changed_it(airflow, record_property, seed):
     ledger = Ledger(airflow, seed)

@@ -13,7 +13,10 @@ from collections import Counter
 from decimal import Context, Decimal
 from itertools import groupby
 
+from airflow.models import Log
+from airflow.utils.session import create_session
 from pydantic import BaseModel, computed_field
+from sqlalchemy import func, select
 from tests.model.reviews import Review
 from tests.unit.spreadsheets import read_sheets, records
 
@@ -95,14 +98,14 @@ class Ledger:
             if self.run.state("review") != "pending":
                 self._clear()
             self._answer(self.random.choice(USERS), may_change=True)
-            self.random.choice((self._resume, self._resume, self._crash, self._crash, self._interrupt))()
+            self.random.choice((self._resume, *[self._crash] * 4, self._interrupt))()
         self.check()
         if self.run.state("review") not in ("pending", "success"):
             self._clear()
         for user in USERS:
             if self.run.state("review") == "pending":
                 self._answer(user, may_change=False)
-                self._resume()
+                self.random.choice((self._resume, self._crash))()
         self.check()
         assert self.run.call("rita", "DELETE", self.run.path).is_success
         self.check()
@@ -147,15 +150,24 @@ class Ledger:
                 assert one["by"] == self.excluders[one["key"]], self.report("wrong excluder")
 
     def _crash(self):
-        calls = self.random.randrange(1, 22)
+        # The worker dies after a number of API calls, or as soon as it has recorded the outcome.
+        calls = self.random.choice((1, self.random.randrange(2, 16), None, None))
+        known = self._outcomes()
         for ti in self.airflow.schedule(self.run.dag_id):
-            is_killed = self.airflow.execute(ti, calls)
-            self.steps.append(f"worker killed after {calls} calls: {is_killed}")
+            is_killed = self.airflow.execute(ti, calls, kill_if=lambda: self._outcomes() > known)
+            self.steps.append(f"worker killed after {calls or 'the outcome'}: {is_killed}")
             self.reached["crash"] += is_killed
             if is_killed and self.random.random() < 0.25:
                 self.steps.append("the function will return other rows")
                 self.rows = self._new_rows()
         self._resume()
+
+    def _outcomes(self):
+        query = (
+            select(func.count()).select_from(Log).filter_by(dag_id=self.run.dag_id, event="handoff_outcome")
+        )
+        with create_session(scoped=False) as session:
+            return session.scalar(query)
 
     def _interrupt(self):
         self.reached["unread answer"] += 1
