@@ -33,7 +33,7 @@ COLUMNS = (
 #: Scripts may read CSV by position, so the columns of earlier releases keep theirs and new ones follow.
 _FIRST_FULL_COLUMNS = (
     *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
-    *("dag_version", "bundle_version", "id", "changes", "files"),
+    *("dag_version", "bundle_version", "id", "changes", "files", "arrived_at"),
 )
 FULL_COLUMNS = tuple(
     name for name in dict.fromkeys((*COLUMNS, *_FIRST_FULL_COLUMNS, *export.COLUMNS)) if name != "tables"

@@ -150,6 +150,7 @@ COLUMNS = _by_name(
         "The name, size and SHA-256 of each attachment, and of the proposed and released rows.",
         list[File],
     ),
+    RECORDED["arrived_at"],
     *RECORDED.values(),
 )
 #: The columns that the other sheets repeat to identify a decision.
