@@ -1,4 +1,4 @@
-"""Render ``benchmarks/results`` as the table in the docs. ``scripts/generate.py`` calls this module."""
+"""Render ``benchmarks/results`` as the tables in the docs. ``scripts/generate.py`` calls this module."""
 
 from __future__ import annotations
 
@@ -9,6 +9,19 @@ from typing import Any
 
 RESULTS = Path(__file__).resolve().parents[1] / "benchmarks" / "results"
 STANDARD = "standard"
+#: The beginning of each row that the manual shows.
+HEADLINES = (
+    "Answer to downstream start, new request | 3.4",
+    "Answer to completion, 200 tasks | 3.1",
+    "Triggerer CPU over 120 s, 1000 pending | 3.2",
+    "Inbox: CPU time, 5,000 pending",
+    "Filtered page of 20,000 rows",
+    "Two approvals of 10,000 rows (frame)",
+    "XLSX export of 100,003 rows, History page: elapsed time",
+    "Launch to first request",
+    "Parsing a Dag that does not use Handoff",
+    "Invariant violations",
+)
 
 
 def row(
@@ -86,6 +99,31 @@ def tables(results: Any) -> Iterator[str]:
     ):
         peer = ("plain request", results[key]["plain"])
         yield row(f"{name}: CPU time", results["airflow"], "ms", results[key]["table"], peer, f"<= {limit}")
+
+
+def table_page(results: Any) -> Iterator[str]:
+    """Yield the rows for a filtered page of a table."""
+    peer = ("plain request", results["filtered"]["plain"])
+    for rows, limit in ((2_000, 4), (20_000, 12)):
+        name = f"Filtered page of {rows:,} rows with sums: CPU time"
+        yield row(name, results["airflow"], "ms", results["filtered"][str(rows)], peer, f"<= {limit}")
+    name = "First view of 20,000 rows in an API server process: CPU time"
+    yield row(name, results["airflow"], "ms", results["first_view"]["20000"], peer)
+
+
+def table_release(results: Any) -> Iterator[str]:
+    """Yield the rows for asking about a table, counting two votes and releasing it."""
+    for kind, seconds in results["ratio"].items():
+        name = f"Two approvals of 10,000 rows ({kind}): CPU time"
+        yield row(name, "3.4", "s", seconds["approved"], ("two plain tasks", seconds["plain"]), "<= 2.5")
+    for kind, sizes in results["scaling"].items():
+        for key, what, unit in (("seconds", "CPU time", "s"), ("memory", "memory", "MB")):
+            name = f"Two approvals of 20,000 rows ({kind}), in the task: {what}"
+            yield row(name, "3.4", unit, sizes["20000"][key], ("2,000 rows", sizes["2000"][key]), "<= 12")
+    limit = results["limit"]
+    name = f"Two approvals of {limit['size']} MB of rows, in the task"
+    yield row(f"{name}: CPU time", "3.4", "s", limit["seconds"])
+    yield row(f"{name}: memory", "3.4", "MB", limit["memory"])
 
 
 def scale(results: Any) -> Iterator[str]:
@@ -212,6 +250,8 @@ def table() -> str:
         hitl,
         inbox,
         tables,
+        table_page,
+        table_release,
         scale,
         language,
         runtime,
@@ -228,3 +268,10 @@ def table() -> str:
         lines.append(f"| **`make {target}`**{machine} | | | | | |")
         lines += section(results)
     return "\n".join(lines) + "\n"
+
+
+def headlines() -> str:
+    """Return the rows of :data:`HEADLINES`, without the column of targets."""
+    heading, rule, *rows = table().splitlines()
+    chosen = [next(line for line in rows if line.startswith(f"| {name}")) for name in HEADLINES]
+    return "".join(f"{line.rsplit('|', 2)[0]}|\n" for line in (heading, rule, *chosen))

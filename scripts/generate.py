@@ -499,9 +499,9 @@ def filled(page: Path, **texts: str) -> str:
     return found
 
 
-def benchmarks() -> str:
-    """Return the table of benchmark results."""
-    return str(runpy.run_path(str(ROOT / "scripts" / "benchmark_table.py"))["table"]())
+def benchmarks(part: str) -> str:
+    """Return the ``table`` of all benchmark results, or its ``headlines``."""
+    return str(runpy.run_path(str(ROOT / "scripts" / "benchmark_table.py"))[part]())
 
 
 def patches(reach: str) -> str:
@@ -692,7 +692,7 @@ def outputs() -> dict[Path, str]:
             "differences": differences(),
         },
         "contributing/architecture.md": {"patches": patches("internal")},
-        "reference/benchmarks.md": {"results": benchmarks()},
+        "reference/benchmarks.md": {"results": benchmarks("headlines")},
         "reference/messages.md": {"index": message_index(), "messages": messages()},
         "reference/policy.md": {"arguments": policy()},
         "reference/rest-api.md": {"routes": routes()},
@@ -701,6 +701,7 @@ def outputs() -> dict[Path, str]:
     pages |= {docs / name: filled(docs / name, **texts) for name, texts in tables.items()}
     return {
         **{page: with_examples(text) for page, text in pages.items()},
+        ROOT / "benchmarks/README.md": filled(ROOT / "benchmarks/README.md", results=benchmarks("table")),
         SCHEMA_FILE: json.dumps(json_schema(), indent=2) + "\n",
         python / "requests.py": python_requests(),
         python / "replies.py": python_replies(),
