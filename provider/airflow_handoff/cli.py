@@ -101,7 +101,8 @@ class LazyGroup(Commands):
 
 
 def _unfit(command: str, error: ImportError) -> EnvironmentUnfit:
-    top, advice = (error.name or "").split(".")[0], str(error)
+    top = (error.name or "").split(".")[0]
+    advice = str(error)
     if top in ("httpx", "rich"):
         # List the dependencies instead of an extra, because Handoff's name is not registered on an index.
         more = "'mcp>=2.0' " if command == "mcp" else ""

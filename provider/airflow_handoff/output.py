@@ -18,7 +18,9 @@ import click
 from airflow_handoff.exceptions import HandoffError
 
 #: Exit codes for a write error (EX_IOERR), Ctrl-C and a closed pipe.
-WRITE_FAILED, INTERRUPTED, UNREAD = 74, 130, 141
+WRITE_FAILED = 74
+INTERRUPTED = 130
+UNREAD = 141
 _UNWRITABLE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EFBIG})
 
 
@@ -36,7 +38,8 @@ json_option = click.option(
 def hidden_alias(command: click.Command, name: str) -> click.Command:
     """Return a copy of a command that has another name and is omitted from the help."""
     alias = copy.copy(command)
-    alias.name, alias.hidden = name, True
+    alias.name = name
+    alias.hidden = True
     return alias
 
 

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 #: The limits of a document: its characters, its nesting, and the characters that YAML aliases add to it.
-MAX_SIZE, MAX_DEPTH, MAX_ALIASED = 16 * 1024 * 1024, 100, 1024 * 1024
+MAX_SIZE = 16 * 1024 * 1024
+MAX_DEPTH = 100
+MAX_ALIASED = 1024 * 1024
 #: The limit of keys and values in a YAML document, because PyYAML builds only about 100,000 per second.
 MAX_YAML_NODES = 250_000
 _JSON_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]', re.DOTALL)

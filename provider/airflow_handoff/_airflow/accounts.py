@@ -207,7 +207,8 @@ def roles_without_inbox() -> list[str]:
     from airflow.api_fastapi.app import get_auth_manager_cls
 
     roles = users.permissions_by_role() if _fab_base(get_auth_manager_cls()) else {}
-    answers, sees = ("can_edit", "HITL Detail"), ("can_read", "Plugins")
+    answers = ("can_edit", "HITL Detail")
+    sees = ("can_read", "Plugins")
     return sorted(name for name, granted in roles.items() if answers in granted and sees not in granted)
 
 
@@ -278,7 +279,8 @@ def _fab_base(cls: type) -> Any:
 
 def _compares_ids(manager: Any) -> bool:
     """Return whether this is FAB with its default rule that assignees are user IDs."""
-    fab, rule = _fab_base(type(manager)), "is_authorized_hitl_task"
+    fab = _fab_base(type(manager))
+    rule = "is_authorized_hitl_task"
     return fab is not None and getattr(type(manager), rule, None) is getattr(fab, rule, None)
 
 

@@ -165,7 +165,8 @@ class _Loop:
         from airflow.sdk.definitions import dag as definitions
         from airflow.sdk.execution_time import supervisor
 
-        update_state, run_task = DagRun.update_state, definitions._run_task
+        update_state = DagRun.update_state
+        run_task = definitions._run_task
         made = supervisor.in_process_api_server
 
         def update(run: Any, *arguments: Any, **named: Any) -> Any:
@@ -183,12 +184,14 @@ class _Loop:
 
         anything: tuple[Any, Any, Any] = (DagRun, definitions, supervisor)
         run_class, dag_module, supervisor_module = anything
-        run_class.update_state, dag_module._run_task = update, run_one
+        run_class.update_state = update
+        dag_module._run_task = run_one
         supervisor_module.in_process_api_server = in_process_api
         try:
             yield
         finally:
-            run_class.update_state, dag_module._run_task = update_state, run_task
+            run_class.update_state = update_state
+            dag_module._run_task = run_task
             supervisor_module.in_process_api_server = made
 
     def _update(self, update: Callable[..., Any], run: Any, arguments: Any, named: Any) -> Any:
@@ -362,7 +365,8 @@ def _run_trigger(ti: Any, session: Any) -> None:
     from airflow.sdk.definitions.dag import _run_inline_trigger
 
     stored = session.get(Trigger, ti.trigger_id)
-    name, task_id = stored.classpath, ti.task_id
+    name = stored.classpath
+    task_id = ti.task_id
     module, _, class_name = name.rpartition(".")
     trigger = getattr(importlib.import_module(module), class_name)(**stored.kwargs)
 

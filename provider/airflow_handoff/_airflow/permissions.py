@@ -31,9 +31,11 @@ def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, E
 
     if any(needs_task_access(*one) for one in access):
         access += (("GET", "TASK_INSTANCE"),)
-    manager, teams = get_auth_manager(), dags.read_teams(dag_ids)
+    manager = get_auth_manager()
+    teams = dags.read_teams(dag_ids)
     checks: list[tuple[Method, Any]] = [(method, DagAccessEntity[entity]) for method, entity in access]
-    found, has_own_list = set(teams), _overrides(manager, "get_authorized_dag_ids")
+    found = set(teams)
+    has_own_list = _overrides(manager, "get_authorized_dag_ids")
     if not has_own_list:
         checks.insert(0, ("GET", None))  # The default implementation would check every Dag.
     elif found:

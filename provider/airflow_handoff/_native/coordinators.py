@@ -44,7 +44,9 @@ class _DagParser(base.SubprocessCoordinator):
     """Implements the interface of Airflow's Dag processor."""
 
     # Airflow's attrs classes compare and print fields that Handoff does not set.
-    __eq__, __hash__, __repr__ = object.__eq__, object.__hash__, object.__repr__
+    __eq__ = object.__eq__
+    __hash__ = object.__hash__
+    __repr__ = object.__repr__
 
     def parse_dag(
         self,
@@ -117,7 +119,8 @@ class _ApprovalRunner(_DagParser):
             result = read_native_dags(
                 launch.command, self._parse_environment(launch), self.settings.startup_timeout
             )
-        ti, entries = task["what"], result["serialized_dags"]
+        ti = task["what"]
+        entries = result["serialized_dags"]
         entry: dict[str, Any] = next(
             (one for one in entries if one["data"]["dag"]["dag_id"] == ti.dag_id), {}
         )

@@ -102,7 +102,8 @@ def _add_task(
         from airflow_handoff._native.approvals import approval_operator
 
         task = approval_operator(approval, dag=dag, **options, **serialization.task_assets(source))
-    task.is_setup, task.is_teardown = source.is_setup, source.is_teardown
+    task.is_setup = source.is_setup
+    task.is_teardown = source.is_teardown
     task.on_failure_fail_dagrun = source.is_teardown and source.on_failure_fail_dagrun
     return task
 

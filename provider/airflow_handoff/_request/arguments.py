@@ -119,7 +119,8 @@ def literal_option_problems(given: Mapping[str, Any]) -> list[str]:
 
 def literal_default_problems(given: Mapping[str, Any]) -> list[str]:
     """Validate the defaults among an operator's arguments, if they and the options are known."""
-    options, defaults = given.get("options"), given.get("defaults")
+    options = given.get("options")
+    defaults = given.get("defaults")
     if (
         defaults is None
         or not options
@@ -353,7 +354,8 @@ def rendered(
 
 def schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
     """Give the items of a nested list a type. The Airflow UI would otherwise show ``[object Object]``."""
-    items, kind = field.schema.get("items", {}), field_type(field)
+    items = field.schema.get("items", {})
+    kind = field_type(field)
     if "array" not in json_types(field.schema) or not isinstance(items, dict) or "type" in items:
         return field.schema
     if isinstance(kind, ListOf) and isinstance(kind.item, Record):

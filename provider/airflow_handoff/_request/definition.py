@@ -57,5 +57,6 @@ class RequestArguments:
         """
         if (length := arguments.duration(self.response_timeout)) is None:
             return arguments.due_date(self.response_timeout)
-        start, hours = start or timezone.utcnow(), self.written.business_hours
+        start = start or timezone.utcnow()
+        hours = self.written.business_hours
         return hours.add(start, length) if hours else start + length

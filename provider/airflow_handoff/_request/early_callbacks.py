@@ -23,7 +23,9 @@ class EarlyCallbacks:
     """A task instance's queue, which stays in its Variable until the task has finished."""
 
     def __init__(self, ti: Any, address: callback.Address, run: Any) -> None:
-        self.ti, self.address, self._run = ti, address, run
+        self.ti = ti
+        self.address = address
+        self._run = run
         # A callback to a loop may omit the iteration.
         self._names = {address.variable, dataclasses.replace(address, iteration=None).variable}
         self._seen: list[Mapping[str, Any]] = []

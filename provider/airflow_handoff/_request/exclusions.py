@@ -63,7 +63,8 @@ def _earlier_approvers(ti: Any, task_id: str, same_index: bool) -> Iterator[Excl
 
 def unverifiable(state: RequestState, answer: Answer, context: Context) -> str | None:
     """Return an error if only an editable name separates the respondent from the requester."""
-    user, rules = answer.respondent, state.policy
+    user = answer.respondent
+    rules = state.policy
     if (
         answer.channel
         or user is None

@@ -43,7 +43,8 @@ def unmatched_tasks(task: Any) -> list[str]:
     matcher = matcher_of(task)
     if not matcher.decider.axes:
         return []
-    items, children = matcher.items(), task.downstream_task_ids
+    items = matcher.items()
+    children = task.downstream_task_ids
     absent = matcher.absent(children, has_result=not matcher.withholds)
 
     def is_unmatched(other: Any) -> bool:

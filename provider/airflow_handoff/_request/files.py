@@ -60,7 +60,8 @@ def attach(ti: Any, attachments: Any) -> tuple[File, ...]:
         )
     if len(attachments) > MAX_ATTACHMENTS:
         raise InvalidQuestion(f"There are {len(attachments)} attachments. The limit is {MAX_ATTACHMENTS}.")
-    contents, total = {}, 0
+    contents = {}
+    total = 0
     for name, source in attachments.items():
         if not isinstance(name, str) or not 0 < len(name.strip()) <= _MAX_NAME_CHARS or json_problems(name):
             raise InvalidQuestion(

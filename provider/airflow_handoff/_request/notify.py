@@ -50,8 +50,11 @@ class Notifications:
     def __init__(
         self, given: RequestArguments, context: Context, log: Any, show: Callable[[RequestState], object]
     ) -> None:
-        self.notifiers, self.policy = given.notifiers, given.written
-        self.context, self.log, self._show = context, log, show
+        self.notifiers = given.notifiers
+        self.policy = given.written
+        self.context = context
+        self.log = log
+        self._show = show
         #: The note of the reassignment that resumed the task, if any.
         self.note = ""
         self._earlier_threads: dict[str, str] = {}
@@ -101,7 +104,8 @@ class Notifications:
         """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
         if not steps:
             return self.notifiers
-        own, found = self.policy.step_notifiers, list(self.policy.called.get("escalated_notifiers", ()))
+        own = self.policy.step_notifiers
+        found = list(self.policy.called.get("escalated_notifiers", ()))
         for step in steps:
             written = own[step] if step < len(own) else None
             found += self.notifiers if written is None else written
@@ -124,8 +128,11 @@ class Notifications:
         from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
 
         self._show(state)
-        able, heard, failed = turns(state, utcnow()), dict[str, str | None](), False
-        threads, members = dict(state.threads), set(state.slack_members)
+        able = turns(state, utcnow())
+        heard = dict[str, str | None]()
+        failed = False
+        threads = dict(state.threads)
+        members = set(state.slack_members)
         context: Any = {
             **self.context,
             HEARD: heard,

@@ -45,7 +45,8 @@ def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: C
 def _with_state_store(
     context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
 ) -> Any:
-    ti, store = context["ti"], context["task_state_store"]
+    ti = context["ti"]
+    store = context["task_state_store"]
     key = keys.ONCE_RESULT + hashlib.sha256(name.encode()).hexdigest()[:32]
     # The store survives a clear, which changes max_tries. A custom backend may even outlive the run.
     scope = f"{context['dag_run'].run_after.timestamp():.0f}/{ti.max_tries}"

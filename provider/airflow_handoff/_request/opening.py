@@ -30,12 +30,14 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
     :param may_approve: Whether to evaluate ``approve_if``. If it is true, no users are looked up.
     :raises InvalidQuestion: If the arguments are invalid.
     """
-    rules, users = None, given.assigned_users
+    rules = None
+    users = given.assigned_users
     if given.policy is None:
         found = assignees.people(users)
         users = tuple(dict.fromkeys(map(assignees.one_per_account(found), found)))
     elif may_approve and policy.approves(given.policy, context):
-        rules, users = BY_RULE, ()
+        rules = BY_RULE
+        users = ()
     else:
         try:
             rules = policy.read(given.policy, vars(given), exclusions.excluded(given, context))

@@ -53,7 +53,8 @@ class RequestWithdrawn(HandoffError, AirflowFailException):
 
     def __init__(self, approval_key: str, by: str) -> None:
         super().__init__(f"{by} has withdrawn {approval_key!r}.")
-        self.approval_key, self.by = approval_key, by
+        self.approval_key = approval_key
+        self.by = by
 
 
 class TooManyRefused(HandoffError, AirflowFailException):
@@ -88,7 +89,9 @@ class SkipImpossible(HandoffError, AirflowException):
             f"of {len(names)} task instances. Failing this task so that none of them runs. Clear it to "
             "decide again."
         )
-        self.names, self.found, self.index = tuple(names), found, index
+        self.names = tuple(names)
+        self.found = found
+        self.index = index
 
 
 def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:

@@ -41,7 +41,8 @@ if TYPE_CHECKING:
 #: Fields that contain callables, which Airflow must not render.
 _CALLED = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
 _EVENT_FIELDS = {"answered_notifiers", "escalated_notifiers", "timeout_notifiers", "cancelled_notifiers"}
-_TRUE, _FALSE = ("true", "1", "yes", "on"), ("false", "0", "no", "off", "", "none")
+_TRUE = ("true", "1", "yes", "on")
+_FALSE = ("false", "0", "no", "off", "", "none")
 
 
 class Written(msgspec.Struct, frozen=True):
@@ -68,7 +69,8 @@ class Written(msgspec.Struct, frozen=True):
 
         :param given: The operator's arguments.
         """
-        fields, members = self.fields, given.get("assigned_users")
+        fields = self.fields
+        members = given.get("assigned_users")
         found = [*_combinations(self, kind, given)]
         for name, read in _numbers().items():
             if name in fields and arguments.is_literal(fields[name]):
@@ -202,7 +204,8 @@ def _approves(kind: str, defaults: Any) -> bool:
 
 def _contradictions(rules: Rules, kind: str, given: Mapping[str, Any]) -> list[str]:
     """Return errors for a quorum that is unreachable or that the defaults would bypass."""
-    found, needed = rule_problems(rules), needed_approvals(rules)
+    found = rule_problems(rules)
+    needed = needed_approvals(rules)
     timed = given.get("response_timeout") is not None and rules.on_timeout is None
     if timed and needed > 1 and _approves(kind, given.get("defaults")):
         found.append(
@@ -214,7 +217,9 @@ def _contradictions(rules: Rules, kind: str, given: Mapping[str, Any]) -> list[s
 
 def _combinations(policy: Written, kind: str, given: Mapping[str, Any]) -> Iterator[str]:
     """Yield errors for invalid or conflicting literal arguments."""
-    fields, called, defaults = policy.fields, policy.called, given.get("defaults")
+    fields = policy.fields
+    called = policy.called
+    defaults = given.get("defaults")
     present = {*fields, *called}
     if kind != "approval" and (wrong := sorted(present & APPROVAL_ONLY)):
         yield f"{wrong!r} are supported by ApprovalOperator only, because other requests have no votes."
@@ -256,7 +261,8 @@ def _timeout_errors(fields: Mapping[str, Any], kind: str, given: Mapping[str, An
 
 
 def _rejection_errors(policy: Written, given: Mapping[str, Any]) -> Iterator[str]:
-    fields, called = policy.fields, policy.called
+    fields = policy.fields
+    called = policy.called
     reject = fields.get("on_reject")
     if reject is not None and arguments.is_literal(reject):
         good = isinstance(reject, str) and (

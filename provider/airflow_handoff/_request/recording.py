@@ -28,7 +28,8 @@ def record_outcome(
     timedout: bool,
 ) -> None:
     """Write the outcome to XComs, the run's note, the metrics and the trace."""
-    ti, pushed_answer = context["ti"], answer if given.do_xcom_push else None
+    ti = context["ti"]
+    pushed_answer = answer if given.do_xcom_push else None
     record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
     record["voters"] = outcomes.voters(state, answer)
     # For the audit log. The API server knows only the result of a pending request, before any correction.

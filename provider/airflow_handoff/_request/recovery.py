@@ -63,7 +63,9 @@ class RecoveredAnswer:
 
     def restore_state(self, state: RequestState) -> RequestState:
         """Return the state as it was on resume. Respondents in the audit log are already authorized."""
-        user, delegator, at = self.answer.respondent, self.on_behalf_of, self.answer.responded_at
+        user = self.answer.respondent
+        delegator = self.on_behalf_of
+        at = self.answer.responded_at
         reassignments: tuple[Delegation, ...] = ()
         if user and delegator and at:
             reassignments = (Delegation(delegator=delegator.id, receiver=user.id, until=at + _MARGIN),)
@@ -85,13 +87,15 @@ class RecoveredAnswer:
 
     def is_about(self, state: RequestState) -> bool:
         """Return whether this answer belongs to the current question."""
-        user, assignees = self.answer.respondent, state.question.assigned_users
+        user = self.answer.respondent
+        assignees = state.question.assigned_users
         if self.asked and state.policy and assignees and not (user and user.is_one_of(assignees)):
             return False  # The row does not record whose quorum slot a delegate filled.
         if self.asked is None:
             return self.answer.digest is None or state.is_about(self.answer.digest)
         asked = state.question
-        body, added = self.asked["body"] or "", ""
+        body = self.asked["body"] or ""
+        added = ""
         if state.policy is not None and body.startswith(asked.body or ""):
             body, added = asked.body or "", body[len(asked.body or "") :]
         same = (self.asked["subject"], tuple(self.asked["options"]), body) == (

@@ -140,8 +140,13 @@ class RequestRunner:
         resumed: RequestState | None,
         extra_kwargs: Mapping[str, Any],
     ) -> None:
-        self.arguments, self.policy, self.task, self.log = given, given.written, task, task.log
-        self.context, self.resumed, self.extra_kwargs = context, resumed, dict(extra_kwargs)
+        self.arguments = given
+        self.policy = given.written
+        self.task = task
+        self.log = task.log
+        self.context = context
+        self.resumed = resumed
+        self.extra_kwargs = dict(extra_kwargs)
         self.notifications = Notifications(given, context, self.log, task._show)
         self._is_due_date = arguments.due_date(given.response_timeout) is not None
         #: Where ``@task.approval`` keeps its ``HeldResult`` for this process.
@@ -180,7 +185,8 @@ class RequestRunner:
             decided = self.evaluate_recovered(state, found)
             if not isinstance(decided, Counted):
                 continue
-            vote, state = decided.vote, found.with_its_digest(state)
+            vote = decided.vote
+            state = found.with_its_digest(state)
             self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
             if isinstance(decided, Revised):
                 state = self._revised(state, decided)
@@ -345,7 +351,8 @@ class RequestRunner:
     def _keep_waiting(self, state: RequestState, decided: Decision, now: datetime) -> NoReturn:
         """Act on a timer or a change of assignees, without overwriting an answer that has just arrived."""
         self.log_progress(state)
-        known, state = state.policy, self.refresh_assignees(state.model_copy(update={"progress": ()}))
+        known = state.policy
+        state = self.refresh_assignees(state.model_copy(update={"progress": ()}))
         notifiers: Sequence[Any] = ()
         match decided:
             case Escalate():
@@ -392,13 +399,15 @@ class RequestRunner:
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
-        state, ti = self.task._new_state(self), self.context["ti"]
+        state = self.task._new_state(self)
+        ti = self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
         known, votes = (
             ti.xcom_pull(key=key, task_ids=self.arguments.task_id, map_indexes=map_index(ti))
             for key in (keys.XCom.INVALID_ANSWERS, keys.XCom.VOTES)
         )
-        voted, digest = state, votes and comms.pull_plainly(ti, keys.XCom.VOTED_ON)
+        voted = state
+        digest = votes and comms.pull_plainly(ti, keys.XCom.VOTED_ON)
         for vote in votes or ():  # Without guard_airflow_api, the audit log does not have them.
             if isinstance(decided := self.evaluate_recovered(voted, recovery.read(vote)), Counted):
                 voted = transitions.with_recovered_vote(voted, decided, utcnow())
@@ -432,7 +441,9 @@ class RequestRunner:
 
         :returns: The task's return value.
         """
-        state, answer, timedout = decided.state, decided.answer, decided.timedout
+        state = decided.state
+        answer = decided.answer
+        timedout = decided.timedout
         outcome, code = self.task._outcome(state, answer)
         outcome = decided.outcome or outcome
         returned = outcomes.result(answer, timedout=timedout)
@@ -469,7 +480,8 @@ class RequestRunner:
 
     def _voted(self, state: RequestState, verdict: Counted) -> Decided:
         """Count a vote, then return the decision or reopen the request."""
-        asked, state = state, after(state, verdict, utcnow())
+        asked = state
+        state = after(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
             self.ask(self.refresh_assignees(self._revised(asked, verdict)))
@@ -500,7 +512,9 @@ class RequestRunner:
             attachments = files.attach(self.context["ti"], given["attachments"])
             state = state.model_copy(update={"attachments": attachments})
         revised = self.task._revision(self, state, returned)
-        changed, options, users = revised.question, state.question.options, state.question.assigned_users
+        changed = revised.question
+        options = state.question.options
+        users = state.question.assigned_users
         if changed.options != options or changed.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
         question = changed.model_copy(update={"assigned_users": users})

@@ -60,8 +60,10 @@ class Reach:
 
 def reach(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> Reach:
     """Group *targets* by their relation to *task*."""
-    matcher, mappings = matcher_of(task), {one.task_id: mapping_of(one) for one in targets}
-    own, upstream = matcher.decider, task.get_flat_relative_ids(upstream=True)
+    matcher = matcher_of(task)
+    mappings = {one.task_id: mapping_of(one) for one in targets}
+    own = matcher.decider
+    upstream = task.get_flat_relative_ids(upstream=True)
     count = functools.cache(lambda name: count_instances(ti, [name]))
     # The scheduler finishes an EmptyOperator itself, and a trigger starts before the check.
     checked = {
@@ -165,7 +167,8 @@ def next_tasks(task: BaseOperator, names: Collection[str]) -> list[Operator]:
 
 def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
     """Return the direct downstream tasks that are alternatives to the chosen ones."""
-    followed, dag = set(chosen), task.get_dag()
+    followed = set(chosen)
+    dag = task.get_dag()
     for name in chosen:
         # A task downstream of a chosen branch is a join, and must not be skipped.
         followed |= dag.get_task(name).get_flat_relative_ids(upstream=False) if dag else set()

@@ -51,10 +51,8 @@ def write_row(
         params=params,
         assigned_users=[approver.model_dump() for approver in users],
     )
-    subject, options = (
-        getattr(row, "subject", asked.subject),
-        list(getattr(row, "options", asked.options)),
-    )
+    subject = getattr(row, "subject", asked.subject)
+    options = list(getattr(row, "options", asked.options))
     if (subject, options) != (asked.subject, list(asked.options)):
         log.warning(
             "Users will see the question of an earlier round (%r, options %s) because the API "
@@ -96,7 +94,8 @@ def _trigger(context: Context, state: RequestState, params: Mapping[str, Any], r
 
 def _with_progress(state: RequestState) -> str | None:
     """Append the voting progress to the body, the only place where the Airflow UI can show it."""
-    found, body = progress(state), result.in_full(state)
+    found = progress(state)
+    body = result.in_full(state)
     if found is None or (not state.votes and len(found.missing) == 1 and found.required_approvals == 1):
         return body
     return "\n\n".join(filter(None, (body, f"**{text.escaped(found.sentence)}**")))

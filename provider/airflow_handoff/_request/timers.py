@@ -24,7 +24,8 @@ def remind(notifications: Notifications, state: RequestState, decided: Remind, n
 
 def escalate(notifications: Notifications, state: RequestState, decided: Escalate) -> RequestState:
     """Move to the next escalation level and notify its users."""
-    now, steps = utcnow(), range(state.level, decided.level)
+    now = utcnow()
+    steps = range(state.level, decided.level)
     reached = state.policy.levels[state.level : decided.level] if state.policy else ()
     # Do not remind users who were replaced by an exclusive step.
     reminds = decided.reminders > state.reminders and not any(s.exclusive and s.people for s in reached)

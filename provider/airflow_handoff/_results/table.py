@@ -17,7 +17,8 @@ from airflow_handoff._results.values import is_frame
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.base import Path
 
-RESULT, BEFORE = "The result", '"before"'
+RESULT = "The result"
+BEFORE = '"before"'
 
 
 @dataclass(frozen=True, eq=False)

@@ -136,7 +136,8 @@ def convert_to_standard(
             return False
         # The standard operators would treat the comment as an unknown form field.
         params = {name: field for name, field in (detail.params or {}).items() if name != "comment"}
-        detail.params, detail.defaults = params, None if defaults is None else list(defaults)
+        detail.params = params
+        detail.defaults = None if defaults is None else list(defaults)
         if task.trigger_id is not None and (trigger := session.get(Trigger, task.trigger_id)):
             retained = ("ti_id", "options", "multiple")
             trigger.kwargs = {

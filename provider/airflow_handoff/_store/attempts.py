@@ -64,7 +64,8 @@ def read(record: RequestRecord) -> Attempts:
         "task_id",
         *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"]),
     ]
-    live, found = TI.__table__.c, list[Attempt]()
+    live = TI.__table__.c
+    found = list[Attempt]()
     with reading() as session:
         key = session.execute(
             select(*(live[name] for name in names)).where(live.id == native(TI.id, record.ti_id))

@@ -197,7 +197,8 @@ def _select_keys(filters: Filters, active: bool) -> Any:
 
 def _state_field(*path: str) -> Any:
     """Select a field of the request state as text, with or without the envelopes of Airflow 3.1."""
-    kwargs, plain = literal_column("task_instance.next_kwargs", JSON), (names.STATE, *path)
+    kwargs = literal_column("task_instance.next_kwargs", JSON)
+    plain = (names.STATE, *path)
     wrapped = tuple(part for name in plain for part in ("__var", name))
     return cast(func.coalesce(kwargs[plain].as_string(), kwargs[wrapped].as_string()), Text)
 

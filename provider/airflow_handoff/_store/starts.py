@@ -87,7 +87,8 @@ class Instances:
 
     def xcoms(self) -> list[tuple[str, int, str, Any]]:
         """Return the task, map index and key of the XComs about decisions, with the value if it excludes."""
-        key, value = XComModel.key, cast(XComModel.value, Text)
+        key = XComModel.key
+        value = cast(XComModel.value, Text)
         excludes = case(
             (key.in_(_EXCLUSIONS), value), (key.in_(_OUTCOMES), case((value.contains("rejected"), value)))
         )
@@ -174,7 +175,8 @@ def _failure_requests(ti: Any, map_index: int, reason: str, task: Mapping[str, A
     kinds += [callback_requests.EmailNotificationRequest] if task.get("email") else []
     if not kinds:
         return []
-    run, version = ti.dag_run, ti.dag_run.created_dag_version
+    run = ti.dag_run
+    version = ti.dag_run.created_dag_version
     is_pinned = run.bundle_version is not None and run.bundle_version == getattr(
         version, "bundle_version", None
     )

@@ -57,7 +57,8 @@ def search(text: str, limit: int) -> list[UserRow]:
 
 def with_role(role: str) -> list[UserRow]:
     """Find the active users who have a role, directly or through a group."""
-    User, through_group = _models().User, _models().Group.roles.any(name=role)
+    User = _models().User
+    through_group = _models().Group.roles.any(name=role)
     return _rows(User.active & (User.roles.any(name=role) | User.groups.any(through_group)))
 
 

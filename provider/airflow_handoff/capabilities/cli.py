@@ -232,7 +232,8 @@ def diff(old: Path, new: Path, as_json: bool) -> None:
     from airflow_handoff.capabilities.difference import difference, release_notes
     from airflow_handoff.capabilities.project import read_claims
 
-    before, after = read_claims(SdkSource(old)), read_claims(SdkSource(new))
+    before = read_claims(SdkSource(old))
+    after = read_claims(SdkSource(new))
     if as_json:
         changes = [asdict(change) for change in difference(before, after)]
         click.echo(json.dumps({"sdk": after.sdk, "changes": changes}, indent=2, ensure_ascii=False))

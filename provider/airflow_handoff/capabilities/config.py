@@ -80,7 +80,8 @@ def find_config(start: Path) -> Config | None:
     """
     for above in (start, *start.parents):
         folder = Path(os.path.relpath(above))  # Findings show relative paths.
-        own, project = folder / "handoff.toml", folder / "pyproject.toml"
+        own = folder / "handoff.toml"
+        project = folder / "pyproject.toml"
         if own.is_file():
             return read_config(own)
         if project.is_file() and "handoff" in _toml(project, read_text(project)).get("tool", {}):
@@ -112,7 +113,8 @@ def remove_unmet(config: Config, manifest: Path, name: str) -> Config:
             for sdk in config.sdks
         ),
     )
-    text, quoted = read_text(config.path), f"[\"']{re.escape(name)}[\"']"
+    text = read_text(config.path)
+    quoted = f"[\"']{re.escape(name)}[\"']"
     for match in re.finditer(rf",\s*{quoted}|^[ \t]*{quoted},?[ \t]*\n|{quoted},?[ \t]*", text, re.MULTILINE):
         shorter = text[: match.start()] + text[match.end() :]
         with contextlib.suppress(CapabilitiesError):
@@ -170,7 +172,8 @@ def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
     build = table.get("build_file")
     build_file = None
     if build is not None:
-        key, release = table.get("key"), table.get("release_file")
+        key = table.get("key")
+        release = table.get("release_file")
         build_file = BuildFile(
             folder / _string(path, "build_file", build),
             None if key is None else _string(path, "key", key),

@@ -66,7 +66,8 @@ def _claim(old: Claim, new: Claim) -> list[Change]:
     name = new.dimension.name
     if new.dimension.replaced_by and not new.declared:
         return []
-    was, is_now = old.status in _CLAIMED, new.status in _CLAIMED
+    was = old.status in _CLAIMED
+    is_now = new.status in _CLAIMED
     if is_now and not was:
         since = f" (since Airflow {new.since})" if new.since else ""
         unproven = "" if new.status is Status.PROVEN else f", {new.status.value}"

@@ -15,7 +15,8 @@ from airflow_handoff.textfile import load_json, load_yaml, read_written, safe_lo
 
 Keys = tuple[str, ...]
 #: The limits of a manifest. A complete one has about 5,000 characters and 200 keys.
-MAX_MANIFEST_SIZE, MAX_MANIFEST_KEYS = 1024 * 1024, 5000
+MAX_MANIFEST_SIZE = 1024 * 1024
+MAX_MANIFEST_KEYS = 5000
 
 
 @dataclass(frozen=True)

@@ -26,7 +26,8 @@ def mistake(
     if same := dimensions.by_any_name.get(name):
         return f"`{name}` is another name for `{same.name}`, which is also declared", "Remove one of the two."
     entry, _, mode = name.partition(".")
-    known, all_modes = nest(dimensions.by_any_name), modes_by_name(dimensions)
+    known = nest(dimensions.by_any_name)
+    all_modes = modes_by_name(dimensions)
     is_new = name in accepted or entry in accepted
     if not is_new and entry not in known and (meant := misspelling_of(entry, known, declared)):
         return f"`{entry}` is not a known dimension", _spelling_fix(meant, entry)

@@ -47,7 +47,8 @@ def rewrite(text: str, target: Target, section: Callable[[str], str]) -> str:
     regions = find_regions(lines, target)
     if not regions:
         comment = _COMMENTS[target.format][0]
-        begin, end = comment.format("handoff:begin matrix"), comment.format("handoff:end")
+        begin = comment.format("handoff:begin matrix")
+        end = comment.format("handoff:end")
         raise CapabilitiesError(
             str(target.path),
             f"no markers found; add the lines `{begin}` and `{end}` where the table belongs",

@@ -50,7 +50,8 @@ def parse_version(text: str) -> Version | None:
 
 def is_older(one: str, other: str) -> bool:
     """Return whether ``one`` is older than ``other``. Unparsable versions count as older if they differ."""
-    first, second = parse_version(one), parse_version(other)
+    first = parse_version(one)
+    second = parse_version(other)
     if first is None or second is None:
         return one != other
     return first < second

@@ -99,7 +99,7 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
     writer = csv.DictWriter(sys.stdout, columns)
     for number, page in enumerate(pages):
         if number == 0:
-            sys.stdout.write("\ufeff" * bom)
+            sys.stdout.write("\ufeff" if bom else "")
             writer.writeheader()
         writer.writerows(flat(entry, columns) for entry in page)
         sys.stdout.flush()
@@ -121,7 +121,8 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
 
 def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
     dag_id, run_id, task_id = (str(entry.get(name) or "") for name in ("dag_id", "run_id", "task_id"))
-    map_index, iteration = entry.get("map_index"), entry.get("iteration")
+    map_index = entry.get("map_index")
+    iteration = entry.get("iteration")
     ref = RequestRef(dag_id, run_id, task_id, map_index if isinstance(map_index, int) else -1, iteration)
     # Depending on its version, the API server might send only one of "door" and "channel".
     return {"request": str(ref), "channel": entry.get("door"), "door": entry.get("channel"), **entry}

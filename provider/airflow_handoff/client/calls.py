@@ -39,7 +39,8 @@ SEEN = "Handoff-Seen"
 #: The login endpoint.
 LOGIN = "/auth/token"
 #: The options of an approval.
-APPROVE, REJECT = "Approve", "Reject"
+APPROVE = "Approve"
+REJECT = "Reject"
 #: Seconds for which to retry an answer while its task is not ready. Each earlier vote takes one task start.
 RETRY_TIMEOUT = 300.0
 NO_ROUTES = "The server has no /handoff endpoints. Install Handoff in the API server's environment."
@@ -141,16 +142,22 @@ def error_of(reply: Reply, call: Call) -> ClientError:
         422: AnswerRejected,
     }
     kind = kinds.get(reply.status, ServerUnreachable)
+    detail = _with_hint(detail, kind, reply, call)
+    return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
+
+
+def _with_hint(detail: str, kind: type[ClientError], reply: Reply, call: Call) -> str:
+    """Add the likely cause of an error, if the server does not say it."""
     # Airflow and Handoff answer with JSON, and proxies with HTML or text.
     if reply.status in _PROXY_HINTS and not isinstance(reply.body, Mapping):
-        detail = f"{call.method} {call.path} returned HTTP {reply.status}. {_PROXY_HINTS[reply.status]}"
+        return f"{call.method} {call.path} returned HTTP {reply.status}. {_PROXY_HINTS[reply.status]}"
     # Airflow returns 403 for a malformed token.
-    elif (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
-        detail += " (The token is missing, invalid or expired. Run `handoff login`.)"
-    elif kind is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
+    if (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
+        return f"{detail} (The token is missing, invalid or expired. Run `handoff login`.)"
+    if kind is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
         # Keycloak reports an expired session in the same way as a missing permission.
-        detail += " (If your session has expired, run `handoff login`.)"
-    return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
+        return f"{detail} (If your session has expired, run `handoff login`.)"
+    return detail
 
 
 _LOGIN_PROXY = (
@@ -228,7 +235,8 @@ def list_requests(
 def _all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]]:
     chosen = {name: value for name, value in filters.items() if value is not None}
     found: dict[tuple[str, str, RequestRef], Request] = {}
-    offset, before = 0, 0
+    offset = 0
+    before = 0
     while True:
         page = yield from ask(
             Call("GET", path, {"order_by": "created_at", **chosen, "limit": PAGE, "offset": offset})
@@ -238,7 +246,8 @@ def _all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]
             found.setdefault((*request.identity, request.ref), request)
         total: int = part(page, "total_entries", int)
         # Requests answered since the previous page shift the rest forward, so step back by that number.
-        late, before = max(0, before - total), total
+        late = max(0, before - total)
+        before = total
         offset += -min(late, offset) if late else len(details)
         if not late and (not details or offset >= total):
             return list(found.values())
@@ -424,7 +433,8 @@ def form_of(
     except RequestNotFound:
         return {}
     for request in reversed(listed):  # the latest iteration of a loop comes last
-        ref, key = request.ref, (request.handoff or {}).get("approval_key")
+        ref = request.ref
+        key = (request.handoff or {}).get("approval_key")
         meant = map_index in (None, ref.map_index) and iteration in (None, ref.iteration)
         if approval_key in (ref.task_id, key) and meant:
             return request.form

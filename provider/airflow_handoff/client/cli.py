@@ -186,7 +186,8 @@ def _print_pending(
     try:
         first, has_more = client.run(calls.oldest(filters, _FIRST_PAGE))
     except RequestNotFound:
-        first, has_more = [], "unknown"
+        first = []
+        has_more = "unknown"
     first = list(filter(is_mine, first))
     if first:
         present.table(first, "")
@@ -317,7 +318,8 @@ def answer(
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
     select an iteration other than the latest.
     """
-    ref, texts = RequestRef.parse(request_name), _split(assignments)
+    ref = RequestRef.parse(request_name)
+    texts = _split(assignments)
     with client_of(connection) as client:
         values = _typed(texts, _form(client, ref) if texts else {})
         result = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
@@ -364,7 +366,8 @@ def _add_row_options(command: click.Command) -> click.Command:
         ("--exclude", "ROW REASON", "Exclude a row."),
         ("--include", "ROW", "Include an excluded row again."),
     ):
-        nargs, text = len(metavar.split()), f"{description} {keeps}"
+        nargs = len(metavar.split())
+        text = f"{description} {keeps}"
         command.params.append(click.Option([name], metavar=metavar, nargs=nargs, multiple=True, help=text))
     return command
 
@@ -532,7 +535,8 @@ def audit(
         ref = RequestRef.parse(request_name)
         chosen = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
         chosen |= ref.instance
-    form, warnings = "json" if as_json else form, list[str]()
+    form = "json" if as_json else form
+    warnings = list[str]()
     if form == "xlsx" and sys.stdout.isatty():
         raise InvalidUse("Redirect the workbook to a file: handoff audit --format xlsx > decisions.xlsx")
     chosen |= {**filters, "full": full or form == "xlsx" or None, "rows": form == "xlsx" or None}
@@ -555,7 +559,8 @@ def audit(
 
 def _with_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Page]:
     """Show a running count in the terminal while the output is redirected."""
-    count, visible = 0, sys.stderr.isatty() and not sys.stdout.isatty()
+    count = 0
+    visible = sys.stderr.isatty() and not sys.stdout.isatty()
     for page in pages:
         yield page
         count += len(page)

@@ -45,7 +45,9 @@ class HandoffClient:
         refresh_token: Callable[[], str | None] | None = None,
         on_retry: Callable[[str], object] = lambda _: None,
     ) -> None:
-        self._token, self._refresh_token, self._on_retry = token, refresh_token, on_retry
+        self._token = token
+        self._refresh_token = refresh_token
+        self._on_retry = on_retry
         self.base_url = _base(base_url)
         with _settings():
             self._http = httpx.Client(headers=_headers(token), timeout=timeout, transport=transport)

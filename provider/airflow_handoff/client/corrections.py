@@ -12,7 +12,8 @@ from airflow_handoff.client.errors import InvalidUse
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
 
-_CHANGES, _EXCLUDED = "row_changes", "excluded_rows"
+_CHANGES = "row_changes"
+_EXCLUDED = "excluded_rows"
 
 
 def approve(

@@ -42,7 +42,8 @@ def download(
 
     Each file is checked against its SHA-256. Existing files are never overwritten.
     """
-    ref, missing = RequestRef.parse(request_name), []
+    ref = RequestRef.parse(request_name)
+    missing = []
     with client_of(connection) as client:
         files = client.run(calls.files(ref, try_number))
         known = [file["name"] for file in files]

@@ -42,7 +42,8 @@ def post(
         from airflow_handoff.hitl.callback import sign
 
         headers["Handoff-Signature"] = sign(secret, raw, int(time.time()), idempotency_key or "")
-    run, key = quote(run_id, safe=""), quote(callback_key, safe="")
+    run = quote(run_id, safe="")
+    key = quote(callback_key, safe="")
     dag = f"/dags/{quote(dag_id, safe='')}" if dag_id else ""
     named = {"map_index": map_index if map_index >= 0 else None, "iteration": iteration}
     params = {name: value for name, value in named.items() if value is not None}

@@ -120,7 +120,8 @@ def _answer(request: Request) -> list[tuple[str, Any]]:
 
 def _print_fields(request: Request) -> None:
     for name, field in request.form.items():
-        value, described = field.get("value"), field.get("description") or ""
+        value = field.get("value")
+        described = field.get("description") or ""
         now = "" if value in (None, "") else f"  default {typed.shown(value)}"
         summary = f"  --set {name}=<{typed.describe_input(field.get('schema'), value)}>{now}  {described}"
         click.echo(_on_one_line(summary).rstrip())
@@ -172,7 +173,8 @@ def _audit_cells(entry: Mapping[str, Any], more: Sequence[str]) -> list[str]:
 
 def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]], header: bool = True) -> None:
     """Print a table that fits the terminal. In a pipe or a long listing, each row is one line."""
-    rows, console = list(rows), Console(soft_wrap=True)
+    rows = list(rows)
+    console = Console(soft_wrap=True)
     if not console.is_terminal or len(rows) > _MAX_WRAPPED_ROWS:
         widths = [max(map(cell_len, column)) for column in zip(headline, *rows, strict=True)]
         for row in [headline, *rows] if header else rows:

@@ -162,7 +162,8 @@ def resolve(
     if url and entry.get("url", "").rstrip("/") != url.rstrip("/"):
         entry = {}
     source = None if token else (path, named or "default")
-    url, token = url or entry.get("url"), token or entry.get("token")
+    url = url or entry.get("url")
+    token = token or entry.get("token")
     if not url:
         raise InvalidUse(f"No server configured. Pass --url, set {URL_VARIABLE}, or run `handoff login`.")
     if not token:

@@ -51,7 +51,8 @@ class Request:
     def from_detail(cls, detail: Mapping[str, Any]) -> Request:
         """Read one entry of Airflow's ``hitlDetails``."""
         task = detail["task_instance"]
-        chosen, defaults = detail.get("chosen_options"), detail.get("defaults")
+        chosen = detail.get("chosen_options")
+        defaults = detail.get("defaults")
         task_key = (task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"])
         return cls(
             ref=RequestRef(*task_key, (task.get("loop_iteration") or {}).get("iteration")),

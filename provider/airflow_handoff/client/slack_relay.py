@@ -24,14 +24,16 @@ class Relay:
     def __init__(self, http: httpx.Client, secret: str) -> None:
         from slack_sdk.signature import SignatureVerifier
 
-        self.http, self.signer = http, SignatureVerifier(secret)
+        self.http = http
+        self.signer = SignatureVerifier(secret)
 
     def forward(self, payload: Any) -> Any:
         """Post one payload and return the acknowledgement's content.
 
         :raises click.ClickException: If the API server is unreachable or returns an error.
         """
-        body, timestamp = urlencode({"payload": json.dumps(payload)}), str(int(time.time()))
+        body = urlencode({"payload": json.dumps(payload)})
+        timestamp = str(int(time.time()))
         headers = {
             "Content-Type": "application/x-www-form-urlencoded",
             "X-Slack-Request-Timestamp": timestamp,
@@ -79,7 +81,8 @@ def slack_relay(url: str, slack_url: str) -> None:
         raise EnvironmentUnfit("The Slack SDK is required. Run `pip install slack-sdk`.") from None
     token, secret = (os.environ[name] for name in _SECRETS)
     with httpx.Client(base_url=url, timeout=30) as http:
-        relay, stop = Relay(http, secret), threading.Event()
+        relay = Relay(http, secret)
+        stop = threading.Event()
         relay.forward({})  # Fail now if the URL or the secret is wrong.
         socket = SocketModeClient(token, web_client=WebClient(base_url=slack_url))
         socket.socket_mode_request_listeners.append(relay)

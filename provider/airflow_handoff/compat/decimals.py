@@ -15,7 +15,9 @@ from typing import Any
 class _Digits:
     """Serializes as a ``Decimal`` whose data is a string. Airflow selects the class by its name."""
 
-    __module__, __qualname__, __version__ = "decimal", "Decimal", 1
+    __module__ = "decimal"
+    __qualname__ = "Decimal"
+    __version__ = 1
 
     def __init__(self, number: Decimal) -> None:
         self.number = number

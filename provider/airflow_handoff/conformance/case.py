@@ -228,7 +228,8 @@ def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
 
     :raises ConformanceError: if a filter matches nothing.
     """
-    cases, only = tuple(cases), tuple(only)
+    cases = tuple(cases)
+    only = tuple(only)
     for choice in only:
         if not any(_is(case, choice) for case in cases):
             areas = ", ".join(sorted({case.area for case in cases}))

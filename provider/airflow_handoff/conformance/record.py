@@ -14,9 +14,11 @@ from airflow_handoff.wire.readable import plain
 #: The number of characters of a message body to show in a trace.
 SHOWN = 300
 #: The maximum size of a record and the fixed overhead of an entry, in bytes.
-MOST, ENTRY = 64 * 1024 * 1024, 1000
+MOST = 64 * 1024 * 1024
+ENTRY = 1000
 #: The bytes that start a list or map in JSON and MessagePack, and the memory used by an empty one.
-CONTAINERS, CONTAINER = b"[{" + bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)]), 64
+CONTAINERS = b"[{" + bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)])
+CONTAINER = 64
 #: The number of entries retained for reports after a case is evaluated.
 REPORTED = 500
 
@@ -90,7 +92,8 @@ class Record:
     def shorten(self) -> None:
         """Discard the data that reports do not need."""
         self.entries = [replace(entry, content=None) for entry in self.entries[:REPORTED]]
-        self.requests, self.holdings = [], {}
+        self.requests = []
+        self.holdings = {}
 
     def logs(self, stream: str) -> list[dict[str, Any]]:
         """Return the records of ``logs``, ``stdout`` or ``stderr``."""

@@ -64,7 +64,7 @@ def red_lines(report: Report) -> Iterator[str]:
         if others:
             yield f"    and {len(others)} more for this reason: {', '.join(others)}"
     for task, count in lacking.items():
-        cases = f"{count} case{'s' * (count != 1)}"
+        cases = f"{count} case{'s' if count != 1 else ''}"
         yield f"FAIL  {cases}: the target does not have the task `{task}`. {TASKS[task]}"
 
 
@@ -96,7 +96,7 @@ def summary_lines(report: Report) -> Iterator[str]:
     name = " ".join(part for part in (report.sdk, report.sdk_version) if part)
     count = len(report.verdicts)
     yield (
-        f"{name} (schema {report.schema}): {count} case{'s' * (count != 1)} in "
+        f"{name} (schema {report.schema}): {count} case{'s' if count != 1 else ''} in "
         f"{report.seconds:.1f} s; {outcome[report.exit_code]}.{named}"
     )
 

@@ -125,7 +125,8 @@ def _xcoms(given: tuple[str, ...]) -> dict[str, dict[str, Any]]:
         parts = name.split(".")
         # The ID of a task in a group contains dots, so provide the value under every reading.
         for at in range(1, len(parts) + 1):
-            task_id, key = ".".join(parts[:at]), ".".join(parts[at:]) or "return_value"
+            task_id = ".".join(parts[:at])
+            key = ".".join(parts[at:]) or "return_value"
             xcoms.setdefault(task_id, {})[key] = _json_or_text(value, "--xcom")
     return xcoms
 

@@ -165,7 +165,8 @@ def run_case(case: Case, target: Target) -> CaseResult:
         if case.kind in ("desk", "bundle", "moved") and target.bundle is None:
             return result("absent", ["requires a bundle: pass --bundle FILE"])
         record = _execute(case, target)
-        found, records = problems(case.expect, record), [record]
+        found = problems(case.expect, record)
+        records = [record]
         if any(_is_removed(body) for body in record.requests):
             lacks = f"the target does not have the task {case.task!r}"
             if case.optional:
@@ -213,7 +214,8 @@ def _resume(case: Case, target: Target, first: Record) -> Record:
     kwargs = dict(report.get("next_kwargs") or {})
     method = resume.method or report.get("next_method")
     if resume.error is not None:
-        method, kwargs = "__fail__", {**kwargs, "error": resume.error}
+        method = "__fail__"
+        kwargs = {**kwargs, "error": resume.error}
     else:
         kwargs["event"] = MOMENT.isoformat() if resume.event == "$moment" else resume.event
     return _run(case, target, {"next_method": method, "next_kwargs": kwargs})

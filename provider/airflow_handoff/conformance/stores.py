@@ -72,7 +72,8 @@ class Stores:
 
     def _GetVariableKeys(self, body: Mapping[str, Any]) -> Body:
         found = sorted(key for key in self.variables if key.startswith(body.get("prefix") or ""))
-        offset, limit = body.get("offset") or 0, body.get("limit") or 1000
+        offset = body.get("offset") or 0
+        limit = body.get("limit") or 1000
         return {
             "keys": found[offset : offset + limit],
             "total_entries": len(found),

@@ -73,7 +73,8 @@ def taken_line(line: Line) -> LogRecord:
         except msgspec.ValidationError:
             reason = f"`timestamp` must be a string such as 2026-11-30T10:00:00Z, got {timestamp!r}"
             raise DroppedLine(reason, fatal=True) from None
-    event, logger = fields.pop("event", None) or "", fields.pop("logger", None)
+    event = fields.pop("event", None) or ""
+    logger = fields.pop("logger", None)
     return LogRecord(event, _LEVELS[level], logger, _aware(timestamp) if timestamp else None, fields)
 
 

@@ -37,7 +37,9 @@ from airflow_handoff.wire.values import Request
 SPLIT_BYTES = 24
 #: In seconds: the interval for polling whether a byte was read, the delay between bytes if polling is not
 #: possible, and the timeout per byte.
-SPLIT_POLL, SPLIT_PAUSE, SPLIT_TIMEOUT = 0.0005, 0.02, 15.0
+SPLIT_POLL = 0.0005
+SPLIT_PAUSE = 0.02
+SPLIT_TIMEOUT = 15.0
 #: Seconds between SIGTERM and SIGKILL.
 GRACE = 0.2
 #: A frame whose four-byte payload is invalid MessagePack.
@@ -83,7 +85,8 @@ class FakeSupervisor:
         self._misbehaviours = misbehaviours
         self._began = time.monotonic()
         self._seen: Counter[str] = Counter()
-        self._frames, self._lines = FrameDecoder(), LineDecoder()
+        self._frames = FrameDecoder()
+        self._lines = LineDecoder()
         self._max_frame = max_frame
         self._fatal = False
         #: By reply ID: the fault to inject, and whether the program may exit after the reply.
@@ -110,7 +113,8 @@ class FakeSupervisor:
             self._began = time.monotonic()
             run.launch(settings, prepared)
             ended = run.serve(self, lambda: self._startup, float("inf"), float("inf"))
-        record, host = self.record, run.host
+        record = self.record
+        host = run.host
         record.exit_code = host.exit_code
         if host.exited_at is not None:
             record.exited_at = host.exited_at - self._began
@@ -244,7 +248,8 @@ class FakeSupervisor:
             return
         self._delayed.append((content, data, settles))
         if len(self._delayed) >= rule.count:
-            delayed, self._delayed = self._delayed[::-1], []
+            delayed = self._delayed[::-1]
+            self._delayed = []
             for each in delayed:
                 self._deliver(None, *each)
 

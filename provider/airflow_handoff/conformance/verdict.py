@@ -180,7 +180,8 @@ def build_report(
 
 def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
     """Return what passes but is not claimed. A manifest does not have to mention opt-in dimensions."""
-    shown, dimensions = proofs(results), known_dimensions().by_any_name
+    shown = proofs(results)
+    dimensions = known_dimensions().by_any_name
     positive = {r.case.proves for r in results if r.outcome == "passed" and not r.case.negative}
     return frozenset(
         name

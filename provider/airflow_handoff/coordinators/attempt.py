@@ -28,7 +28,8 @@ from airflow_handoff.wire.requests import RetryTask, Terminal
 SUSPENDED_OVERTIME = 2.0
 #: Seconds to wait before fetching the task's execution timeout. Most programs finish sooner.
 ASK_LIMIT_AFTER = 1.0
-_INFO, _WARNING = 20, 30
+_INFO = 20
+_WARNING = 30
 _MAPPED_STUB = (
     "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
     "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
@@ -131,7 +132,8 @@ def _serve(
         supervisor.overtime,
         SUSPENDED_OVERTIME,
     )
-    reported, ended = ended.report, run.failing_if_removed(ended, task["what"].task_id)
+    reported = ended.report
+    ended = run.failing_if_removed(ended, task["what"].task_id)
     _warn_about_ignored(supervisor, task, ended.report, ignored)
     if isinstance(ended.report, RetryTask) and ended.report.retry_reason:
         supervisor.emit(_INFO, f"The task will be retried: {ended.report.retry_reason}", {})

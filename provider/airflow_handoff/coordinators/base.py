@@ -52,7 +52,8 @@ if TYPE_CHECKING:
 if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before any task runs.
     import airflow_handoff._airflow.supervisor.task  # noqa: F401
 
-_INFO, _WARNING = 20, 30
+_INFO = 20
+_WARNING = 30
 _SCAN_ROOTS: ContextVar[tuple[Path, ...]] = ContextVar("scan_roots", default=())
 
 
@@ -168,8 +169,10 @@ class SubprocessCoordinator(Language, Coordinator):
         if takes_arguments is not None:
             self.takes_arguments = bool(takes_arguments)
         self.dag_bundle_name = dag_bundle_name or task_handler_bundle_name
-        self.task_handler_bundle_name, self.task_startup_timeout = self.dag_bundle_name, task_startup_timeout
-        self.schema_policy, self.use_xcom_backend = schema_policy, use_xcom_backend
+        self.task_handler_bundle_name = self.dag_bundle_name
+        self.task_startup_timeout = task_startup_timeout
+        self.schema_policy = schema_policy
+        self.use_xcom_backend = use_xcom_backend
         self.env = env if isinstance(env, Mapping) else {}
         self.pass_env = several(pass_env)
         self.logging_settings = several(logging_settings)
@@ -267,7 +270,8 @@ class SubprocessCoordinator(Language, Coordinator):
 
     def _prepare(self, what: Any, kwargs: dict[str, Any], resources: contextlib.ExitStack) -> Prepared:
         notes: list[tuple[int, str]] = []
-        info, dag_file = kwargs.pop("bundle_info", None), kwargs.pop("dag_file", None)
+        info = kwargs.pop("bundle_info", None)
+        dag_file = kwargs.pop("dag_file", None)
         native = is_native(dag_file)  # the program that defines a Dag runs its tasks, too
         if native or self._needs_dag_bundle:
             from airflow_handoff._airflow.supervisor.dagbundles import opened

@@ -205,7 +205,9 @@ class Jars(Language):
         main_class: str = "",
         **options: Any,
     ) -> None:
-        self.java_executable, self.jvm_args, self.main_class = java_executable, several(jvm_args), main_class
+        self.java_executable = java_executable
+        self.jvm_args = several(jvm_args)
+        self.main_class = main_class
         options.setdefault("bundles_root", jars_root)
         super().__init__(**options)
 
@@ -257,7 +259,8 @@ class NodeBundles(Language):
         node_args: Sequence[str] = (),
         **options: Any,
     ) -> None:
-        self.node_executable, self.node_args = node_executable, several(node_args)
+        self.node_executable = node_executable
+        self.node_args = several(node_args)
         super().__init__(bundles_root=bundles_root, **options)
 
     def read_bundle(self, path: Path) -> Bundle | None:
@@ -295,11 +298,9 @@ class PythonPrograms(Language):
         env: Any = None,
         **options: Any,
     ) -> None:
-        self.python_executable, self.module, self.python_args = (
-            python_executable,
-            module,
-            several(python_args),
-        )
+        self.python_executable = python_executable
+        self.module = module
+        self.python_args = several(python_args)
         own = dict(env) if isinstance(env, Mapping) else env
         has_path = isinstance(own, dict) and isinstance(own.get("PYTHONPATH"), str)
         self._more_path = own.pop("PYTHONPATH") if has_path else None

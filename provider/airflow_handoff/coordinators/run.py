@@ -133,7 +133,8 @@ class Run:
 
         :param more: Called at launch to get additional environment variables.
         """
-        self._prepared, launch = prepared, prepared.launch
+        self._prepared = prepared
+        launch = prepared.launch
         if launch is None:
             self._failure = prepared.failure
             self.host.stop(0)
@@ -165,7 +166,8 @@ class Run:
         :param suspended_overtime: The equivalent limit if the task is suspended or rescheduled.
         """
         self._supervisor = supervisor
-        self._overtime, self._suspended_overtime = overtime, suspended_overtime
+        self._overtime = overtime
+        self._suspended_overtime = suspended_overtime
         terminal: Literal["final", "provisional"] = "final" if self._final else "provisional"
         self._session: SupervisorSession = SupervisorSession(
             limits=self._settings.limits, parse=supervisor.parse, terminal=terminal

@@ -48,7 +48,8 @@ class AirflowSupervisor:
     """
 
     def __init__(self, airflow: Airflow, telemetry: ProgramRun) -> None:
-        self._airflow, self._telemetry = airflow, telemetry
+        self._airflow = airflow
+        self._telemetry = telemetry
         self.emit = airflow.emit
         self.connected = telemetry.connected
 

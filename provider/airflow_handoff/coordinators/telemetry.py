@@ -82,7 +82,8 @@ class ProgramRun:
         from airflow_handoff._airflow import metrics
 
         metrics.incr(ENDED, {"coordinator": self._coordinator, "state": state})
-        span, self._span = self._span, None
+        span = self._span
+        self._span = None
         exited = {} if code is None else {"process.exit.code": code}
         traces.event(span, "exited", exited)
         numbers: dict[str, str | int] = {

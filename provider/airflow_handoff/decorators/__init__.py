@@ -17,8 +17,11 @@ if TYPE_CHECKING:
     from airflow_handoff.operators.taskflow import Question
 
     class _Decorators(TaskDecoratorCollection):
-        approval, asking, hitl = human.approval, human.asking, human.hitl
-        hitl_branch, hitl_entry = human.hitl_branch, human.hitl_entry
+        approval = human.approval
+        asking = human.asking
+        hitl = human.hitl
+        hitl_branch = human.hitl_branch
+        hitl_entry = human.hitl_entry
         runtime = staticmethod(runtime.runtime)
 
     task: _Decorators

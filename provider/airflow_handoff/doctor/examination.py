@@ -116,7 +116,8 @@ def stored_variables() -> Iterator[Finding]:
 
 
 def _limits(versions: dict[str, str]) -> Iterator[Finding]:
-    airflow, fastapi = versions.get("apache-airflow-core", ""), versions.get("fastapi", "")
+    airflow = versions.get("apache-airflow-core", "")
+    fastapi = versions.get("fastapi", "")
     if not HAS_PARAM_SCHEMAS:
         message = (
             "before 3.1.3, the Airflow UI does not support Handoff's form fields. On 3.1.0, the inbox and "

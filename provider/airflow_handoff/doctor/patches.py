@@ -102,7 +102,8 @@ def check_guards_work() -> Iterator[Finding]:
 
 def check_execution_api() -> Iterator[Finding]:
     """Ask the server in ``[core] execution_api_server_url``, if any, whether it checks task starts."""
-    subject, url = "[core] execution_api_server_url", deployment.text("core", "execution_api_server_url")
+    subject = "[core] execution_api_server_url"
+    url = deployment.text("core", "execution_api_server_url")
     if not url.startswith(("http://", "https://")):
         return
     try:

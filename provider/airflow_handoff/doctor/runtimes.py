@@ -145,7 +145,7 @@ def used_queues(routes: Mapping[str, Any], made: Mapping[str, Any]) -> Iterator[
                 "queue",
                 "ok",
                 subject,
-                f"{len(tasks)} stub task{'s' * (len(tasks) != 1)}, routed to {routes[queue]!r}",
+                f"{len(tasks)} stub task{'s' if len(tasks) != 1 else ''}, routed to {routes[queue]!r}",
             )
             yield from _without_program(made.get(str(routes[queue])), tasks)
             yield from _ignored_options(tasks)
@@ -285,7 +285,8 @@ def left_behind() -> Iterator[Finding]:
 
 def holds_more_than(limit: int, root: Path) -> bool:
     """Return whether a directory tree has more than *limit* entries, stopping at the limit."""
-    seen, folders = 0, [str(root)]
+    seen = 0
+    folders = [str(root)]
     while folders:
         try:
             with os.scandir(folders.pop()) as entries:

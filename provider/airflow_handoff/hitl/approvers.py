@@ -179,10 +179,12 @@ def at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
 
 def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
     """Return the last exclusive level up to *level* (0 if none) and the users assigned since then."""
-    begin, found = 0, list(rules.first)
+    begin = 0
+    found = list(rules.first)
     for number, step in enumerate(rules.levels[:level], 1):
         if step.exclusive and step.people:
-            begin, found = number, []
+            begin = number
+            found = []
         found += step.people
     return begin, unique_users(found)
 
@@ -192,7 +194,8 @@ def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot |
 
     A user who is authorized by the auth manager but not listed at any level counts as an initial assignee.
     """
-    rules, level = state.policy or Rules(), level_at(state, now)
+    rules = state.policy or Rules()
+    level = level_at(state, now)
     if reason := rules.excludes(user):
         return MayNot(reason, "excluded")
     begin, now_open = _reach(rules, level)
@@ -211,7 +214,7 @@ def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot |
         # The reader's time zone is unknown here.
         minutes = max(1, round((rules.due(state.asked_at, later[0].after) - now) / timedelta(minutes=1)))
         size, unit = next(one for one in _UNITS if minutes >= 2 * one[0] or one[0] == 1)
-        when = f"in about {round(minutes / size)} {unit}{'s' * (minutes > 1)}"
+        when = f"in about {round(minutes / size)} {unit}{'s' if minutes > 1 else ''}"
     text = f"{user.name} cannot answer yet, but may answer {when} if the request is still pending."
     return MayNot(text, "person")
 

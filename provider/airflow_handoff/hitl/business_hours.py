@@ -83,7 +83,8 @@ class BusinessHours(BaseModel):
     @property
     def has_foreign_offset(self) -> bool:
         """Whether *start* or *end* has a UTC offset that the time zone never has."""
-        zone, year = ZoneInfo(self.timezone), datetime.now(fixed.utc).year
+        zone = ZoneInfo(self.timezone)
+        year = datetime.now(fixed.utc).year
         offsets = {None, *(datetime(year, month, 1, tzinfo=zone).utcoffset() for month in (1, 7))}
         return not {self.start.utcoffset(), self.end.utcoffset()} <= offsets
 
@@ -107,7 +108,8 @@ class BusinessHours(BaseModel):
 
     def add(self, at: datetime, duration: timedelta) -> datetime:
         """Return the time at which *duration* of working time has passed since *at*."""
-        zone, days_off = ZoneInfo(self.timezone), set(self.resolved(at).holidays)
+        zone = ZoneInfo(self.timezone)
+        days_off = set(self.resolved(at).holidays)
         day = at.astimezone(zone).date() - _DAY  # Yesterday's shift may run past midnight.
         is_overnight = self.end.replace(tzinfo=None) <= self.start.replace(tzinfo=None)
         while True:

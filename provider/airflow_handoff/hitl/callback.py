@@ -138,7 +138,8 @@ def verify(
     """
     if (shape := _HEADER.fullmatch(header)) is None:
         raise InvalidSignature('The signature must have the format "t=SECONDS,k=KEY ID,v1=HMAC".')
-    timestamp, named = int(shape[1]), shape[2]
+    timestamp = int(shape[1])
+    named = shape[2]
     if abs(now - timestamp) > MAX_SKEW:
         raise InvalidSignature(
             f"The signature's timestamp differs from the server time by more than {MAX_SKEW} seconds."

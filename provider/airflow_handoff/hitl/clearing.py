@@ -106,7 +106,8 @@ def _gave_nothing(rerun: Instance, readers: Collection[Instance]) -> bool:
 
     A task that was marked as failed or skipped had a result from its end until that mark.
     """
-    ended, marked = rerun.ended_at, rerun.updated_at
+    ended = rerun.ended_at
+    marked = rerun.updated_at
     starts = (one.started_at for one in readers if one.started_at)
     had_result = rerun.started_at and ended and marked and any(ended <= one <= marked for one in starts)
     return rerun.state in _WITHOUT_RESULT and not had_result

@@ -71,9 +71,11 @@ class Delegated(BaseModel):
         Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
         not then detect that the delegate answers on their behalf.
         """
-        rules, user = state.policy, Respondent(id=self.delegator_id or self.delegator, name=self.delegator)
+        rules = state.policy
+        user = Respondent(id=self.delegator_id or self.delegator, name=self.delegator)
         is_out = rules is not None and rules.excludes(user) is not None
-        found, left = [], list(state.question.assigned_users)
+        found = []
+        left = list(state.question.assigned_users)
         # Only FAB and Keycloak report email addresses, and both ignore the case of usernames.
         spellings = [
             one.id for one in left if self.delegator_email and one.id.lower() == self.delegator.lower()

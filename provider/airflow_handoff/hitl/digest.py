@@ -17,7 +17,8 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 #: The prefixes of the formulas. Requests with a result or files use the second. Older digests have none.
-V2, V3 = "v2:", "v3:"
+V2 = "v2:"
+V3 = "v3:"
 #: The fields that every formula covers.
 _FIELD = {"name", "schema", "description", "has_default", "value"}
 _ASKED: dict[str, Any] = {

@@ -75,7 +75,8 @@ class Decision(NamedTuple):
 
     def excludes(self, graph: Graph, decider: Node, node: Node) -> bool:
         """Return whether this decision of *decider* is against a downstream task."""
-        name, routing = node.task_id, self.routing
+        name = node.task_id
+        routing = self.routing
         if routing is None or name in routing.absent:
             return False
         # These are omitted from every record, so they are not tasks that were added later.

@@ -88,10 +88,7 @@ class Graph:
     def __init__(self, serialized: Mapping[str, Any]) -> None:
         tasks = {task["task_id"]: task for task in tasks_of(serialized)}
         places = dict(_places(serialized.get("task_group") or {}, (), None))
-        parents: dict[str, set[str]] = {name: set() for name in tasks}
-        for name, task in tasks.items():
-            for child in task.get("downstream_task_ids") or ():
-                parents[child].add(name)
+        parents = _parents(tasks)
         if not any(parents.values()) and any(_lists_tasks(task, tasks) for task in tasks.values()):
             raise UnreadableDag(f"The dependencies of Dag {serialized.get('dag_id')} have an unknown format.")
         #: All tasks, each after its upstream tasks.
@@ -99,7 +96,8 @@ class Graph:
         #: The upstream tasks of each task that have a kind.
         self.deciders_of: dict[str, frozenset[str]] = {}
         for name in graphlib.TopologicalSorter(parents).static_order():
-            task, (groups, loop) = tasks[name], places.get(name, ((), None))
+            task = tasks[name]
+            groups, loop = places.get(name, ((), None))
             above = [self.nodes[parent] for parent in parents[name]]
             self.deciders_of[name] = frozenset(one.task_id for one in above if one.kind).union(
                 *(self.deciders_of[one.task_id] for one in above)
@@ -147,7 +145,8 @@ class Graph:
 
     def relatives(self, task_id: str, *, upstream: bool) -> set[str]:
         """Return the IDs of all upstream or downstream tasks."""
-        found, pending = set[str](), [task_id]
+        found = set[str]()
+        pending = [task_id]
         while pending:
             node = self.nodes[pending.pop()]
             new = (node.parents if upstream else node.children) - found
@@ -213,6 +212,14 @@ def _lists_tasks(task: Mapping[str, Any], task_ids: Collection[str]) -> bool:
     own = ("template_fields", *(task.get("template_fields") or ()))
     lists = (value for name, value in task.items() if name not in own and value and isinstance(value, list))
     return any(all(isinstance(one, str) and one in task_ids for one in value) for value in lists)
+
+
+def _parents(tasks: Mapping[str, Any]) -> dict[str, set[str]]:
+    parents: dict[str, set[str]] = {name: set() for name in tasks}
+    for name, task in tasks.items():
+        for child in task.get("downstream_task_ids") or ():
+            parents[child].add(name)
+    return parents
 
 
 def _places(

@@ -104,7 +104,9 @@ class Matcher:
         *,
         withholds: bool,
     ) -> None:
-        self.decider, self.downstream, self.mapping_of = decider, downstream, mapping_of
+        self.decider = decider
+        self.downstream = downstream
+        self.mapping_of = mapping_of
         self.withholds = withholds
 
     def items(self) -> Items:
@@ -128,7 +130,8 @@ class Matcher:
         gaps = {name for name in self.downstream if self.mapping_of(name).axes} if _zipped(task) else set()
         if _zipped(task) & (gaps | ({self.decider.task_id} if self.withholds else set())):
             return None  # A rejection would move the items of one of the zipped lists.
-        own, others = self._lineage(self.decider), self._lineage(task)
+        own = self._lineage(self.decider)
+        others = self._lineage(task)
         for mine, theirs in sorted(product(range(len(own)), range(len(others))), key=sum):
             axes = _varying(own[mine].axes)
             if _all_match(axes, _varying(others[theirs].axes)):

@@ -123,10 +123,14 @@ def _annotate_tables(tokens: Sequence[Token]) -> None:
     """Keep numbers on one line, and give each cell of a wide table a hidden copy of its column's name."""
     from markdown_it.token import Token
 
-    table, column, names = None, 0, list[str]()
+    table = None
+    column = 0
+    names = list[str]()
     for token, content in pairwise(tokens):
         if token.type == "table_open":
-            table, column, names = token, 0, []
+            table = token
+            column = 0
+            names = []
         elif token.type == "th_open":
             names.append(escape("".join(part.content for part in content.children or ())))
         elif token.type == "td_open" and table is not None:
@@ -169,7 +173,8 @@ def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = 
 
 def split_tables(text: str, max_rows: int, note: str = "") -> tuple[str, str]:
     """Replace each table that has more rows by their number and *note*. Also return those tables."""
-    lines, moved = re.split(r"\r\n?|\n", text), list[str]()
+    lines = re.split(r"\r\n?|\n", text)
+    moved = list[str]()
     blocks = [
         (one.type, one.map[0], one.map[1]) for one in _parser().parse(text) if not one.level and one.map
     ]
@@ -235,7 +240,8 @@ def _inline(node: SyntaxTreeNode) -> str:
     if node.type in ("softbreak", "hardbreak"):
         return "\n"
     if node.type == "image":
-        name, source = "".join(map(_inline, node.children)), str(node.attrs["src"])
+        name = "".join(map(_inline, node.children))
+        source = str(node.attrs["src"])
         return name if source.lower().startswith("data:") else f"{name} ({source})".lstrip()
     if not node.children:
         return node.content if node.type in ("text", "code_inline") else ""

@@ -228,7 +228,8 @@ class Rules(_Rule):
             )
 
         first = unique_users((*self.first, *later.first)) if self.first else ()
-        groups, levels = joined(self.groups, later.groups), joined(self.levels, later.levels)
+        groups = joined(self.groups, later.groups)
+        levels = joined(self.levels, later.levels)
         return self.model_copy(update={"groups": groups, "levels": levels, "first": first})
 
     def with_users(self, replacement: Callable[[Respondent], Respondent]) -> Rules:
@@ -281,7 +282,8 @@ def rule_problems(rules: Rules) -> list[str]:
 
 def _assignee_problems(rules: Rules) -> list[str]:
     """Return an error message for each quorum that has too few eligible users."""
-    everyone, groups = rules.everyone, rules.groups
+    everyone = rules.everyone
+    groups = rules.groups
     if rules.first and not everyone:
         return [
             f"all assignees are excluded: {'; '.join(dict.fromkeys(item.reason for item in rules.excluded))}"
@@ -293,7 +295,9 @@ def _assignee_problems(rules: Rules) -> list[str]:
             found.append(f"{_too_few(needed, what, len(everyone))}{out}.")
     for group in groups:
         if group.required > (able := len(rules.able(group.people))):
-            needs = f"group {group.name} requires {group.required} approval{'s' * (group.required > 1)}"
+            needs = (
+                f"group {group.name} requires {group.required} approval{'s' if group.required > 1 else ''}"
+            )
             found.append(f"{needs}, but only {able} of its members may answer.")
     if not found and everyone and (short := unfilled(groups, everyone)):
         needs = f"the groups require {sum(group.required for group in groups)} distinct users"
@@ -318,7 +322,7 @@ def _exclusive_problems(rules: Rules) -> Iterator[str]:
 
 def _too_few(needed: int, what: str, able: int) -> str:
     users = "1 user" if able == 1 else f"{able} users"
-    return f"{needed} {what}{'s' * (needed > 1)} required, but only {users} may answer"
+    return f"{needed} {what}{'s' if needed > 1 else ''} required, but only {users} may answer"
 
 
 def _named(missing: Mapping[str, int]) -> str:

@@ -20,17 +20,21 @@ SERIALIZATION_KEYS = frozenset(
 )
 #: Extra keys sent with the form fields: the comment, the question that the page displayed, and a flag that
 #: the API server resumes answered tasks immediately.
-COMMENT, SEEN, RESUMES = "comment", "handoff:seen", "handoff:resumes"
+COMMENT = "comment"
+SEEN = "handoff:seen"
+RESUMES = "handoff:resumes"
 #: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
 FORBIDDEN_FIELDS = frozenset({"_options", SEEN, RESUMES})
 #: Keys of a result whose form fields get a prefix. In particular, a result never has the comment.
 RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}
 #: The form fields that correct the cells of a table and exclude its rows.
 PATCH_FIELDS = ("row_changes", "excluded_rows")
-MAX_COMMENT_CHARS, MAX_INPUT_BYTES = 4_096, 64 * 1024
+MAX_COMMENT_CHARS = 4_096
+MAX_INPUT_BYTES = 64 * 1024
 MAX_DEPTH = 32
 #: The integer range of MessagePack. A larger number in an answer crashes Airflow's supervisor.
-SMALLEST_INTEGER, LARGEST_INTEGER = -(2**63), 2**64 - 1
+SMALLEST_INTEGER = -(2**63)
+LARGEST_INTEGER = 2**64 - 1
 
 
 def field_name(key: str) -> str:
@@ -149,7 +153,8 @@ class Question(BaseModel):
 
 #: Outcomes that count as an approval.
 APPROVED = ("approved", "approved_by_rule", "auto_approved")
-APPROVE, REJECT = "Approve", "Reject"
+APPROVE = "Approve"
+REJECT = "Reject"
 
 
 #: Task results use the standard provider's key for the respondent.

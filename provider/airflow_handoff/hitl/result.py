@@ -76,10 +76,10 @@ def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
 
 
 def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
-    lines = [
-        f"- {escaped(visible(file.name))} ({file.readable_size}{f', SHA-256 `{file.sha256}`' * with_hashes})"
-        for file in files
-    ]
+    lines = []
+    for file in files:
+        details = f"{file.readable_size}, SHA-256 `{file.sha256}`" if with_hashes else file.readable_size
+        lines.append(f"- {escaped(visible(file.name))} ({details})")
     return "\n".join(("**Files**\n", *lines)) if lines else ""
 
 
@@ -89,7 +89,8 @@ def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
     if state.result is None:
         return "\n\n".join(filter(None, (state.question.body, files))) if files else state.question.body
     parts = (rendered(state.result, formats), _table_summary(state.table, with_rows=True), files)
-    body, result = description(state), "\n\n".join(filter(None, parts))
+    body = description(state)
+    result = "\n\n".join(filter(None, parts))
     if not body:
         return result
     # An unclosed comment or code block in the body would swallow what follows it.
@@ -146,7 +147,8 @@ def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[
     """
     if result.value is None:
         return {}, {}
-    value, schema = json.loads(result.value), json.loads(result.types)
+    value = json.loads(result.value)
+    schema = json.loads(result.types)
     if not isinstance(value, dict) or not (value or result.table):
         return {"result": value}, {"result": schema}
     changed = {key: corrections[field_name(key)] for key in result.edited if field_name(key) in corrections}

@@ -118,7 +118,8 @@ class Review:
         """Return how a proposed row differs from ``before``."""
         if self.before is None:
             return None
-        old, new = self.before.get(key), self.proposed.get(key)
+        old = self.before.get(key)
+        new = self.proposed.get(key)
         if old is None or new is None:
             return "added" if old is None else "removed"
         is_same = old == new or all(
@@ -144,7 +145,8 @@ class Review:
     def checked(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
         """Return the patch in form values without the cells that equal the proposal, and its errors."""
         errors: list[str] = []
-        given, changes = Patch.of(values), dict[str, dict[str, Any]]()
+        given = Patch.of(values)
+        changes = dict[str, dict[str, Any]]()
         if isinstance(values.get(CHANGES), Mapping) and len(values[CHANGES]) != len(given.changes):
             errors.append(f'"{CHANGES}" must have an object of new values for each row key.')
         for key, cells in given.changes.items():

@@ -6,7 +6,8 @@ import hashlib
 import hmac
 from datetime import datetime, timedelta
 
-TIMESTAMP, SIGNATURE = "Handoff-Timestamp", "Handoff-Signature"
+TIMESTAMP = "Handoff-Timestamp"
+SIGNATURE = "Handoff-Signature"
 #: The maximum age of a message at verification.
 MAX_AGE = timedelta(minutes=5)
 

@@ -14,11 +14,16 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.text import cut
 
 #: Action ID prefixes of the buttons that answer directly and that open a modal.
-ANSWER, OPEN_MODAL = "handoff-answer", "handoff-modal"
+ANSWER = "handoff-answer"
+OPEN_MODAL = "handoff-modal"
 #: Slack sends no locale or time zone with a click.
 FORMATS = Formats("en")
 #: Slack's limits, with room for the blocks and buttons that Handoff adds.
-MAX_TEXT, MAX_LABEL, MAX_CHOICES, MAX_OPTIONS, MAX_FIELDS = 2_900, 75, 100, 23, 20
+MAX_TEXT = 2_900
+MAX_LABEL = 75
+MAX_CHOICES = 100
+MAX_OPTIONS = 23
+MAX_FIELDS = 20
 
 
 class Button(BaseModel):

@@ -42,7 +42,8 @@ class StartCheck:
     """The check for one task of a Dag version."""
 
     def __init__(self, graph: Graph, task_id: str) -> None:
-        self.graph, self.task = graph, graph.nodes[task_id]
+        self.graph = graph
+        self.task = graph.nodes[task_id]
         #: For each task on the way, the parents that must all count, and those of which one must.
         self._needs: dict[str, tuple[list[Node], list[Node]]] = {}
         wanted = {task_id}
@@ -134,13 +135,15 @@ class StartCheck:
             return {None: _unless_one_counts(each)}
         if parent.kind and node.trigger_rule in NEED_ONE_SUCCESS and None in each:
             # An item for which the Dag itself skipped the request is no vote against the others.
-            decisions, before = evidence[parent.task_id].decisions, denied.get(parent.task_id, {None: None})
+            decisions = evidence[parent.task_id].decisions
+            before = denied.get(parent.task_id, {None: None})
             each = [(_at(before, n) if one.state == NOT_ASKED else found[n]) for n, one in decisions.items()]
         return {None: _first(sorted(filter(None, each)))}
 
     def _unmet(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a deciding task that have not succeeded, or that exclude *node*."""
-        name, decisions = decider.task_id, evidence[decider.task_id].decisions
+        name = decider.task_id
+        decisions = evidence[decider.task_id].decisions
         found: Denials = {index: _unless_successful(name, one) for index, one in decisions.items()}
         exclusion = self._exclusion(decider, node, evidence)
         for index, one in decisions.items() if node.trigger_rule in _EARLY else ():

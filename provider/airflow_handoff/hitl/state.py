@@ -36,7 +36,8 @@ WITHDRAWN = "withdrawn"
 #: The XCom key that a task reads to get the previous attempt's ``threads``.
 THREADS = keys.Call.THREADS
 #: Form fields that a callback fills in.
-STATUS, PAYLOAD = "status", "payload"
+STATUS = "status"
+PAYLOAD = "payload"
 
 Kind = Literal["hitl", "entry", "branch", "approval", "callback"]
 EventName = Literal[
@@ -415,7 +416,9 @@ class RequestState(_Part):
         return digests.names(digest, self.question, self.held)
 
     def _content_digest(self) -> str:
-        question, result, table = self.question, self.result, self.table
+        question = self.question
+        result = self.result
+        table = self.table
         if result is not None and not result.is_private:  # The body only presents the result.
             question = question.model_copy(update={"body": result.notice or None})
         files = (*self.attachments, *filter(None, (table.proposed, table.before) if table else ()))

@@ -7,7 +7,9 @@ import re
 #: Markdown syntax, including the autolinks and formulas of the Airflow UI. Underscores inside a word are
 #: literal, so most task IDs need no escaping.
 _SYNTAX = re.compile(r"(?<=[^\W_])_+(?=[^\W_])|([\\`*_\[\]<>~|$]|&(?! )|:(?=//)|(?<=www)\.)", re.IGNORECASE)
-_SPACE, _TAB, _NEWLINE = "\u2423", "\u21e5", "\u21b5"
+_SPACE = "\u2423"
+_TAB = "\u21e5"
+_NEWLINE = "\u21b5"
 #: Printable characters that are drawn as nothing, and those that could be taken for a marker.
 _UNCLEAR = re.compile(
     "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef"

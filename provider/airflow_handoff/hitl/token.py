@@ -93,7 +93,8 @@ class LinkKeys:
             raise NoKey(
                 "Signed links require a signing key. Set [handoff] secret_key on workers and API servers."
             )
-        user, expires = claim.person, int(claim.expires_at.timestamp())
+        user = claim.person
+        expires = int(claim.expires_at.timestamp())
         facts = [claim.ti_id, claim.digest, user.id, user.name, expires, claim.option]
         made = [] if claim.made_at is None else [claim.made_at.timestamp()]
         return _signed(self.keys[0], encoded([*facts, *made]))
@@ -105,7 +106,8 @@ class LinkKeys:
         """
         if (shape := _SHAPE.fullmatch(token)) is None:
             raise InvalidLink("This link is incomplete. Open it again from the original message.")
-        key, body = self.named(shape[1]), shape[2]
+        key = self.named(shape[1])
+        body = shape[2]
         # Compare the encoded strings, because base64 has several encodings of the same bytes.
         if key is None or not hmac.compare_digest(_signed(key, body), token):
             raise InvalidLink("This link is invalid, or its signing key is no longer in use.")

@@ -28,7 +28,8 @@ def read(text: str, schema: Any, default: Any = None) -> Any:
     for choice in kind.schema.get("enum") or ():
         if text == to_text(choice):
             return choice
-    types, value = _types(kind.schema), _from_json(text)
+    types = _types(kind.schema)
+    value = _from_json(text)
     if "string" in types:
         return value if _has_type(value, types) else text
     if value is _NOT_JSON:

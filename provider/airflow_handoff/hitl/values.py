@@ -52,7 +52,8 @@ def _pattern_properties(validator: Any, patterns: Any, instance: Any, schema: An
 def _additional_properties(validator: Any, allowed: Any, instance: Any, schema: Any) -> Iterator[Any]:
     if not validator.is_type(instance, "object"):
         return
-    known, patterns = schema.get("properties", {}), schema.get("patternProperties", {})
+    known = schema.get("properties", {})
+    patterns = schema.get("patternProperties", {})
     for name in instance:
         if name in known or any(_matches(pattern, name) for pattern in patterns):
             continue
@@ -181,7 +182,8 @@ def _schema_errors(cls: Any, field: FormField, value: Any, formats: Formats) -> 
 
 def _wrong_format(error: Any, description: str | None) -> str:
     """Explain a pattern with the field's description, an example, or words if it is a simple one."""
-    pattern, examples = error.validator_value, error.schema.get("examples")
+    pattern = error.validator_value
+    examples = error.schema.get("examples")
     if digits := re.fullmatch(r"\^(?:\\d|\[0-9])\{(\d+)(?:,(\d+))?}\$", pattern):
         expected = f"enter {' to '.join(filter(None, digits.groups()))} digits"
     else:

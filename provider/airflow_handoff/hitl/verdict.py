@@ -150,14 +150,16 @@ def decide(
 
 
 def _answer(state: RequestState, answer: Answer, now: datetime, admitted: bool | None) -> Decision:
-    user, delegator = answer.respondent, None
+    user = answer.respondent
+    delegator = None
     if user is not None:
         found = approvers.eligibility(state, user, now, admitted=admitted)
         if isinstance(found, approvers.MayNot):
             return Refused((found.reason,), found.because)
         delegator = found.on_behalf_of
     verdict = validate_answer(state, answer)
-    rules, counts = state.policy, state.kind == "approval"
+    rules = state.policy
+    counts = state.kind == "approval"
     if rules is None or isinstance(verdict, Refused) or (user is None and not counts):
         return verdict
     if user is None:
@@ -319,7 +321,8 @@ def _replaces(vote: Vote, other: Vote) -> bool:
 def _timer(state: RequestState, now: datetime) -> Decision:
     if state.deadline is not None and state.deadline <= now:
         return TimedOut()
-    level, reminders = approvers.level_at(state, now), sum(at <= now for at in _reminders(state))
+    level = approvers.level_at(state, now)
+    reminders = sum(at <= now for at in _reminders(state))
     if level > state.level:
         return Escalate(level, max(reminders, state.reminders))
     if reminders > state.reminders:
@@ -330,7 +333,8 @@ def _timer(state: RequestState, now: datetime) -> Decision:
 
 def _reminders(state: RequestState) -> Iterator[datetime]:
     """Yield when each reminder is due."""
-    rules, at = state.policy or Rules(), state.asked_at
+    rules = state.policy or Rules()
+    at = state.asked_at
     first = rules.remind_after or rules.remind_every
     if at is None or first is None:
         return
@@ -360,7 +364,8 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
 
     :param answer: The submitted answer. The comment may be passed as ``params_input["comment"]``.
     """
-    question, fields = state.question, dict(answer.params_input)
+    question = state.question
+    fields = dict(answer.params_input)
     if is_declared := COMMENT in question.form:
         fields = fields if answer.comment is None else {COMMENT: answer.comment} | fields
         comment = comment_in(fields)

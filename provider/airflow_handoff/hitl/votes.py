@@ -52,12 +52,15 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
 
     :param now: The time for which to compute the escalation level. Defaults to the stored level.
     """
-    rules, votes = state.policy, state.votes
+    rules = state.policy
+    votes = state.votes
     if rules is None or state.kind != "approval":
         return None
     level = state.level if now is None else level_at(state, now)
     voted = [vote.counts_for for vote in votes]
-    approvals, needed, still = count(votes, "approved"), needed_approvals(rules), missing(rules, votes)
+    approvals = count(votes, "approved")
+    needed = needed_approvals(rules)
+    still = missing(rules, votes)
     needs = f" Needs {listed(still)}." if still else ""
     return VoteProgress(
         approvals=approvals,

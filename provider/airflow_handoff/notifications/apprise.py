@@ -77,7 +77,8 @@ class RequestAppriseMessage(RequestNotifier):
             raise EnvironmentUnfit(
                 "The Apprise provider is required. Run `pip install apache-airflow-providers-apprise`."
             ) from None
-        hook, services = AppriseHook(apprise_conn_id=self.apprise_conn_id), Apprise()
+        hook = AppriseHook(apprise_conn_id=self.apprise_conn_id)
+        services = Apprise()
         hook.set_config_from_conn(hook.get_connection(self.apprise_conn_id), services)
         return services
 

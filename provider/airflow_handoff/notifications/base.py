@@ -271,7 +271,8 @@ class RequestNotifier(BaseNotifier):
         :param signed: All of this request's notifications that contain a signed link.
         :raises NotSent: If the address reaches other users, who could then answer as this one.
         """
-        user, here = notification.person or Respondent(id="", name=""), set(reached[notification.address])
+        user = notification.person or Respondent(id="", name="")
+        here = set(reached[notification.address])
         known = [(one.person.name, one.address) for one in signed if one.person and one.person.id != user.id]
         known += [one for one in self.addresses.items() if one[0] not in (user.id, user.name)]
         others = next((name for name, address in known if here & set(reached[address])), None)

@@ -220,7 +220,8 @@ def readers(context: Context, now: datetime | None = None) -> dict[Respondent, s
     Eligible users are notified once, and then only reminded. The outcome goes to everyone who was notified,
     and to the requester. An approver whose correction was undone is notified, even if not an assignee.
     """
-    state, event = request_of(context), happened(context)["event"]
+    state = request_of(context)
+    event = happened(context)["event"]
     able = turns(state, now or datetime.now(timezone.utc))
     if event in ENDED:
         notified = [one for one in open_to(state) if one.id in state.notified] or list(able)
@@ -270,7 +271,9 @@ def build_notifications(
     :raises NothingAsked: If the task has no request.
     :raises airflow_handoff.hitl.token.NoKey: If a link must be signed and no key is configured.
     """
-    state, at, destinations = request_of(context), now or datetime.now(timezone.utc), addresses or {}
+    state = request_of(context)
+    at = now or datetime.now(timezone.utc)
+    destinations = addresses or {}
     whom = readers(context, at) if people is None else dict.fromkeys(map(Respondent.of, people), "")
     builder = _Builder(context, state, base_url, at)
     keys = _masked_keys() if signed and state.signed_links else None
@@ -350,7 +353,9 @@ class _Builder:
         self._note = context.get("handoff_note")
 
     def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
-        state, question, event = self._state, self._state.question, self._event["event"]
+        state = self._state
+        question = self._state.question
+        event = self._event["event"]
         task_key: dict[str, Any] = {
             "dag_id": self._ti.dag_id,
             "run_id": self._ti.run_id,

@@ -63,7 +63,8 @@ def omission(state: RequestState, *, shows_form: bool) -> str:
 
 def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     """Format the submitted values as Markdown, or the current ones if there is no answer yet."""
-    form, shown = state.question.form, state.result
+    form = state.question.form
+    shown = state.result
     values = event.get("values") or display.defaults(form)
     is_open = "outcome" not in event and event["event"] != "cancelled"
     repeats_result = shown is not None and bool(shown.edited) and not result.is_withheld(state)
@@ -95,7 +96,8 @@ def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
     if event.get("outcome") not in APPROVED:
         return []
     form = state.question.form
-    before, after = display.original_values(form, current_votes(state)), event.get("values") or {}
+    before = display.original_values(form, current_votes(state))
+    after = event.get("values") or {}
     changes = display.changes(form, _without_patch(state, before), after, _FORMATS, secrets.redacted)
     if changes and result.is_withheld(state):
         return ["The values were corrected."]
@@ -152,7 +154,9 @@ def _escalation(state: RequestState, user: Respondent | None) -> tuple[str, str]
 
 
 def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:
-    summary, by, comment = event.get("said", ""), event.get("by"), event.get("comment")
+    summary = event.get("said", "")
+    by = event.get("by")
+    comment = event.get("comment")
     quoted = (f"{by or 'The respondent'} commented: {comment}",) if comment else ()
     match event["event"]:
         case "answered" if state.kind in ("hitl", "branch"):

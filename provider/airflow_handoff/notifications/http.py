@@ -15,7 +15,8 @@ from airflow_handoff.hitl.retry_after import retry_after
 from airflow_handoff.notifications.base import NotSent
 
 #: The timeout in seconds and the number of attempts for one message. Retries use exponential backoff.
-TIMEOUT, TRIES = 10.0, 3
+TIMEOUT = 10.0
+TRIES = 3
 #: The maximum retry delay in seconds, even with Retry-After, so that other recipients are not blocked.
 MAX_PAUSE = 15.0
 #: Connection extras that configure Airflow's HTTP hook. All other extras are sent as headers.
@@ -40,7 +41,8 @@ def post(
         import httpx
     except ImportError:
         raise EnvironmentUnfit("Webhooks require httpx. Run `pip install httpx`.") from None
-    url, extra = httpx.URL(_address(conn)), dict(conn.extra_dejson)
+    url = httpx.URL(_address(conn))
+    extra = dict(conn.extra_dejson)
     if parameters := {name: extra.pop(name) for name in query if name in extra}:
         url = url.copy_merge_params(parameters)
     if signature := url.params.get("sig"):
@@ -100,7 +102,8 @@ def _address(conn: Any) -> str:
     In a connection URI, the part after the host becomes the schema field. ``http`` and ``https`` are used as
     the URL scheme, and any other value as the path.
     """
-    scheme, path = conn.schema or "https", ""
+    scheme = conn.schema or "https"
+    path = ""
     if scheme not in ("http", "https"):
         scheme, path = conn.conn_type, f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
     host = conn.host or ""

@@ -33,7 +33,9 @@ if TYPE_CHECKING:
 escaped = slack.escaped  # Part of this module's public API.
 
 #: Slack's limits on a header, the number of buttons and a button's URL.
-MAX_HEADER, MAX_BUTTONS, MAX_LINK = 150, 24, 3_000
+MAX_HEADER = 150
+MAX_BUTTONS = 24
+MAX_LINK = 3_000
 #: The limit without blocks. Slack truncates at 40,000, and escaping can turn one character into five.
 MAX_MESSAGE = 8_000
 #: ``chat.update`` allows 4,000 characters of text, after escaping.
@@ -120,7 +122,8 @@ class RequestSlackMessage(RequestNotifier):
             signed=self.signed,
             base_url=self.base_url,
         )
-        signed, reached = [one for one in found if one.signed], self.reached(list(self.addresses.values()))
+        signed = [one for one in found if one.signed]
+        reached = self.reached(list(self.addresses.values()))
         for notification in found:
             if not (first := self._first_message(threads.get(notification.address, ""))):
                 continue
@@ -150,7 +153,8 @@ class RequestSlackMessage(RequestNotifier):
             text = self._fitted(notification, context, MAX_MESSAGE)
             warning = forwarding_warning(is_custom and notification.signed)
             return {"text": escaped("\n".join([text, *warning]))}
-        whole, notification = notification, notification if is_custom else notification.for_chat(MAX_TEXT)
+        whole = notification
+        notification = notification if is_custom else notification.for_chat(MAX_TEXT)
         body = self._rendered(self.text, notification, context) if is_custom else notification.body_text
         *content, links = blocks(notification, subject)
         if is_custom:

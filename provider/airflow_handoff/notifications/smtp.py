@@ -236,7 +236,8 @@ class RequestMail(RequestNotifier):
         message["Subject"] = " ".join(subject.split())
         message["To"] = letter.address
         message["Date"] = localtime()
-        domain, ti = (urlsplit(letter.page).hostname or "airflow").encode("idna").decode(), context["ti"]
+        domain = (urlsplit(letter.page).hostname or "airflow").encode("idna").decode()
+        ti = context["ti"]
         message["Message-ID"] = make_msgid(domain=domain)
         # A common reference keeps all emails about a task instance in one thread, across attempts.
         task_key = (ti.dag_id, ti.run_id, ti.task_id, ti.map_index, letter.facts.get("iteration"))

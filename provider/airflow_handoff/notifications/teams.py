@@ -45,26 +45,28 @@ class RequestTeamsMessage(RequestNotifier):
             letter = letter.for_chat(MAX_CHARS)
             if len(_card(subject, f"{letter.body_text}\n{letter.form_text}", [])) > MAX_CHARS * 3 // 4:
                 letter = letter.summarized()
-        texts, facts = (
-            [*letter.news, letter.body_text, letter.form_text, letter.omission],
-            [f"Requested by {letter.started_by}"],
-        )
+        texts = [*letter.news, letter.body_text, letter.form_text, letter.omission]
+        facts = [f"Requested by {letter.started_by}"]
         if letter.deadline and letter.is_open:
             facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
         if self.text != TEXT:
-            texts, facts = [self._rendered(self.text, letter, context)], []
+            texts = [self._rendered(self.text, letter, context)]
+            facts = []
         facts += forwarding_warning(letter.signed)
-        text, limit = "\n\n".join(filter(None, texts)), MAX_CHARS
+        text = "\n\n".join(filter(None, texts))
+        limit = MAX_CHARS
         has_options = len(letter.option_links) <= MAX_OPTIONS and not letter.omission
         links = list(letter.option_links.items()) if has_options else []
         links.append(("Review request" if letter.is_open else "View request", letter.link))
 
         def card() -> str:
-            notice = ["This text is truncated. Open the request to read all of it."] * (len(text) > limit)
+            truncated = "This text is truncated. Open the request to read all of it."
+            notice = [truncated] if len(text) > limit else []
             return _card(subject, "\n".join([cut(text, limit), *notice, *facts]), links)
 
         while len(body := card()) > MAX_CHARS and limit > 1:
-            limit, links = limit * 3 // 4, links[-1:]
+            limit = limit * 3 // 4
+            links = links[-1:]
         http.post(BaseHook.get_connection(letter.address), body.encode(), query=_URL_PARAMETERS)
 
 

@@ -63,7 +63,8 @@ class RequestWebhook(RequestNotifier):
             raise ValueError(
                 f"Connection {self.webhook_conn_id} needs a password, which is used as the signing secret."
             )
-        key, text = self._message_id(letter, context), self._rendered(self.text, letter, context)
+        key = self._message_id(letter, context)
+        text = self._rendered(self.text, letter, context)
         body = json.dumps({"id": key, **letter.facts, "title": subject, "message": text}).encode()
 
         def headers() -> dict[str, str]:

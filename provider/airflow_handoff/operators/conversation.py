@@ -135,7 +135,8 @@ class Conversation:
 
     def _ask_now(self, identity: Mapping[str, Any], question: Question) -> None:
         """Suspend the task with the next question, unless its answer was recovered."""
-        run, state = self.run, self.operator.state_of(self.run, question)
+        run = self.run
+        state = self.operator.state_of(self.run, question)
         answer = self._known_answer(state)
         if answer is None:
             self._keep(identity)
@@ -173,7 +174,8 @@ class Conversation:
 
     def announce(self) -> None:
         """Record the latest answer and send its notifications, at most once."""
-        finish, self.finish_latest = self.finish_latest, None
+        finish = self.finish_latest
+        self.finish_latest = None
         if finish is not None:
             finish()
 
@@ -256,7 +258,8 @@ def once(name: str, do: Callable[[], Any]) -> Any:
     :raises NotAsking: If called outside a ``@task.asking`` function.
     """
     conversation = _current("once")
-    done, task = conversation.done, conversation.operator
+    done = conversation.done
+    task = conversation.operator
     if name not in done:
         context = conversation.run.context
         done[name] = run_once(context, task.retries, name, lambda: to_jsonable_python(do(), fallback=str))
@@ -323,7 +326,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*kept.get("answered", ()), {**kept.get("asked", {}), **entry}]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
-        known, done = list(map(read, kept.get("known", ()))), dict(kept.get("done", {}))
+        known = list(map(read, kept.get("known", ())))
+        done = dict(kept.get("done", {}))
         return self._converse(Conversation(self, run, answered, known, finish_latest, done))
 
     def _converse(self, conversation: Conversation) -> Any:
@@ -348,7 +352,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         return run.state_for(with_overrides(self, run.arguments, overrides))
 
     def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
-        reasons, current = super()._answer_errors(run, state, answer), _CURRENT.get()
+        reasons = super()._answer_errors(run, state, answer)
+        current = _CURRENT.get()
         if reasons or current is None or current.model is None:
             return reasons
         return arguments.errors_from(modelform.validated, current.model, answer.params_input)

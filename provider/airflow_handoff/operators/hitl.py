@@ -340,10 +340,8 @@ class HITLOperator(BaseOperator):
         """Validate the literal arguments of a mapped task that are known so far."""
         params = given.get("params")
         form = arguments.form_fields(params if isinstance(params, Mapping) else {})
-        policy, policy_arguments = (
-            given.get("policy"),
-            {name: given[name] for name in FIELDS if name in given},
-        )
+        policy = given.get("policy")
+        policy_arguments = {name: given[name] for name in FIELDS if name in given}
         unknown = policy is UNKNOWN or UNKNOWN in policy_arguments.values()
         written = None if unknown else policies.written(policy, policy_arguments)
         arguments.check_literals(cls.kind, given, form, written, final=not unknown)
@@ -372,7 +370,8 @@ class HITLOperator(BaseOperator):
             AirflowProviderDeprecationWarning,
             stacklevel=4,
         )
-        self.response_timeout, self.execution_timeout = self.execution_timeout, None
+        self.response_timeout = self.execution_timeout
+        self.execution_timeout = None
 
     def resolve_template_files(self) -> None:
         """Run the checks that need other tasks. Airflow calls this once the Dag is complete."""
@@ -457,13 +456,12 @@ class HITLOperator(BaseOperator):
 
     def _show(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the attributes that notifiers, callbacks and listeners read."""
-        asked, self.current_request = state.question, state
-        self.subject, self.body, self.options, self.form = (
-            asked.subject,
-            asked.body,
-            list(asked.options),
-            asked.form,
-        )
+        asked = state.question
+        self.current_request = state
+        self.subject = asked.subject
+        self.body = asked.body
+        self.options = list(asked.options)
+        self.form = asked.form
         self.defaults = None if state.defaults is None else list(state.defaults)
         self.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
         self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
@@ -474,7 +472,8 @@ class HITLOperator(BaseOperator):
         self._follow(context, state, answer, value)
 
     def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
-        self._resumed_state, self._replayed = state, run.arguments
+        self._resumed_state = state
+        self._replayed = run.arguments
         return self.execute_complete(run.context, event, **run.extra_kwargs)
 
     def _set_form(self, params: Mapping[str, Any] | None, given: Collection[str] | None = None) -> None:
@@ -483,7 +482,8 @@ class HITLOperator(BaseOperator):
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
-        self._replayed, self._bypassed = None, False
+        self._replayed = None
+        self._bypassed = False
         return self._runner(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
@@ -879,7 +879,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
     def _check_mapped_in_dag(cls, task: MappedOperator, known: Sequence[Mapping[str, Any]]) -> None:
         super()._check_mapped_in_dag(task, known)
         for given in known:
-            options, renamed = given.get("options"), given.get("options_mapping") or {}
+            options = given.get("options")
+            renamed = given.get("options_mapping") or {}
             if options is not None and arguments.is_literal(options) and isinstance(renamed, Mapping):
                 dagchecks.branch_targets(task, [renamed.get(name, name) for name in options])
 

@@ -216,7 +216,8 @@ class ExternalRuntimeOperator(BaseOperator):
         """Convert the program's outcome into the equivalent return value or Airflow exception."""
         from airflow_handoff._airflow.supervisor.bridge import ending
 
-        report, body = ended.report, ended.body or {}
+        report = ended.report
+        body = ended.body or {}
         if report is None:
             raise ProgramFailed(ended.failure or "The program ended without a result.")
         kind = type(report).__name__
@@ -271,9 +272,11 @@ class _ResultCapture:
 
     def __init__(self, bridge: TaskBridge, context: Mapping[str, Any]) -> None:
         ti = context["ti"]
-        self._context, self._task = context, ti.task
+        self._context = context
+        self._task = ti.task
         self.bridge = bridge
-        self.emit, self.parse = bridge.emit, bridge.parse
+        self.emit = bridge.emit
+        self.parse = bridge.parse
         self.result = _NOTHING
         index = getattr(ti, "map_index", None)
         self._where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id")}
@@ -328,7 +331,8 @@ class _ResultCapture:
     def push_result(self, request_id: int = 0) -> None:
         """Push the captured value as an XCom instead of returning it from the operator."""
         if self.result is not _NOTHING:
-            result, self.result = self.result, _NOTHING
+            result = self.result
+            self.result = _NOTHING
             self._push("return_value", result, request_id)
 
 

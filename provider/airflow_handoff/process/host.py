@@ -124,7 +124,8 @@ class Host:
 
     def _adopt(self, boot: WatchdogBoot) -> None:
         boot.keep()
-        self._watchdog, self._control = boot.process, boot.control
+        self._watchdog = boot.process
+        self._control = boot.control
         self._inbox = bytearray()
         self._control.setblocking(False)
         self._selector.register(self._control, selectors.EVENT_READ, self._read_control)

@@ -68,7 +68,8 @@ class Listeners:
         :param root: The PID of the root of the tree.
         :param runtime: The PID of the process that is most likely to connect.
         """
-        self._root, self._runtime = root, runtime
+        self._root = root
+        self._runtime = runtime
 
     @property
     def timeout(self) -> float:
@@ -112,7 +113,8 @@ class Listeners:
                 self._drop(candidate)
         if len(self._accepted) < len(NAMES):
             return None
-        accepted, self._accepted = self._accepted, {}
+        accepted = self._accepted
+        self._accepted = {}
         return accepted
 
     def _verify_pending(self, root: int) -> None:

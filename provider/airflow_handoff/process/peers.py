@@ -36,7 +36,8 @@ def address(value: Any) -> Address | None:
     """
     if not isinstance(value, tuple) or len(value) < 2:
         return None
-    host, port = str(value[0]), int(value[1])
+    host = str(value[0])
+    port = int(value[1])
     if ":" in host:
         try:
             parsed = ipaddress.IPv6Address(host)
@@ -79,7 +80,9 @@ def owned_by_tree(root: int, wanted: Set[Connection]) -> set[Connection]:
 
 # -- sock_diag(7), because psutil does not report queue lengths
 
-_SOCK_DIAG, _BY_FAMILY, _REQUEST = 4, 20, 1
+_SOCK_DIAG = 4
+_BY_FAMILY = 20
+_REQUEST = 1
 #: nlmsghdr: length, type, flags, sequence, port.
 _HEADER = struct.Struct("=IHHII")
 #: inet_diag_req_v2: family, protocol, extensions, padding, states; then inet_diag_sockid with no cookie.

@@ -21,16 +21,22 @@ import time
 if False:  # the typing module is too slow to import here
     from typing import Any
 
-LAUNCH, STOP = 1, 2
-STARTED, REFUSED, EXITED, GONE = 3, 4, 5, 6
+LAUNCH = 1
+STOP = 2
+STARTED = 3
+REFUSED = 4
+EXITED = 5
+GONE = 6
 
 HOST = 0
 #: Seconds between SIGTERM and SIGKILL after the host has died.
 ORPHAN_GRACE = 0.5
 #: Seconds to wait for processes that survive SIGKILL in an uninterruptible system call.
 KILL_TIMEOUT = 5.0
-_SET_DEATH_SIGNAL, _SET_CHILD_SUBREAPER = 1, 36
-_TERM, _KILL = 15, 9
+_SET_DEATH_SIGNAL = 1
+_SET_CHILD_SUBREAPER = 36
+_TERM = 15
+_KILL = 9
 #: The runtime's process group, once it has started.
 _GROUPS: set[int] = set()
 

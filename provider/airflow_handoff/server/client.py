@@ -66,7 +66,8 @@ class AirflowClient:
         return await (run_apart(self._reply(scope, body)) if apart else self._reply(scope, body))
 
     async def _reply(self, scope: Scope, body: bytes) -> BufferedResponse:
-        requests, found = [{"type": "http.request", "body": body}], BufferedResponse(500, (), b"")
+        requests = [{"type": "http.request", "body": body}]
+        found = BufferedResponse(500, (), b"")
         complete = asyncio.Event()
 
         async def receive() -> Message:

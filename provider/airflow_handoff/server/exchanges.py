@@ -66,7 +66,8 @@ async def change(
     :param changed: Runs in a thread, so it may block.
     :param statuses: The statuses to transform. Other responses pass through.
     """
-    began, sent = datetime.now(timezone.utc), bytearray()
+    began = datetime.now(timezone.utc)
+    sent = bytearray()
 
     async def hear() -> Message:
         message = await receive()

@@ -16,7 +16,8 @@ from airflow_handoff.server.errors import ProblemResponse
 #: Allows 64 KiB of form input plus a comment, even if the client escapes characters.
 MAX_BODY_BYTES = 256 * 1024
 #: Tokens in a full bucket, and seconds until one is refilled.
-BURST, EVERY = 30, 2.0
+BURST = 30
+EVERY = 2.0
 #: Callers with a bucket; the least recent one is dropped first.
 CALLERS = 4_096
 _TOO_LARGE = f"The request body must not exceed {MAX_BODY_BYTES} bytes."

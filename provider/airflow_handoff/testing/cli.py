@@ -23,7 +23,8 @@ from airflow_handoff.testing.script import (
     UnusedAnswers,
 )
 
-FAILED, NO_ANSWER = 1, 3
+FAILED = 1
+NO_ANSWER = 3
 
 
 class Unusable(HandoffError):
@@ -184,7 +185,8 @@ def _run(
     inprocess.use_private_database(folder)
     path = Path(dag)
     if not path.is_file():
-        path, dag_id = _file_of(dag, folder_of_dags), dag
+        path = _file_of(dag, folder_of_dags)
+        dag_id = dag
     found = dag_of(path, dag_id)
     if serve:
         with served(folder, report.line) as address:

@@ -495,10 +495,8 @@ def response_of(
     state = state_of(one)
     if state is None:
         return response, ()
-    sent, review = (
-        Answer(chosen_options=answer.options, params_input=values, respondent=user),
-        _review(one, state),
-    )
+    sent = Answer(chosen_options=answer.options, params_input=values, respondent=user)
+    review = _review(one, state)
     given = review.normalized(state.question.form, sent) if review else sent
     if isinstance(given, Refused):
         return response, given.reasons

@@ -23,7 +23,8 @@ from airflow_handoff.testing.script import AskedRequest, Script
 #: Seconds between polls for an answer.
 POLL_INTERVAL = 0.5
 #: Timeouts in seconds for starting and stopping the API server.
-START_LIMIT, STOP_LIMIT = 120.0, 15.0
+START_LIMIT = 120.0
+STOP_LIMIT = 15.0
 
 
 class NotServed(HandoffError):
@@ -84,7 +85,8 @@ class HttpResponder(Responder):
 
     def __init__(self, script: Script, report: Callable[[str], None], address: str) -> None:
         super().__init__(script)
-        self.report, self.address = report, address
+        self.report = report
+        self.address = address
 
     def on_request(self, request: AskedRequest) -> None:
         """Print the request."""

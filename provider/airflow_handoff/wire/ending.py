@@ -55,7 +55,8 @@ def normalize_terminal(
     :returns: The message, its body, and a log message if the meaning changed.
     """
     if isinstance(message, SucceedTask):
-        outlets, events = message.task_outlets or [], message.outlet_events or []
+        outlets = message.task_outlets or []
+        events = message.outlet_events or []
         filled = SucceedTask(
             end_date=message.end_date,
             task_outlets=outlets,

@@ -124,7 +124,8 @@ class FrameDecoder:
             payload: bytes | bytearray = bytes(piece)
             if self._partial:
                 self._partial += piece
-                payload, self._partial = self._partial, bytearray()
+                payload = self._partial
+                self._partial = bytearray()
             if not self._length:
                 self._set_length(int.from_bytes(payload, "big"))
                 continue
@@ -164,7 +165,8 @@ class FrameDecoder:
 
 def _hint(length: int) -> str:
     """Suggest the likely cause of an oversized length."""
-    swapped, text = _byte_swapped(length), length.to_bytes(HEADER_SIZE, "big")
+    swapped = _byte_swapped(length)
+    text = length.to_bytes(HEADER_SIZE, "big")
     if swapped <= LIKELY_FRAME:
         return f" ({swapped} if read as little-endian); send the length big-endian"
     if text.isascii() and text.decode().isprintable():

@@ -204,7 +204,8 @@ class SupervisorSession:
 
     def data_to_send(self) -> list[bytes | bytearray]:
         """Return and clear the frames queued for the comm channel."""
-        data, self._outgoing = self._outgoing, []
+        data = self._outgoing
+        self._outgoing = []
         return data
 
     def break_off(self, reason: str) -> Violation:
@@ -243,7 +244,8 @@ class SupervisorSession:
             self._outgoing.clear()
 
     def _request(self, content: list[Any], offset: int) -> SupervisorEvent:
-        number, body = content[0], content[1]
+        number = content[0]
+        body = content[1]
         if self.state is State.NEW:
             raise FrameViolation(
                 "received a request before the startup details were sent", offset, in_sync=True

@@ -44,7 +44,8 @@ class Input(enum.Enum):
 
 Table = Mapping[tuple[State, Input], State]
 
-_S, _I = State, Input
+_S = State
+_I = Input
 
 #: State transitions of a supervisor session. Missing combinations are invalid.
 SUPERVISOR_TABLE: Table = {

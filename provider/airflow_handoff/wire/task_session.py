@@ -100,7 +100,8 @@ class TaskSession:
             content.append(dict(carrier))
         self._outgoing.append(encode_frame(content, self.limits.max_frame))
         self.state = after
-        number, self._next = self._next, self._next + 1
+        number = self._next
+        self._next = self._next + 1
         self._open[number] = terminal
         return number
 
@@ -125,14 +126,16 @@ class TaskSession:
 
     def data_to_send(self) -> list[bytes | bytearray]:
         """Return and clear the frames queued for the comm channel."""
-        data, self._outgoing = self._outgoing, []
+        data = self._outgoing
+        self._outgoing = []
         return data
 
     def _after(self, event: Input) -> State:
         return after(TASK_TABLE, self.state, event)
 
     def _event(self, content: list[Any], offset: int) -> TaskEvent:
-        number, body = content[0], content[1]
+        number = content[0]
+        body = content[1]
         error = content[2] if len(content) > 2 else None
         if self.state is State.NEW:
             return self._startup(body, error, offset)

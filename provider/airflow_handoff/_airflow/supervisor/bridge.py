@@ -187,7 +187,8 @@ def startup_details(
     context.setdefault("start_date", getattr(ti, "start_date", None))
     context["xcom_keys_to_clear"] = []  # the task runner has cleared them
     context.pop("upstream_map_indexes", None)
-    context["next_method"], context["next_kwargs"] = None, None
+    context["next_method"] = None
+    context["next_kwargs"] = None
     if resumed is not None:
         raw = getattr(served, "next_kwargs", None) if HAS_RAW_NEXT_KWARGS else None
         context["next_method"] = resumed[0]
@@ -264,7 +265,9 @@ class _Ending:
     """Wraps the task's supervisor channel to modify one terminal message, then removes itself."""
 
     def __init__(self, channel: Any, kind: str, change: Callable[[Any], Any]) -> None:
-        self._channel, self._kind, self._change = channel, kind, change
+        self._channel = channel
+        self._kind = kind
+        self._change = change
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._channel, name)

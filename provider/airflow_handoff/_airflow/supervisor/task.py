@@ -100,7 +100,8 @@ class TaskSupervisor(ActivitySubprocess):
         )
         self.selector.close()  # The host has its own selector.
         self._task = task
-        self._kill_tree, self._limit = kill, limit
+        self._kill_tree = kill
+        self._limit = limit
         # Use a list because setting undeclared attributes on an attrs class is slow.
         self._replies: list[Reply] = []
         self._log = _worker_log.bind()  # Bind once instead of for every line.
@@ -139,7 +140,8 @@ class TaskSupervisor(ActivitySubprocess):
 
     def clear_xcoms(self, details: Mapping[str, Any]) -> None:
         """Delete the XComs of earlier attempts, which Airflow's SDKs expect the supervisor to do."""
-        ti, context = self._task["what"], details.get("ti_context") or {}
+        ti = self._task["what"]
+        context = details.get("ti_context") or {}
         for key in context.get("xcom_keys_to_clear") or ():
             where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
             if self._xcoms is None:

@@ -59,7 +59,8 @@ class _Supervisor:
     """Sends the backend's requests, such as those for connections, to the parent process."""
 
     def __init__(self, channel: Connection) -> None:
-        self._channel, self._lock = channel, threading.Lock()
+        self._channel = channel
+        self._lock = threading.Lock()
 
     def send(self, msg: Any) -> Any:
         """Return Airflow's model of the reply, or raise its error."""
@@ -156,7 +157,8 @@ def _keep_unknown_classes() -> None:
     from airflow.sdk import serde
 
     module: Any = serde
-    is_allowed, import_class = module._match, module.import_string
+    is_allowed = module._match
+    import_class = module.import_string
 
     def import_or_keep(name: str) -> Any:
         if is_allowed(name) or name in module._extra_allowed:
@@ -164,4 +166,5 @@ def _keep_unknown_classes() -> None:
                 return import_class(name)
         return _unknown_class(name)
 
-    module._match, module.import_string = lambda name: True, import_or_keep
+    module._match = lambda name: True
+    module.import_string = import_or_keep

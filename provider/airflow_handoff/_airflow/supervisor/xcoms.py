@@ -50,7 +50,10 @@ class XComBackend:
     """
 
     def __init__(self, name: str, ti: Any, emit: Emit, keep_alive: Callable[[], bool]) -> None:
-        self._name, self._ti, self._emit, self._keep_alive = name, ti, emit, keep_alive
+        self._name = name
+        self._ti = ti
+        self._emit = emit
+        self._keep_alive = keep_alive
         self._process: tuple[int, Connection] | None = None
 
     def answer(self, request: Any, forward: Forward) -> Reply:
@@ -80,7 +83,8 @@ class XComBackend:
             return failure(message, None)
 
     def _load(self, request: Any, forward: Forward) -> Reply:
-        reply, name = forward(request), type(request).__name__
+        reply = forward(request)
+        name = type(request).__name__
         field = str(_REQUESTS[name])
         if reply.body is None or (stored := reply.body.get(field)) is None:
             return reply

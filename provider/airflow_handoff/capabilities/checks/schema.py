@@ -10,7 +10,8 @@ from airflow_handoff.capabilities.locate import Located, LocatorError, locate_sc
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION
 from airflow_handoff.capabilities.versions import release_of
 
-_KEY, _OLDEST = "supervisor_schema_version", "oldest_schema_version"
+_KEY = "supervisor_schema_version"
+_OLDEST = "oldest_schema_version"
 
 
 def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
@@ -64,7 +65,8 @@ def schema_not_located(subject: Subject) -> Iterator[Finding]:
 
 def schema_differs_from_build(subject: Subject) -> Iterator[Finding]:
     """Report a schema version that differs from the one in the build file."""
-    located, claimed = _located(subject), subject.text(_KEY)
+    located = _located(subject)
+    claimed = subject.text(_KEY)
     if isinstance(located, Located) and claimed and located.value != claimed:
         yield subject.finding(
             "schema-differs-from-build",

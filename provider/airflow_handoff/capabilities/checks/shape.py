@@ -47,7 +47,8 @@ def invalid_structure(subject: Subject) -> Iterator[Finding]:
 
 def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
     """Return the rule, the message and the fix for a validation error."""
-    value, got = error["input"], _kind(error["input"])
+    value = error["input"]
+    got = _kind(error["input"])
     match error["type"], keys:
         case _, ():
             required = ", ".join(f"`{key}:`" for key, field in _FIELDS.items() if field.is_required())
@@ -77,7 +78,9 @@ def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) 
             kind, example = _PATTERNS[error["ctx"]["pattern"]]
             message = f"expected {kind} for `{key}`, got {value[:40]!r}"
             return "malformed-version", message, f"Write `{key}: '{example}'`, with your own value."
-    key, written = keys[-1], subject.document.written.get(keys)  # YAML parses an unquoted 3.10 as 3.1.
+    # YAML parses an unquoted 3.10 as 3.1.
+    key = keys[-1]
+    written = subject.document.written.get(keys)
     quoted = written and value is not None
     write = f"Write `{key}: '{written}'`, with the quotes." if quoted else f"Write a string after `{key}:`."
     return "not-a-text", f"expected a string for `{key}`, got {got}", write

@@ -12,7 +12,8 @@ def unknown_dimension(subject: Subject) -> Iterator[Finding]:
     """Report misspelled and misplaced dimensions, and warn about those that Airflow may have added."""
     for section in SECTIONS:
         for name in map(str, subject.section(section)):
-            keys, dimension = (section, name), subject.dimensions.by_name.get(name)
+            keys = (section, name)
+            dimension = subject.dimensions.by_name.get(name)
             if dimension is not None:
                 if dimension.section != section:
                     message = f"`{name}` is not one of the {section}"

@@ -116,7 +116,9 @@ def feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, 
 
 def support_cell(claims: Claims, claim: Claim, style: Style = DETAILED) -> Cell:
     """Return the cell that shows the status of one claim."""
-    evidence, passed, failed = claims.evidence, len(claim.proof.passed), len(claim.proof.failed)
+    evidence = claims.evidence
+    passed = len(claim.proof.passed)
+    failed = len(claim.proof.failed)
     text = style.marks[claim.status]
     if style.inline_evidence and claim.status is Status.PROVEN and evidence is not None:
         shown = (_count(passed, "case"), evidence.sdk_version, evidence.supervisor_schema_version)

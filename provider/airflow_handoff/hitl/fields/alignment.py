@@ -17,7 +17,8 @@ def aligned(old: Sequence[Any], new: Sequence[Any]) -> list[Pair]:
     pairs: list[Pair] = []
     matcher = SequenceMatcher(None, [*map(to_json, old)], [*map(to_json, new)])
     for _, start, end, new_start, new_end in matcher.get_opcodes():
-        was, now = range(start, end), range(new_start, new_end)
+        was = range(start, end)
+        now = range(new_start, new_end)
         if len(was) >= len(now):
             pairs += _paired(old, was, new, now)
         else:

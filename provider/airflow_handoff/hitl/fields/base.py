@@ -171,7 +171,8 @@ class Constant(FieldType):
 class Text(FieldType):
     """A string."""
 
-    control, noun = "text", "text"
+    control = "text"
+    noun = "text"
 
     def _edit(self, value: Any, formats: Formats) -> str:
         return to_text(value)
@@ -183,7 +184,9 @@ class Text(FieldType):
 class Uuid(Text):
     """A UUID."""
 
-    control, noun, checked = "code", "a UUID", True
+    control = "code"
+    noun = "a UUID"
+    checked = True
     example_value = "123e4567-e89b-12d3-a456-426614174000"
 
     def _load(self, value: Any) -> UUID:
@@ -196,7 +199,8 @@ class Uuid(Text):
 class Choice(FieldType):
     """One of a fixed set of values."""
 
-    control, noun = "choice", "one of the choices"
+    control = "choice"
+    noun = "one of the choices"
 
     def choices(self) -> list[tuple[str, str]]:
         """Return the control value and label of each choice, except null."""

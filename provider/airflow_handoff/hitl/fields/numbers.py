@@ -88,7 +88,9 @@ def _parse_number(text: str, formats: Formats) -> Decimal:
 class Number(FieldType):
     """A JSON number. Whole input yields an ``int``, unless the current value is a ``float``."""
 
-    control, noun, checked = "number", "a number", True
+    control = "number"
+    noun = "a number"
+    checked = True
     example_value: ClassVar[Any] = "1234.56"
 
     @property
@@ -156,7 +158,8 @@ class Number(FieldType):
         if formats.locale is None or not (match := _AMBIGUOUS.fullmatch(text)):
             return
         integer_part, mark, digits = match.groups()
-        notation, limit = _notation(formats.locale), self.max_places
+        notation = _notation(formats.locale)
+        limit = self.max_places
         # The field settles it if it cannot have three decimal places, or if it shows them.
         # It also does if it is an amount with cents, or if its own value is shown with this separator.
         places = decimal_places(self.sample) if limit is None else 0
@@ -170,14 +173,17 @@ class Number(FieldType):
         if limit is None or len(fraction.rstrip("0")) <= limit > 0:
             alternative = f"{integer_part}{notation.point}{fraction}"
         else:
-            alternative = f"round it to {limit} decimal place{'s' * (limit > 1)}" if limit else "round it"
+            alternative = (
+                f"round it to {limit} decimal place{'s' if limit > 1 else ''}" if limit else "round it"
+            )
         raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits} or {alternative}")
 
 
 class Integer(Number):
     """A whole number."""
 
-    noun, example_value = "a whole number", 1234
+    noun = "a whole number"
+    example_value = 1234
 
     @property
     def max_places(self) -> int:

@@ -21,10 +21,15 @@ from airflow_handoff.hitl.fields.schema import type_of
 from airflow_handoff.hitl.text import escaped, visible
 
 #: Wider records and longer lists get their own sections.
-_MAX_COLUMNS, _MAX_NUMBERED_COLUMNS, _MAX_LIST_CHARS = 12, 30, 80
-_ANY, _NUMBER = FieldType({}), Number({})
-_BULLET, _STEP = "\N{BULLET}", "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
-_OPEN, _CLOSE = "\N{LEFT DOUBLE QUOTATION MARK}", "\N{RIGHT DOUBLE QUOTATION MARK}"
+_MAX_COLUMNS = 12
+_MAX_NUMBERED_COLUMNS = 30
+_MAX_LIST_CHARS = 80
+_ANY = FieldType({})
+_NUMBER = Number({})
+_BULLET = "\N{BULLET}"
+_STEP = "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
+_OPEN = "\N{LEFT DOUBLE QUOTATION MARK}"
+_CLOSE = "\N{RIGHT DOUBLE QUOTATION MARK}"
 _BLANKS: Mapping[type, str] = {
     str: "(empty)",
     list: "(empty list)",
@@ -82,7 +87,8 @@ def _blocks(part: _Part, formats: Formats, numbered: bool) -> Iterator[str]:
 
 
 def _children(part: _Part) -> list[_Part]:
-    kind, value = part.kind, part.value
+    kind = part.kind
+    value = part.value
     if isinstance(value, list | tuple):
         item = kind.item if isinstance(kind, ListOf) else _ANY
         return [_Part(f"#{number}", item, one) for number, one in enumerate(value, 1)]
@@ -154,7 +160,8 @@ def _numbered(rows: Sequence[_Part], formats: Formats) -> str | None:
         return None
     kind = rows[0].kind if isinstance(rows[0].kind, Record) else Record({}, members={})
     columns = labels({name: kind.member(name) for name in kind.names(names)})
-    parts, cells = [], []
+    parts = []
+    cells = []
     for number, row in enumerate(rows, 1):
         line = [_Part(label, kind.member(name), row.value.get(name)) for name, label in columns.items()]
         texts = [
@@ -211,7 +218,8 @@ def _scalar(part: _Part, formats: Formats) -> str:
 
 def _formatted(part: _Part, formats: Formats) -> str | None:
     """Format a choice, a number or a time as a form shows it. Return ``None`` for any other value."""
-    kind, value = part.kind, part.value
+    kind = part.kind
+    value = part.value
     if isinstance(kind, Choice) and str(value) in (kind.schema.get("values_display") or ()):
         return visible(kind.display(value, formats))
     if kind.checked and kind.control != "code" and type(value) in (str, int, float):

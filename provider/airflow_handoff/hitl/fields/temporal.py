@@ -62,7 +62,10 @@ def format_datetime(at: datetime, formats: Formats) -> str:
 class Date(FieldType):
     """A calendar date."""
 
-    control, noun, example_value, checked = "date", "a date", "2027-01-31", True
+    control = "date"
+    noun = "a date"
+    example_value = "2027-01-31"
+    checked = True
 
     def _load(self, value: Any) -> Any:
         return _from_iso("date", value)
@@ -80,7 +83,10 @@ class Date(FieldType):
 class Time(FieldType):
     """A time of day. An edited value keeps the UTC offset of the current value, if it has one."""
 
-    control, noun, example_value, checked = "time", "a time", "14:30:00", True
+    control = "time"
+    noun = "a time"
+    example_value = "14:30:00"
+    checked = True
 
     def hint(self, formats: Formats) -> str:
         """Name the UTC offset."""
@@ -113,7 +119,10 @@ def _offset(value: Any) -> str:
 class DateTime(FieldType):
     """An instant, edited in the user's time zone. A naive value or column stays naive."""
 
-    control, noun, example_value, checked = "datetime-local", "a date and time", "2027-01-31T14:30:00", True
+    control = "datetime-local"
+    noun = "a date and time"
+    example_value = "2027-01-31T14:30:00"
+    checked = True
 
     @property
     def _is_naive(self) -> bool:
@@ -171,7 +180,10 @@ class DateTime(FieldType):
 class Duration(FieldType):
     """A length of time, entered as ``1d 2h 30m`` or in ISO 8601."""
 
-    control, noun, example_value, checked = "duration", "a duration", "P1DT2H30M", True
+    control = "duration"
+    noun = "a duration"
+    example_value = "P1DT2H30M"
+    checked = True
 
     def hint(self, formats: Formats) -> str:
         """Show the notation."""

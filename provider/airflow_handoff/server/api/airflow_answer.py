@@ -99,7 +99,8 @@ def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
     if blanks := shown_question.blanks_after(request.path_params["map_index"]):
         return {"blanks": blanks}
     if shown is None:
-        headers, cookies = request.headers, request.cookies
+        headers = request.headers
+        cookies = request.cookies
         shown = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
     return {} if shown is None else shown_question.expectation(shown)
 

@@ -35,13 +35,15 @@ log = logging.getLogger(__name__)
 #: The cookie that stores the last error message.
 COOKIE = "handoff-refused"
 #: Its lifetime in seconds, and its size in bytes.
-MAX_AGE, MAX_BYTES = 600, 2000
+MAX_AGE = 600
+MAX_BYTES = 2000
 _SALT = "airflow-handoff.refusal"
 
 
 def fill(exchange: Exchange) -> BufferedResponse:
     """Extend a HITL detail response, or a list of them, for a browser."""
-    request, reply = exchange.request, exchange.reply
+    request = exchange.request
+    reply = exchange.reply
     from_a_page = shown_question.from_a_page(request.headers)
     content: Any = reply.json() if from_a_page or request.cookies else None
     details = content.get("hitl_details", [content]) if isinstance(content, dict) else []
@@ -116,12 +118,11 @@ def _managed_requests(details: list[Any]) -> dict[Any, OpenRequest]:
 def error_cookie(reason: str, path: str) -> str:
     """Return the ``Set-Cookie`` value that stores *reason* for *path*. An empty reason clears it."""
     signer = signing.serializer(_SALT) if reason else None
-    value, age = "", 0
+    value = ""
+    age = 0
     if signer is not None:
-        value, age = (
-            str(signer.dumps(reason.encode(errors="replace")[:MAX_BYTES].decode(errors="ignore"))),
-            MAX_AGE,
-        )
+        value = str(signer.dumps(reason.encode(errors="replace")[:MAX_BYTES].decode(errors="ignore")))
+        age = MAX_AGE
     return f"{COOKIE}={value}; Path={path}; Max-Age={age}; HttpOnly; SameSite=Strict"
 
 

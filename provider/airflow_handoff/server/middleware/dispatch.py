@@ -67,7 +67,8 @@ class HandoffMiddleware:
         elif path.startswith("/handoff/"):
             if path.rstrip("/") == "/handoff/link":
                 # Modify the server's own scope, so that the token does not appear in access logs.
-                scope[HIDDEN_QUERY], scope["query_string"] = scope.get("query_string", b""), b""
+                scope[HIDDEN_QUERY] = scope.get("query_string", b"")
+                scope["query_string"] = b""
             await self._own_api(scope, receive, send)
         elif "/api/v2/" in path:
             await self._public_api(path, scope, receive, send)
@@ -105,7 +106,8 @@ class HandoffMiddleware:
             await self.app(scope, receive, send)
 
     async def _guarded(self, scope: Scope, receive: Receive, send: Send) -> None:
-        marks, clears = self._is_on("guard_mark_success"), self._is_on("guard_partial_clears")
+        marks = self._is_on("guard_mark_success")
+        clears = self._is_on("guard_partial_clears")
         if not self._is_on("guards"):
             await self.app(scope, receive, send)
         elif guards := _load("middleware.marks"):

@@ -88,7 +88,9 @@ class _Guard:
     """
 
     def __init__(self, scope: Scope, *, marks: bool, partial_clears: bool, is_atomic: bool) -> None:
-        self.scope, self.marks, self.partial_clears = {**scope}, marks, partial_clears
+        self.scope = {**scope}
+        self.marks = marks
+        self.partial_clears = partial_clears
         self.is_atomic = is_atomic
         self._denial = ""
         self._has_marked = False
@@ -203,7 +205,8 @@ async def _without_denied_runs(
 
     Airflow would stop at the first error, and commit what it has done to that run so far.
     """
-    body, errors = await request.body(), list[dict[str, Any]]()
+    body = await request.body()
+    errors = list[dict[str, Any]]()
 
     def is_allowed(run: Any) -> bool:
         if not isinstance(run, dict) or run.get("state") != "success":

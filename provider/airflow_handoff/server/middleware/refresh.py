@@ -25,7 +25,8 @@ log = logging.getLogger(__name__)
 def refresh(exchange: Exchange) -> BufferedResponse:
     """Write the current question to the row and the response, and report unknown assignees."""
     # Airflow has checked the path's task instance against the task's token.
-    ti_id, question = exchange.request.scope["path"].rpartition("/")[2], json.loads(exchange.sent)
+    ti_id = exchange.request.scope["path"].rpartition("/")[2]
+    question = json.loads(exchange.sent)
     if (record := records.read_attempt(ti_id)) is None or not is_managed(record):
         return exchange.reply
     reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)

@@ -21,7 +21,8 @@ UNCHECKED: Counter[str] = Counter()
 
 def check_start(exchange: Exchange) -> BufferedResponse:
     """Replace the response with 409 if the task must not start, or with 503 if that is unknown."""
-    reply, path = exchange.reply, exchange.request.scope["path"]
+    reply = exchange.reply
+    path = exchange.request.scope["path"]
     context = reply.json() or {}
     # A task that resumes passed the check when it started, and its external job may be running.
     if context.get("next_method"):

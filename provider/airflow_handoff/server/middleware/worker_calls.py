@@ -81,7 +81,8 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
 
 def serve_read(exchange: Exchange) -> BufferedResponse:
     """Return a virtual XCom. A stored XCom with its key is ignored, because users can write XComs."""
-    reply, key = exchange.reply, _key(exchange)
+    reply = exchange.reply
+    key = _key(exchange)
     if reply.status != 200 and not _is_missing_xcom(reply):
         return reply
     try:

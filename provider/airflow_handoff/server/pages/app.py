@@ -78,7 +78,8 @@ async def _found(task_key: TaskKey, user: Any) -> OpenRequest:
 
 
 def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **rest: Any) -> Response:
-    navigation, mark = lists.navigation(request), forms.mark(f"user:{user.get_id()}")
+    navigation = lists.navigation(request)
+    mark = forms.mark(f"user:{user.get_id()}")
     action = "&".join(filter(None, (page_of(request, asked.record), navigation.get("list"))))
     formats = formats_of(request)
     page = view.build(asked, user, formats, action=action, mark=mark, navigation=navigation, **rest)

@@ -13,7 +13,9 @@ from airflow_handoff.hitl.files import MB, File
 from airflow_handoff.hitl.text import visible
 from airflow_handoff.server.services import files
 
-_IMAGE_BYTES, _TEXT_LINES, _TEXT_CHARS = 2 * MB, 200, 40_000
+_IMAGE_BYTES = 2 * MB
+_TEXT_LINES = 200
+_TEXT_CHARS = 40_000
 _IMAGES = {
     "png": rb"\x89PNG\r\n\x1a\n",
     "jpeg": rb"\xff\xd8\xff",
@@ -44,7 +46,8 @@ def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Pre
     """Yield each attachment, with a preview if it is an image or text."""
     budget = _IMAGE_BYTES
     for file in attachments:
-        data, found = files.read(record, file), Preview(file, visible(file.name))
+        data = files.read(record, file)
+        found = Preview(file, visible(file.name))
         kind = next(
             (kind for kind, start in _IMAGES.items() if re.match(start, data or b"", re.DOTALL)), None
         )

@@ -34,11 +34,13 @@ from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
 #: The maximum size of a batch, and the number of answers that are processed concurrently.
-MAX_BATCH, _CONCURRENCY = 200, 8
+MAX_BATCH = 200
+_CONCURRENCY = 8
 #: Longer error messages are truncated.
 _MAX_REASON = 240
 #: The longest body that the inbox displays, as visible text and as Markdown source.
-MAX_BODY, MAX_SOURCE = 240, 2_000
+MAX_BODY = 240
+MAX_SOURCE = 2_000
 #: The number of failed requests listed in the summary, which has to fit in a URL.
 _MAX_LISTED = 20
 
@@ -72,9 +74,11 @@ class Summary(NamedTuple):
         saved = [one for one in results if one.saved]
         errors = [*self.errors, *(one.text for one in results if not (one.saved or one.page))]
         skipped = [*self.skipped, *((one.text, one.page) for one in results if one.page)]
-        total, errors = len(errors) + len(skipped), errors[:_MAX_LISTED]
+        total = len(errors) + len(skipped)
+        errors = errors[:_MAX_LISTED]
         skipped = skipped[: _MAX_LISTED - len(errors)]
-        votes, unlisted = sum(bool(one.text) for one in saved), total - len(errors) - len(skipped)
+        votes = sum(bool(one.text) for one in saved)
+        unlisted = total - len(errors) - len(skipped)
         return Summary(
             self.option,
             self.saved + len(saved),
@@ -162,9 +166,11 @@ async def answer(
     sent: forms.Sent, user: Any, airflow: AirflowClient, url_of: Callable[[OpenRequest], str]
 ) -> dict[str, Result]:
     """Answer the selected requests, and return the result of each. A failure affects only its own request."""
-    arrived_at, since = datetime.now(timezone.utc), time.monotonic()
+    arrived_at = datetime.now(timezone.utc)
+    since = time.monotonic()
     selected = list(dict.fromkeys(sent.getlist("request")))
-    option, comment = sent.get("option", ""), sent.get("comment", "").strip()
+    option = sent.get("option", "")
+    comment = sent.get("comment", "").strip()
     if not selected or not option:
         raise ApiError(400, "Select at least one request and choose an answer.")
     if len(selected) > MAX_BATCH:

@@ -38,7 +38,8 @@ class Stored(NamedTuple):
 
 def stored(request: OpenRequest) -> Stored:
     """Return the files of a pending request from its state, and those of a closed one from the audit log."""
-    state, row = request.state, request.record.row
+    state = request.state
+    row = request.record.row
     if state is None:
         snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
         if snapshot is None:
@@ -53,7 +54,9 @@ def stored(request: OpenRequest) -> Stored:
 
 def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: bool) -> dict[str, Any]:
     """Return the HTML of each part, apart from a table under review."""
-    state, row, form = request.state, request.record.row, request.question.form
+    state = request.state
+    row = request.record.row
+    form = request.question.form
     if row is None:
         return {}
     is_pending = status.kind == "pending"
@@ -124,9 +127,12 @@ def _calculated_columns(
     """Return the calculated cells of each editable list, by field and label, so that it is shown once."""
     if shown.value is None or shown.is_outdated or set(shown.edited) <= set(shown.in_form):
         return {}
-    value, types, found = json.loads(shown.value), json.loads(shown.types).get("properties", {}), {}
+    value = json.loads(shown.value)
+    types = json.loads(shown.types).get("properties", {})
+    found = {}
     for key in shown.edited:
-        name, kind = field_name(key), type_of(types.get(key))
+        name = field_name(key)
+        kind = type_of(types.get(key))
         if not (isinstance(kind, ListOf) and isinstance(kind.item, Record) and None not in value[key]):
             continue
         columns = {column: one for column, one in kind.item.members.items() if one.schema.get("readOnly")}

@@ -25,12 +25,14 @@ from airflow_handoff.hitl.text import cut, visible
 from airflow_handoff.hitl.values import input_errors
 
 #: A list with more rows than the first limit is edited as JSON if it is too large to be an answer.
-_FEW_ROWS, MAX_ROWS = 200, 1_000
+_FEW_ROWS = 200
+MAX_ROWS = 1_000
 #: Strings that may be longer than this get a text area.
 _LONG_TEXT = 200
 #: A long run of text without a symbol for a hidden character.
 _ORDINARY_TEXT = re.compile(r"([^][␣⇥↵]{12})[^][␣⇥↵]{8,}([^][␣⇥↵]{12})")
-_DATE, _TIME = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d(:\d\d)?"
+_DATE = r"\d{4}-\d\d-\d\d"
+_TIME = r"\d\d:\d\d(:\d\d)?"
 _PICKERS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
 
 
@@ -366,7 +368,8 @@ class Table(Control):
         for was, now in aligned(old.current or (), self.current or ()):
             if was is None:
                 continue
-            before, row = old.rows[was], None if now is None else self.rows[now]
+            before = old.rows[was]
+            row = None if now is None else self.rows[now]
             if before.id not in old.removed:
                 yield from (
                     row.take_over(before)
@@ -438,10 +441,12 @@ class Form:
     def __init__(
         self, fields: Mapping[str, FormField], formats: Formats, sent: QueryParams | None = None
     ) -> None:
-        self.fields, self.formats = fields, formats
+        self.fields = fields
+        self.formats = formats
         self.controls: dict[str, Control] = {}
         for index, (name, spec) in enumerate(fields.items()):
-            kind, value = field_type(spec), spec.value if spec.has_default else UNSET
+            kind = field_type(spec)
+            value = spec.value if spec.has_default else UNSET
             control = create(f"field-{index}", kind.label(name), kind, value, True, formats)
             if isinstance(control, Group | Table) and control.id in (sent or ()):
                 # A page from an earlier version edits this field as JSON.

@@ -29,7 +29,9 @@ class Made(NamedTuple):
 
 def of(entered: Entered, user: Respondent) -> dict[str, Any]:
     """Return them for the page. An approver who is asked again must see those of the others first."""
-    state, formats, review = entered.request.state, entered.form.formats, entered.review
+    state = entered.request.state
+    formats = entered.form.formats
+    review = entered.review
     if state is None:
         return {"corrections": [], "marked": set()}
     found = [
@@ -53,7 +55,8 @@ def _grouped(review: Review, corrections: list[Correction], formats: Formats) ->
         groups[one.by or "", one.column, change.after].append((one, change))
     found = []
     for (by, column, after), members in groups.items():
-        first, rows = members[0][0], bulk.count(len(members))
+        first = members[0][0]
+        rows = bulk.count(len(members))
         if column is not None:
             heading = f"set {review.labels[column]} to {after} in {rows}"
         elif first.action == "excluded":

@@ -22,7 +22,8 @@ def file_for(request: OpenRequest, sent: forms.Sent) -> Response | None:
 
     Return ``None`` if a filter is invalid, which the page must show instead.
     """
-    request, wanted = request.once_counted(), sent["download"]
+    request = request.once_counted()
+    wanted = sent["download"]
     stored = content.stored(request)
     if wanted in download.FORMATS:
         rows, unsent = _rows(request, stored, sent)

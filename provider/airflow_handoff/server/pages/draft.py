@@ -107,7 +107,8 @@ class Draft:
         """Return the draft that turns one patch into another."""
         draft = cls()
         for change in review.changes(current, wanted):
-            key, column = change.key, change.column
+            key = change.key
+            column = change.column
             if column is None and key in wanted.excluded:
                 draft.exclude(key, current, wanted.excluded[key])
             elif column is None:
@@ -232,7 +233,8 @@ class Draft:
         self, review: Review, current: Patch, formats: Formats
     ) -> tuple[Patch, dict[tuple[str, str], str]]:
         """Return the patch with the valid changes, and the error of each invalid cell by key and column."""
-        changes, errors = {key: dict(row) for key, row in current.changes.items()}, {}
+        changes = {key: dict(row) for key, row in current.changes.items()}
+        errors = {}
         for key, row in self.cells.items():
             for column, (_, texts) in row.items():
                 control = cell(review, key, column, review.row(key, current).get(column), formats)

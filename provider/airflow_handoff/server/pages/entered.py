@@ -90,7 +90,9 @@ class Entered:
 
         :param is_trusted: Whether the draft was signed, so that it can only have cells that are editable.
         """
-        request, formats, seen = self.request, self.form.formats, _seen(self.request, sent)
+        request = self.request
+        formats = self.form.formats
+        seen = _seen(self.request, sent)
         self.sent = sent
         self.draft = draft
         self.is_kept = seen is not None
@@ -107,11 +109,13 @@ class Entered:
 
     def saved(self, owner: str) -> Saved | None:
         """Return the changes for the browser to keep. Only a request with rows has any."""
-        request, form = self.request, self.form
+        request = self.request
+        form = self.form
         has_list = any(isinstance(control, Table) for control in form.controls.values())
         if self.table is None and not (has_list and request.state and request.state.result):
             return None
-        untouched, inputs = _by_name(Form(form.fields, form.formats).inputs()), _by_name(form.inputs())
+        untouched = _by_name(Form(form.fields, form.formats).inputs())
+        inputs = _by_name(form.inputs())
         edited = (name for name in {**untouched, **inputs} if untouched.get(name) != inputs.get(name))
         return Saved(
             owner=owner,
@@ -151,7 +155,8 @@ class Entered:
 
     def cell_errors(self) -> list[str]:
         """Return the errors in the draft, each with its row and column."""
-        review, errors = self.review, self.applied[1].items()
+        review = self.review
+        errors = self.applied[1].items()
         return (
             [f"{review.name(key)}, {review.labels[name]}: {text}" for (key, name), text in errors]
             if review
@@ -199,7 +204,9 @@ def _fields(request: OpenRequest, question: Question) -> Mapping[str, FormField]
 
 def _seen(request: OpenRequest, sent: forms.Sent) -> Question | None:
     """Return the question that a form was rendered for, if at most corrections have changed it since."""
-    state, question, digest = request.state, request.question, request.digest
+    state = request.state
+    question = request.question
+    digest = request.digest
     for vote in reversed((*state.earlier, *state.votes) if state else ()):
         if state and vote.changed and digest != sent.get("digest"):
             question = question.filled_in({name: old for name, (old, _) in vote.changed.items()})

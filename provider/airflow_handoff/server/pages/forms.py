@@ -50,7 +50,9 @@ async def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenReques
     The task clears the vote from the HITL row before it stores its new state, so the form is outdated in
     between. The wait holds no thread, because the task's calls to the API server need one.
     """
-    give_up, state, record = time.monotonic() + seconds, asked.state, asked.record
+    give_up = time.monotonic() + seconds
+    state = asked.state
+    record = asked.record
     is_rewritten = record.row and record.queued_at and record.row.created_at >= record.queued_at
     may_change = is_rewritten and state and state.policy and state.question.form
     while may_change and asked.status is RequestStatus.BUSY and time.monotonic() < give_up:

@@ -19,7 +19,8 @@ from airflow_handoff.server.pages.table.selection import Selection
 
 PAGE_ROWS = 100
 #: The controls of one page and the text in them, which must fit the limit for a request body.
-_PAGE_CONTROLS, _PAGE_BYTES = 1_000, 32 * 1024
+_PAGE_CONTROLS = 1_000
+_PAGE_BYTES = 32 * 1024
 
 
 class Cell(NamedTuple):
@@ -128,7 +129,8 @@ class Grid:
     @functools.cached_property
     def excluded(self) -> list[int]:
         """The matches that are excluded."""
-        keys, excluded = self.index.keys, self.patch.excluded
+        keys = self.index.keys
+        excluded = self.patch.excluded
         return [position for position in self.selection.matches if keys[position] in excluded]
 
     @functools.cached_property
@@ -176,7 +178,8 @@ class Grid:
         return next((count for count in fitting if sum(sizes[-count:]) <= _PAGE_BYTES), 1)
 
     def _line(self, number: int, key: str) -> Line:
-        review, row = self.review, self.review.row(key, self.patch)
+        review = self.review
+        row = self.review.row(key, self.patch)
         checkbox = None
         if not self.read_only and review.can_exclude(key):
             checkbox = f"x-{number}"
@@ -203,14 +206,16 @@ class Grid:
         )
 
     def _cells(self, line: int, key: str) -> Iterator[Cell]:
-        review, row = self.review, self.review.row(key, self.current)
+        review = self.review
+        row = self.review.row(key, self.current)
         edits = self.draft.cells.get(key, {})
         history = [
             one for one in ((review.before or {}).get(key), review.proposed.get(key)) if one is not None
         ]
         budget = _PAGE_BYTES
         for number, name in enumerate(self.columns):
-            value, control = row.get(name), None
+            value = row.get(name)
+            control = None
             if name in self.editable and is_editable(review, key, name) and values.size(value) <= budget:
                 budget -= values.size(value)
                 control = self._control(key, name, value, f"c-{line}-{number}")

@@ -39,7 +39,8 @@ def rows(request: Request, attempts: Sequence[Attempt], names: users.Names) -> I
     """Yield the rows of the history list."""
     outcomes = outcomes_of([one.request for one in attempts if one.request])
     for attempt in attempts:
-        row, task_key = _summary(attempt, names) | {"notes": list(_notes(attempt, names))}, attempt.task_key
+        row = _summary(attempt, names) | {"notes": list(_notes(attempt, names))}
+        task_key = attempt.task_key
         if (current := attempt.request) and current.record.row:
             yield row | {
                 "subject": current.record.row.subject,

@@ -45,7 +45,8 @@ _GONE = "The request in this link has been answered or replaced, or its Dag run 
 #: Cached because the key may come from a command, which anonymous requests must not trigger repeatedly.
 _keys = functools.cache(signing.link_keys)
 #: Rate limits for invalid tokens per client address, and for answers per link.
-_INVALID_TOKENS, _ANSWERS = Rate(), Rate()
+_INVALID_TOKENS = Rate()
+_ANSWERS = Rate()
 
 
 def _slow_down(rate: Rate, caller: str) -> None:
@@ -87,14 +88,16 @@ class Opened:
 
     def options(self, request: OpenRequest) -> tuple[str, ...] | None:
         """Return the options that the link is limited to. An Approve link also allows Reject."""
-        option, state = self.claim.option, request.state
+        option = self.claim.option
+        state = request.state
         if option == APPROVE and state is not None and state.kind == "approval":
             return APPROVE, REJECT
         return None if option is None else (option,)
 
     def is_used(self, request: OpenRequest) -> bool:
         """Return whether its user has voted through a link since this one was sent."""
-        state, made_at = request.once_counted().state, self.claim.made_at
+        state = request.once_counted().state
+        made_at = self.claim.made_at
         if state is None:
             return False
         user = respondent(self.person, state.question.assigned_users)
@@ -289,7 +292,8 @@ async def answer_link(request: Request) -> Response:
         given = await run_in_threadpool(_submission, link, sent, asked)
         await AnswerService.configured().answer(asked.task_key, replace(given, expected=expected))
     except ApiError as error:
-        again, shown = await run_in_threadpool(_asked_with, link, sent), {"sent": sent, "error": error}
+        again = await run_in_threadpool(_asked_with, link, sent)
+        shown = {"sent": sent, "error": error}
         return await run_in_threadpool(_page, request, again, link, error.status, **shown)
     return await run_in_threadpool(_confirm, request, link, asked, given.chosen_options)
 

@@ -126,8 +126,10 @@ def show_history(request: Request, user: User) -> Response:
 
 def history_query(request: Request) -> ListQuery:
     """Parse the history's query string. Without a first day, it covers the last :data:`_HISTORY_DAYS`."""
-    given, zone = request.query_params, formats_of(request).zone
-    query, until = _read(given, view="history", zone=zone), given.get("until", "")
+    given = request.query_params
+    zone = formats_of(request).zone
+    query = _read(given, view="history", zone=zone)
+    until = given.get("until", "")
     recent = datetime.now(zone).date() - timedelta(days=_HISTORY_DAYS)
     return replace(query, since=given.get("since", "" if query.run_id or until else str(recent)), until=until)
 
@@ -135,10 +137,8 @@ def history_query(request: Request) -> ListQuery:
 @router.get("/next")
 def show_next(request: Request, user: User, sent: str = "") -> Response:
     """Redirect to the request at a position in a list, or to the list if there are no more."""
-    asked, more = (
-        _read(QueryParams(request.query_params.get("list", ""))),
-        f"&{urlencode({'sent': sent})}" if sent else "",
-    )
+    asked = _read(QueryParams(request.query_params.get("list", "")))
+    more = f"&{urlencode({'sent': sent})}" if sent else ""
     found = _found(user, replace(asked, per_page=1)).requests
     if not found:
         return RedirectResponse(f"{home(request)}/inbox?{asked.encode(per_page=25, page=1)}{more}", 303)
@@ -210,15 +210,19 @@ def _closed(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
 
 
 def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
-    found, first = _found(user, query), query.offset + 1
-    selectable, formats = query.view != "asked", formats_of(request)
+    found = _found(user, query)
+    first = query.offset + 1
+    selectable = query.view != "asked"
+    formats = formats_of(request)
     outcomes = {} if selectable else outcomes_of(found.requests)
     abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
     out_of_reach = quorum.warnings(found.requests)
-    rows, viewer = [], Viewer(user)
+    rows = []
+    viewer = Viewer(user)
     shown = {one.record.dag_id for one in found.requests if selectable}
     viewer.assume_permission(permitted_dags(user, shown, inbox.READ, inbox.ANSWER))
-    names, requesters = users.Names(user), requesters_of(found.requests)
+    names = users.Names(user)
+    requesters = requesters_of(found.requests)
     for index, one in enumerate(found.requests):
         row = _row(one.once_counted(), formats, abandoned[index], names)
         row |= {"url": page_of(request, one.record), "requester": names[requesters[index]]}
@@ -239,7 +243,8 @@ def _batch_of(user: Any) -> str:
 
 
 def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.Names) -> dict[str, Any]:
-    status, state = status_of(request, names), request.state
+    status = status_of(request, names)
+    state = request.state
     row = {
         "subject": request.question.subject,
         "task_key": request.task_key,
@@ -258,15 +263,18 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
 
 def _preview(request: OpenRequest, formats: Formats) -> str:
     question = request.question
-    state, result = request.state, request.state.result if request.state else None
+    state = request.state
+    result = request.state.result if request.state else None
     # After a correction, a body still has the original values.
     is_outdated = state is not None and result is None and authors.described(state)
     if state is not None and state.files:
-        parts, number = [counts(state.table)] if state.table else [], len(state.attachments)
-        parts += [f"{number} attachment{'s' * (number > 1)}"] if number else []
+        parts = [counts(state.table)] if state.table else []
+        number = len(state.attachments)
+        parts += [f"{number} attachment{'s' if number > 1 else ''}"] if number else []
         text = f"{description(state)}\n\n{rendered(result, formats) if result else ''}"
     else:
-        parts, text = [], request.content(formats)
+        parts = []
+        text = request.content(formats)
     parts += [] if is_outdated else [preview(text[: batch.MAX_SOURCE])]
     shown = editing_fields(state) if state and result and not result.is_outdated else ()
     for name, field in question.form.items():
@@ -277,7 +285,8 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
 
 
 def _selection(request: OpenRequest, viewer: Viewer, formats: Formats) -> dict[str, Any]:
-    denied, reason = obstacle(request, viewer), batch.needs_review(request)
+    denied = obstacle(request, viewer)
+    reason = batch.needs_review(request)
     return {
         "selection": batch.pack(request),
         "needs_review": reason,
@@ -302,14 +311,16 @@ def _answer(request: OpenRequest, outcome: Outcome | None, names: users.Names) -
 @router.post("/inbox")
 async def answer_many(request: Request, user: User, airflow: Client) -> Response:
     """Answer the selected requests, then redirect so that a reload does not submit them again."""
-    sent, query = await forms.sent_by(request), _read(request.query_params)
+    sent = await forms.sent_by(request)
+    query = _read(request.query_params)
     forms.check_mark(sent, _batch_of(user))
     results = await batch.answer(
         sent, user, airflow, lambda one: f"{page_of(request, one.record)}&{query.at(1)}"
     )
     earlier = forms.unsealed(sent.get("results", ""), _batch_of(user)) or [sent["option"]]
     summary = batch.Summary(*earlier).plus([one for one in results.values() if not one.is_delayed])
-    url, sealed = f"{home(request)}/inbox?{query.encode()}", forms.sealed(summary, _batch_of(user))
+    url = f"{home(request)}/inbox?{query.encode()}"
+    sealed = forms.sealed(summary, _batch_of(user))
     if not (delayed := [packed for packed, one in results.items() if one.is_delayed]):
         return RedirectResponse(f"{url}&results={sealed}", 303)
     fields = [(name, sent.get(name, "")) for name in ("mark", "option", "comment")]

@@ -60,7 +60,8 @@ def days(first: str, last: str, zone: tzinfo) -> tuple[datetime | None, datetime
         except (ValueError, OverflowError):
             raise ApiError(400, f"Expected a date such as 2027-01-31, got “{text[:40]}”.") from None
 
-    start, end = at(first, time.min), at(last, time.max)
+    start = at(first, time.min)
+    end = at(last, time.max)
     if start and end and end < start:
         raise ApiError(400, "The last day must not be before the first day.")
     return start, end

@@ -51,7 +51,7 @@ def _delegate(user: Any, sent: forms.Sent) -> str:
     if until is None or until <= datetime.now(timezone.utc):
         raise ApiError(400, "Enter a last day that is today or later.")
     made, pending = delegations.delegate(user, None, users.resolve(receiver), until, start)
-    text = f"It applies to {pending} pending request{'s' * (pending != 1)}." if pending else ""
+    text = f"It applies to {pending} pending request{'s' if pending != 1 else ''}." if pending else ""
     if not delegations.can_verify_user(made.receiver):
         text += " Airflow cannot verify this username, so check its spelling."
     return forms.notice(user, f"Delegation to {made.receiver} saved.", text)

@@ -77,14 +77,17 @@ def earlier(request: OpenRequest, user: Any, formats: Formats, at: datetime | No
 
 def in_words(record: RequestRecord, recipient: Respondent) -> list[str]:
     """Describe the earlier requests for an email."""
-    lines, account, now = [], find_account(recipient), datetime.now(timezone.utc)
+    lines = []
+    account = find_account(recipient)
+    now = datetime.now(timezone.utc)
     names = Names(account)
     for stage in earlier(OpenRequest(record, None), account, ENGLISH, now).shown if account else ():
         lines.append(f"{cut(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
         if changes := [str(change) for entry in stage.entries for change in entry.changes]:
             shown = changes[:_MAX_CHANGES] if _is_in_messages(stage.task_key) else []
             lines += [f"Changed: {cut(one, 200)}" for one in shown]
-            lines += [f"Changes not shown here: {len(changes) - len(shown):,}"] * (shown != changes)
+            if shown != changes:
+                lines.append(f"Changes not shown here: {len(changes) - len(shown):,}")
         for entry in stage.entries[-MAX_STAGES:]:
             if entry.comment and not entry.is_void and entry.action != timeline.INVALID:
                 lines.append(f"Comment by {names[entry.user]}: {cut(entry.comment, 300)}")
@@ -105,8 +108,11 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
 
     Indexes move if a task expands over results and an earlier item has none, as after a rejection.
     """
-    task_id, index = record.task_id, record.map_index
-    found, graph, nodes = {task_id: index}, None, {}
+    task_id = record.task_id
+    index = record.map_index
+    found = {task_id: index}
+    graph = None
+    nodes = {}
     with contextlib.suppress(approval_keys.DagVersionNotFound, UnreadableDag):
         graph = approval_keys.read_graph(record.dag_id, record.dag_version_id)
         nodes = graph.nodes if graph else {}

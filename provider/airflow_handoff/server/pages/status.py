@@ -55,7 +55,9 @@ def verb(options: Sequence[str]) -> str:
 
 def status_of(request: OpenRequest, names: Names | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
-    row, status, names = request.record.row, request.status, Names() if names is None else names
+    row = request.record.row
+    status = request.status
+    names = Names() if names is None else names
     if row is None and status is RequestStatus.OVER:
         outcome = outcomes_of([request]).get(request.record.ti_id, {}).get("outcome", "")
         if outcome.endswith("_by_rule"):
@@ -108,7 +110,8 @@ def decided_status(outcome: Outcome | None, last_answer: Status, names: Names) -
         return Status("closed", _SUPERSEDED)
     if outcome["outcome"] == "rejected":
         return Status("rejected", "Rejected because the quorum was not reached")
-    votes, voters = map(Vote.model_validate, outcome.get("votes") or ()), outcome.get("voters") or ()
+    votes = map(Vote.model_validate, outcome.get("votes") or ())
+    voters = outcome.get("voters") or ()
     approvers = [
         names.acting(vote.respondent.name, vote.on_behalf_of.name if vote.on_behalf_of else None)
         for vote in votes
@@ -120,7 +123,8 @@ def decided_status(outcome: Outcome | None, last_answer: Status, names: Names) -
 
 
 def _waiting_for(request: OpenRequest, display_names: Names) -> str:
-    state, now = request.state, datetime.now(timezone.utc)
+    state = request.state
+    now = datetime.now(timezone.utc)
     if state is None:
         names = [user.name for user in request.question.assigned_users]
         return f"Waiting for {_names(names, 'or', display_names)}"
@@ -150,7 +154,8 @@ def why_closed(request: OpenRequest) -> str:
         return withdrawn
     outcome = outcomes_of([request]).get(request.record.ti_id)
     if outcome is None:
-        limit, ended = request.run_deadline, request.record.updated_at
+        limit = request.run_deadline
+        ended = request.record.updated_at
         if request.record.state == "skipped" and limit and ended and limit <= ended:
             return "This request is no longer open because its Dag run timed out."
         return quorum.why_not_opened(request) or over(request)

@@ -14,7 +14,8 @@ from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 def of(entered: Entered, user: Respondent) -> dict[str, Any]:
     """Return the content of the summary."""
-    state, form = entered.request.state, entered.form
+    state = entered.request.state
+    form = entered.form
     fields = display.changes(form.fields, display.defaults(form.fields), entered.values, form.formats)
     table = _table(entered, entered.table) if entered.table else {}
     is_changed = bool(
@@ -35,7 +36,8 @@ def of(entered: Entered, user: Respondent) -> dict[str, Any]:
 
 def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
     """Describe the user's changes to the rows and the sums, and add the inputs for reasons to the draft."""
-    patch, formats = entered.applied[0], entered.form.formats
+    patch = entered.applied[0]
+    formats = entered.form.formats
     requested, before, after = (Rows(table, one) for one in (Patch(), entered.current, patch))
     groups, rows = changes.between(entered.current, after, formats)
     found: dict[str, Any] = {

@@ -232,14 +232,17 @@ def _pop_match(entries: list[Entry], line: LogEntry[kinds.Answer]) -> Entry | No
 
 def _visible_answers(request: OpenRequest, compare: Compare) -> list[Entry]:
     """Return the answers in the request's state and in its HITL row."""
-    state, row, entries = request.state, request.record.row, list[Entry]()
+    state = request.state
+    row = request.record.row
+    entries = list[Entry]()
     if state is not None:
         entries += _stored_votes({"earlier": state.earlier, "votes": state.votes}, compare)
         for invalid in state.refused:
             name = invalid.respondent.name if invalid.respondent else "A user"
             entries.append(Entry(invalid.at, name, INVALID, " ".join(invalid.reasons)))
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
-        before, comment = display.defaults(request.question.form), comment_in(row.params_input)
+        before = display.defaults(request.question.form)
+        comment = comment_in(row.params_input)
         changed = {name: (before[name], value) for name, value in row.params_input.items() if name in before}
         found = [] if REJECT in row.chosen_options else compare(changed)
         name = (row.responded_by or {}).get("name") or "The timeout default"
@@ -294,7 +297,8 @@ def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, f
 
     def compare(changed: Mapping[str, Any]) -> list[display.Change]:
         before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
-        old, new = Patch.of(before), Patch.of(after)
+        old = Patch.of(before)
+        new = Patch.of(after)
         others = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
         found = display.changes(form, others, after, formats, redact)
         review = read() if old != new else None

@@ -11,7 +11,8 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.respondents import unknown_users
 
-_MAX_LISTED, _MAX_SUGGESTED = 500, 5
+_MAX_LISTED = 500
+_MAX_SUGGESTED = 5
 
 
 class Names(dict[str, str]):

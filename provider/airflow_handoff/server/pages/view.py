@@ -75,7 +75,8 @@ def build(
     page["counting"] = request.vote_being_counted is not None
     request = _as_seen_by(request, user)
     names = page["names"] = users.Names(None if isinstance(user, SignedUser) else user)
-    row, status = request.record.row, status_of(request, names)
+    row = request.record.row
+    status = status_of(request, names)
     page |= {"request": request, "requester": names[requester(request)], "status": status}
     login = None if isinstance(user, SignedUser) else user
     page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
@@ -109,7 +110,8 @@ def outcome(
     **page: Any,
 ) -> dict[str, Any]:
     """Like :func:`build`, but with only the status, for a link that has ended."""
-    request, names = _as_seen_by(request, user), users.Names()
+    request = _as_seen_by(request, user)
+    names = users.Names()
     status = status_of(request, names)
     page |= {"request": request, "names": names, "status": status}
     page |= _feedback(page, user, sent, error, keeps_input=False)
@@ -163,7 +165,8 @@ def _error_notice(
 ) -> dict[str, Any]:
     """Explain an error. If the form of an answer is no longer shown, repeat what the user has entered."""
     # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
-    by, reason = error.facts.get("answered_by"), error.detail
+    by = error.facts.get("answered_by")
+    reason = error.detail
     if by:
         reason = f"This request has already been answered by {names[by]}."
     elif sent and sent.get("ti_id") != request.record.ti_id and not keeps_input:
@@ -183,7 +186,8 @@ def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:
 
 def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[str, Any]:
     """Show why the task refused the user's last answer, and restore the input from the audit log."""
-    state, me = request.state, respondent(user, request.question.assigned_users)
+    state = request.state
+    me = respondent(user, request.question.assigned_users)
     own = [
         one for one in (state.refused if state else ()) if one.respondent and one.respondent.is_same_as(me)
     ]
@@ -193,7 +197,8 @@ def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[st
     last = next((one.details for one in reversed(logged) if me.is_same_as(audit.respondent_of(one))), None)
     if last is None or last.digest != request.digest:  # The question has changed since.
         return {}
-    form, values = entered.form, display.defaults(request.question.form) | (last.params_input or {})
+    form = entered.form
+    values = display.defaults(request.question.form) | (last.params_input or {})
     if entered.review:
         entered.draft = Draft.between(entered.review, entered.current, Patch.of(values), form.formats)
     for name, value in values.items():
@@ -205,11 +210,14 @@ def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[st
 
 
 def _pending(request: OpenRequest, user: Any, only: Sequence[str] | None) -> dict[str, Any]:
-    question, row, now = request.question, request.record.row, datetime.now(timezone.utc)
+    question = request.question
+    row = request.record.row
+    now = datetime.now(timezone.utc)
     offered = tuple(option for option in question.options if only is None or option in only)
     pick = "checkbox" if question.multiple and only is None else "radio"
     disabled = obstacle(request, Viewer(user))
-    newer, state = superseding.warning(request), request.state
+    newer = superseding.warning(request)
+    state = request.state
     defaults = state.defaults if state else row and row.defaults
     return {
         "newer": newer,
@@ -234,7 +242,9 @@ def _comment_need(request: OpenRequest) -> str:
 
 
 def _at_deadline(request: OpenRequest) -> str:
-    state, row, deadline = request.state, request.record.row, request.deadline
+    state = request.state
+    row = request.record.row
+    deadline = request.deadline
     if state is not None:
         return deadlines.consequence(state, deadline)
     is_own = deadline is not None and deadline == request.record.times_out_at
@@ -342,7 +352,8 @@ def _input_notice(entered: Entered, error: ApiError | None) -> dict[str, Any]:
 
 
 def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, str]]:
-    state, now = request.state, datetime.now(timezone.utc)
+    state = request.state
+    now = datetime.now(timezone.utc)
     assignees = open_to(state, now) if state else request.question.assigned_users
     shown = ", ".join(names[user.name] for user in assignees)
     yield "Assignees", shown or "Any user with permission on the Dag"
@@ -363,7 +374,8 @@ def template(page: dict[str, Any]) -> str:
 
 def confirmation(request: OpenRequest, options: Sequence[str]) -> str:
     """Name what the user has just answered."""
-    action, subject = shortened(verb(options), 100), shortened(request.question.subject, 120)
+    action = shortened(verb(options), 100)
+    subject = shortened(request.question.subject, 120)
     if _is_checked(request, options):
         return f"Your answer to “{subject}” counts once its values have been validated."
     return f"You {action}{' for' if ' ' in action else ''} “{subject}”"

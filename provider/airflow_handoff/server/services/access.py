@@ -85,7 +85,8 @@ class Viewer:
         """Return whether the user may answer, whatever the answer is."""
         has_assignees = request.state is not None and bool(request.state.question.assigned_users)
         request = with_live_rules(request, self.user, self.delegations if has_assignees else ())
-        state, now = request.state, datetime.now(timezone.utc)
+        state = request.state
+        now = datetime.now(timezone.utc)
         approver, admitted = self.admission(open_to(state, now) if state else ())
         if denial := self.dag_denial(request.record.dag_id):
             return Access(request, approver, denial)
@@ -110,10 +111,12 @@ class Viewer:
         """Return why the user may not answer any request of a Dag."""
         if dag_id not in self._dag_denials:
             if isinstance(self.user, SignedUser):
-                reason, code = link_denial(self.user, dag_id), "barred"
+                reason = link_denial(self.user, dag_id)
+                code = "barred"
             else:
                 allowed = apiserver.may_access(self.user, "PUT", "HITL_DETAIL", dag_id)
-                reason, code = None if allowed else f"You may not answer requests of the Dag {dag_id}.", None
+                reason = None if allowed else f"You may not answer requests of the Dag {dag_id}."
+                code = None
             self._dag_denials[dag_id] = Denial(reason, code) if reason else None
         return self._dag_denials[dag_id]
 

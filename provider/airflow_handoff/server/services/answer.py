@@ -107,7 +107,9 @@ class _Watch:
     """Follows a request while an answer to it waits, and raises if its question changes."""
 
     def __init__(self, task_key: TaskKey, request: OpenRequest, expected: Mapping[str, Any]) -> None:
-        self.request, self._task_key, self._expected = request, task_key, expected
+        self.request = request
+        self._task_key = task_key
+        self._expected = expected
         self._compare_with = self._baseline()
 
     async def reload(self) -> None:
@@ -121,7 +123,8 @@ class _Watch:
 
         The user may have seen a correction that is still being counted. Validation then checks the markers.
         """
-        request, seen = self.request, self._expected.get("digest")
+        request = self.request
+        seen = self._expected.get("digest")
         if request.state is None or not self._expected.get("ti_id") or seen == request.digest:
             return request
         return None if seen == request.once_counted().digest else request
@@ -310,7 +313,8 @@ class AnswerService:
         self, request: OpenRequest, decided: Decision | None, place: Place, airflow: AirflowClient | None
     ) -> AcceptedAnswer | str:
         """Store the answer, or return how the request has changed since it was validated."""
-        given, ticket = place.given, place.ticket and place.ticket.key
+        given = place.given
+        ticket = place.ticket and place.ticket.key
         async with self.turn:
             if request.state is not None or request.record.non_python:
                 return (await run_in_threadpool(_store, [(request, given, decided)], ticket))[0]
@@ -328,7 +332,8 @@ def _evaluate(request: OpenRequest, given: Submission) -> tuple[OpenRequest, Dec
 
 async def _prepare_to_wait(request: OpenRequest, place: Place, give_up: float, why: str) -> None:
     """Hold the answer's place, and raise if it cannot wait any longer."""
-    record, given = request.record, place.given
+    record = request.record
+    given = place.given
     # `airflow dags test` also runs the tasks of a paused Dag.
     if record.dag_paused and record.state == "scheduled" and record.triggered_by != "test":
         text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
@@ -336,7 +341,8 @@ async def _prepare_to_wait(request: OpenRequest, place: Place, give_up: float, w
     await place.hold(request)
     if time.monotonic() >= give_up:
         text = f"{_REASONS[why]}, so your answer was not saved. Try again in a few seconds."
-        reason, voter = f"{_REASONS[why]}.", record.row and record.row.responded_by
+        reason = f"{_REASONS[why]}."
+        voter = record.row and record.row.responded_by
         if voter and given.respondent_of(request).is_same_as(Respondent.of(voter)):
             reason = "Your earlier vote was saved and is being counted."
             text = f"{reason} This answer was not saved."
@@ -388,7 +394,9 @@ def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
 def _valid_answer(
     request: OpenRequest, given: Submission, decided: Decision | None, ticket: str | None
 ) -> answers.ValidAnswer:
-    user, kwargs, state = given.respondent_of(request), request.record.next_kwargs, request.state
+    user = given.respondent_of(request)
+    kwargs = request.record.next_kwargs
+    state = request.state
     details = recording.answer_details(request, given, decided, is_delayed=ticket is not None)
     logged: list[entries.Answer | entries.AirflowAnswer] = [details]
     if not isinstance(given.user, SignedUser):
@@ -434,7 +442,8 @@ def _store(
     validated = [
         (request, as_decided(request, given, decided), decided) for request, given, decided in validated
     ]
-    valid, results = [_valid_answer(*one, ticket) for one in validated], list[AcceptedAnswer | str]()
+    valid = [_valid_answer(*one, ticket) for one in validated]
+    results = list[AcceptedAnswer | str]()
     written = _write_with_retries(valid)
     for (request, given, decided), answer, at in zip(validated, valid, written, strict=True):
         if isinstance(at, str):

@@ -22,7 +22,8 @@ from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, Stor
 from airflow_handoff.server.services import snapshots
 from airflow_handoff.server.services.identity import require_session
 
-ANSWER, _OUTCOME = keys.Event.ANSWER, keys.Event.OUTCOME
+ANSWER = keys.Event.ANSWER
+_OUTCOME = keys.Event.OUTCOME
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MICROSECOND = timedelta(microseconds=1)
 _NO_ANSWER = entries.Answer()
@@ -123,8 +124,10 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Li
 
     :returns: The entries, and a response to add them to.
     """
-    name, after = str(user.get_name()), _position(query.cursor)
-    since, until = _utc(query.since, "since"), _utc(query.until, "until")
+    name = str(user.get_name())
+    after = _position(query.cursor)
+    since = _utc(query.since, "since")
+    until = _utc(query.until, "until")
     if since and until and until < since:
         raise ApiError(400, "until must not be earlier than since.")
     if query.search and not apiserver.may_access(user, "GET", "HITL_DETAIL", query.dag_id):
@@ -152,7 +155,8 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Li
         if query.dag_id is not None and not dag_ids | others:
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
         lines = read_lines(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
-    page, has_more = lines[: query.limit], len(lines) > query.limit
+    page = lines[: query.limit]
+    has_more = len(lines) > query.limit
     return visible(page, name, dag_ids, others), Audit(
         entries=[],
         full=query.full,

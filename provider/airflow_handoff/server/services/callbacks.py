@@ -38,7 +38,8 @@ from airflow_handoff.server.services.tickets import Place
 from airflow_handoff.server.services.validation import Submission, require_in_time
 
 #: Headers of a post.
-SIGNATURE, IDEMPOTENCY = "handoff-signature", "idempotency-key"
+SIGNATURE = "handoff-signature"
+IDEMPOTENCY = "idempotency-key"
 #: The size limit of a callback, whose payload is stored in the HITL row and in an XCom.
 MAX_POST_BYTES = 64 * 1024
 #: Maximum progress updates per callback. Each one adds an audit log entry and reads all earlier ones.
@@ -122,7 +123,8 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
     body = await request.body()
     if len(body) > MAX_POST_BYTES:
         raise ApiError(413, f"A callback must not exceed {MAX_POST_BYTES} bytes.", code="too_large")
-    named, signature = request.headers.get(IDEMPOTENCY, ""), request.headers.get(SIGNATURE)
+    named = request.headers.get(IDEMPOTENCY, "")
+    signature = request.headers.get(SIGNATURE)
     if len(named) > _MAX_IDEMPOTENCY_KEY:
         raise ApiError(400, f"Idempotency-Key must not exceed {_MAX_IDEMPOTENCY_KEY} characters.")
     dag_ids = [address.dag_id]
@@ -132,11 +134,13 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
     if signature is not None:
         # The response to a bad signature does not reveal whether the run exists.
         candidates = [replace(address, dag_id=dag_id) for dag_id in dag_ids or [""]]
-        address, who = _signed(signature, body, named, candidates), "callback"
+        address = _signed(signature, body, named, candidates)
+        who = "callback"
     else:
         user = await apiserver.user_of(request)
         dag_id = await run_in_threadpool(_dag_for, user, dag_ids, address.run_id)
-        address, who = replace(address, dag_id=dag_id), str(user.get_name())
+        address = replace(address, dag_id=dag_id)
+        who = str(user.get_name())
     try:
         post = Post.model_validate_json(body)
     except ValidationError as error:
@@ -152,7 +156,8 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
     ]:
         raise ApiError(400, " ".join(reasons), reasons=reasons)
     task_key, terms = await run_in_threadpool(_task_of, address)
-    once, now = named or signature or f"{time.time_ns()}", datetime.now(timezone.utc)
+    once = named or signature or f"{time.time_ns()}"
+    now = datetime.now(timezone.utc)
     return Posted(address, task_key, post, who, _hash(once.encode())[:32], _hash(body), now, not named), terms
 
 
@@ -171,7 +176,8 @@ def _dag_for(user: Any, dag_ids: list[str], run_id: str) -> str:
 
 
 def _signed(signature: str, body: bytes, named: str, candidates: list[Address]) -> Address:
-    keys, problem = signing.link_keys(), "The signature does not match."
+    keys = signing.link_keys()
+    problem = "The signature does not match."
     for address in candidates:
         try:
             callback.verify(keys, address, signature, body, time.time(), named)
@@ -250,10 +256,13 @@ async def _end(service: AnswerService, posted: Posted, given: Submission) -> Cal
 
 def _progress(asked: OpenRequest, posted: Posted) -> bool:
     """Extend the deadline and show the message; return false if the request changed in between."""
-    state, record, post = asked.state, asked.record, posted.post
+    state = asked.state
+    record = asked.record
+    post = posted.post
     if asked.status is not RequestStatus.OPEN or state is None or state.callback is None:
         raise ApiError(409, "The task is no longer waiting for this callback.", code="closed")
-    at, extends = posted.received_at, state.callback.extends
+    at = posted.received_at
+    extends = state.callback.extends
     deadline = None if extends is None else at + timedelta(seconds=extends)
     event = Event(at=at, name="progressed") if state.events else None
     progress = (at.isoformat(), post.message or "")
@@ -346,7 +355,8 @@ def _known(posted: Posted) -> CallbackTaken | None:
 def _task_of(address: Address) -> tuple[TaskKey, CallbackSettings]:
     """Find a callback's task instance and payload schema."""
     version = records.read_run_version(address.dag_id, address.run_id)
-    tasks, keys = dags.read_dag(address.dag_id, version), approval_keys.of_dag(address.dag_id, version)
+    tasks = dags.read_dag(address.dag_id, version)
+    keys = approval_keys.of_dag(address.dag_id, version)
     mine = [
         task_id
         for task_id, task in tasks.items()
@@ -368,7 +378,8 @@ def _task_of(address: Address) -> tuple[TaskKey, CallbackSettings]:
 def _literal_schema(task: dict[str, Any]) -> dict[str, Any]:
     """Return the payload schema of a serialized task, or an empty one if only the running task knows it."""
     serialized = task.get("partial_kwargs", task).get("payload_schema")
-    schema, text = unwrapped(serialized), json.dumps(serialized)
+    schema = unwrapped(serialized)
+    text = json.dumps(serialized)
     if not isinstance(schema, dict) or any(marker in text for marker in _UNRESOLVED):
         return {}
     # The arguments of a mapped task are not validated until it runs.

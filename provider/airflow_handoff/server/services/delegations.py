@@ -52,10 +52,12 @@ def delegate(
     :param start: Defaults to now.
     :returns: The delegation, and the number of pending requests that were updated.
     """
-    now, approver = datetime.now(timezone.utc), respondent(user)
+    now = datetime.now(timezone.utc)
+    approver = respondent(user)
     delegator, delegator_id = _resolve_delegator(user, delegator)
     receiver = identity.as_in_account(receiver)
-    until, start = _aware(until), max(_aware(start or now), now)
+    until = _aware(until)
+    start = max(_aware(start or now), now)
     if until <= start:
         expected = "in the future" if start == now else "after start"
         raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
@@ -112,7 +114,9 @@ def _aware(at: datetime) -> datetime:
 
 def _notify_delegate(made: Delegated, updated: Sequence[RequestRecord]) -> None:
     """Send one notification for all pending requests: that of the most urgent one, which counts the rest."""
-    now, receiver, waiting = datetime.now(timezone.utc), Respondent.of(made.receiver), []
+    now = datetime.now(timezone.utc)
+    receiver = Respondent.of(made.receiver)
+    waiting = []
     for request in map(OpenRequest.leniently, updated):
         if (state := request.state) is not None:
             state = state.model_copy(update={"delegations": made.within(state)})
@@ -127,7 +131,8 @@ def _notify_delegate(made: Delegated, updated: Sequence[RequestRecord]) -> None:
 
 def concerning(user: Any) -> tuple[list[Delegated], list[Delegated]]:
     """Return the current and scheduled delegations from *user* and those to them, earliest first."""
-    approver, now = respondent(user), datetime.now(timezone.utc)
+    approver = respondent(user)
+    now = datetime.now(timezone.utc)
     known = sorted(listed(), key=lambda one: (one.start or now, one.until))
     given = [one for one in known if one.delegator in approver.known_by]
     return given, [one for one in known if one.receiver in approver.known_by]
@@ -163,7 +168,8 @@ def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], lis
     access = Viewer(user).access(request)
     if (state := access.request.state) is None or request.status is not RequestStatus.OPEN:
         return [], []
-    users, mine = state.question.assigned_users, list[Respondent]()
+    users = state.question.assigned_users
+    mine = list[Respondent]()
     if access.denial is None:
         mine = (
             [access.on_behalf_of] if access.on_behalf_of else [*filter(access.respondent.is_same_as, users)]
@@ -179,7 +185,10 @@ def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: s
     """
     require_pending(request)
     receiver = identity.as_in_account(receiver)
-    state, record, caller, new = request.state, request.record, respondent(user), Respondent.of(receiver)
+    state = request.state
+    record = request.record
+    caller = respondent(user)
+    new = Respondent.of(receiver)
     if state is None or not state.question.assigned_users:
         raise ApiError(
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
@@ -247,7 +256,8 @@ def _may_answer(account: Any, dag_id: str | None) -> bool:
 
 def _resolve_delegator(user: Any, delegator: str | None) -> tuple[str, str | None]:
     """Return the delegator's name, and their ID if the delegator is the caller."""
-    approver, delegator = respondent(user), delegator and identity.as_in_account(delegator)
+    approver = respondent(user)
+    delegator = delegator and identity.as_in_account(delegator)
     if not delegator or delegator in approver.known_by:
         return (approver.name if approver.name in approver.known_by else approver.id), approver.id
     _check_variables(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
@@ -270,7 +280,8 @@ def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
 
     :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
     """
-    caller, now = respondent(user), datetime.now(timezone.utc)
+    caller = respondent(user)
+    now = datetime.now(timezone.utc)
     _check_variables(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
     entry = audit_log.entry(entries.LinksRevoked(person=approver, ended=now), None, caller.name)
     variables.change(

@@ -52,7 +52,8 @@ def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
     That is the username, unless they are listed in another case or only by email address. Tasks cannot look
     up accounts, so this is how they match the answer to its assignee.
     """
-    approver, assignees = Respondent(id=str(user.get_id()), name=str(user.get_name())), list(assignees)
+    approver = Respondent(id=str(user.get_id()), name=str(user.get_name()))
+    assignees = list(assignees)
     if not assignees or approver.is_one_of(assignees):
         return approver
     # Only the IDs of assignees are compared, because a name next to an ID may be a display name.
@@ -122,7 +123,8 @@ class Requester(NamedTuple):
 
 def requester_of(record: RequestRecord) -> Requester:
     """Identify the requester of a task's Dag run. Blocks on the database."""
-    name, is_user = record.started_by, record.triggered_by in ("ui", "rest_api")
+    name = record.started_by
+    is_user = record.triggered_by in ("ui", "rest_api")
     if name and (account := requesters.recorded(record)):
         return Requester((Account(**account),), is_user=True)
     found = accounts.called(name, requesters.usernames_once_called(name)) if name else []

@@ -25,7 +25,8 @@ ANSWER: Final = ("PUT", "HITL_DETAIL")
 #: Views that depend on votes stop counting here, because they must read each request's state.
 MAX_COUNT = 500
 #: The lifetime in seconds and the size of the cache for the navigation badge.
-REMEMBERED, READERS = 10.0, 4_096
+REMEMBERED = 10.0
+READERS = 4_096
 
 
 class Listed(NamedTuple):
@@ -116,7 +117,8 @@ _counted: OrderedDict[str, tuple[float, int]] = OrderedDict()
 
 def number_for(user: Any) -> int:
     """Return the number of requests that wait for *user*, cached for some seconds."""
-    name, now = str(user.get_id()), time.monotonic()
+    name = str(user.get_id())
+    now = time.monotonic()
     then, number = _counted.get(name, (now - 2 * REMEMBERED, 0))
     if now - then > REMEMBERED:
         number = listed(user, "mine", inbox.Filters(), "oldest", 0, 0).total

@@ -45,7 +45,8 @@ _LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "ord
 
 # Airflow passes larger numbers to the database, which fails.
 _MAX_DIGITS = 9
-_EPOCH, _MICROSECOND = datetime(1970, 1, 1, tzinfo=timezone.utc), timedelta(microseconds=1)
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_MICROSECOND = timedelta(microseconds=1)
 
 
 def _filter(name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API.") -> dict[str, Any]:
@@ -117,7 +118,8 @@ class InboxQuery(_Query):
 
 def oldest(user: Any, query: InboxQuery) -> bytes:
     """Return a page of the inbox as the JSON of ``PendingRequests``. Blocks on the database."""
-    filters, cursor = query.filters_for(user), None
+    filters = query.filters_for(user)
+    cursor = None
     if query.cursor:
         microseconds, ti_id = query.cursor.split("-")
         filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
@@ -240,7 +242,8 @@ def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
     users = open_to(state, now)
-    decision, suspended_at = progress(state, now), access.request.record.updated_at
+    decision = progress(state, now)
+    suspended_at = access.request.record.updated_at
     unknown = viewer.unknown_users(tuple(users))
     return HandoffFacts(
         approval_key=state.approval_key,

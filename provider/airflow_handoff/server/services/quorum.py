@@ -25,7 +25,8 @@ def warnings(requests: Sequence[OpenRequest]) -> list[str]:
 
 
 def _warning(state: RequestState, active: Collection[str]) -> str:
-    rules, now = state.policy, datetime.now(timezone.utc)
+    rules = state.policy
+    now = datetime.now(timezone.utc)
     if rules is None or not (current := at_level(rules, level := level_at(state, now))):
         return ""
     delegations = [one for one in (*state.delegations, *state.reassignments) if now < one.until]

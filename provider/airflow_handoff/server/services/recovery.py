@@ -28,7 +28,8 @@ def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None
     :raises FormatTooNew: If a later release wrote one of them.
     """
     of = attempts.read(record).all if of is None else of
-    ids, tries = {one.id for one in of}, {one.try_number for one in of}
+    ids = {one.id for one in of}
+    tries = {one.try_number for one in of}
     since = keys.created_at(ids)
 
     def belongs(entry: Line) -> bool:
@@ -106,7 +107,8 @@ def once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
 
 def answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     """Return the answers since the last clear, oldest first. The one in the HITL row has ``stands``."""
-    current, found = _current(record, after_try), list[dict[str, Any]]()
+    current = _current(record, after_try)
+    found = list[dict[str, Any]]()
     for entry in entries_of(record, Event.ANSWER, Event.OUTCOME, of=current):
         match entry.details:
             case entries.Answer(chosen_options=list()) as answer:

@@ -100,7 +100,8 @@ class OpenRequest:
     @property
     def status(self) -> RequestStatus:
         """The current status."""
-        record, row = self.record, self.record.row
+        record = self.record
+        row = self.record.row
         if record.state in _OVER:
             return RequestStatus.OVER
         if row is None:
@@ -146,7 +147,8 @@ class OpenRequest:
             if is_same or other.status is not RequestStatus.BUSY:
                 return is_same
         # Each upsert updates created_at. Suspending again after a timer does not.
-        mine, theirs = self.record.row, other.record.row
+        mine = self.record.row
+        theirs = other.record.row
         return (mine and mine.created_at) == (theirs and theirs.created_at)
 
     @property
@@ -172,7 +174,8 @@ class OpenRequest:
 
         The row holds only one answer, so other votes must wait until the task has counted it.
         """
-        state, row = self.state, self.record.row
+        state = self.state
+        row = self.record.row
         if state is None or state.policy is None or row is None or row.responded_at is None:
             return None
         if self.status is not RequestStatus.ANSWERED or row.responded_by is None:
@@ -189,7 +192,9 @@ class OpenRequest:
 
     def once_counted(self) -> OpenRequest:
         """Return the request as it will be once the vote in its row is counted."""
-        decided, row, state = self.vote_being_counted, self.record.row, self.state
+        decided = self.vote_being_counted
+        row = self.record.row
+        state = self.state
         if decided is None or row is None or row.responded_at is None or state is None:
             return self
         if isinstance(decided, Counted):

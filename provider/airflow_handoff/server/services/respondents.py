@@ -30,7 +30,8 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
 
     A link has its user's current permissions, if the auth manager can check them without a login.
     """
-    approver, claim = user.person, user.claim
+    approver = user.person
+    claim = user.claim
     if claim is None:
         return None
     stored = variables.stored(revocations.VARIABLE)
@@ -72,7 +73,8 @@ def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
     :param user: The auth manager's user, or a :class:`SignedUser`.
     :param assignees: The assignees. If empty, the request is unrestricted.
     """
-    assignees, account = list(assignees), account_of(user)
+    assignees = list(assignees)
+    account = account_of(user)
     if account is None:
         # Without an account, match the assignees directly. The worker created the link for one of them.
         return not assignees or user.person.is_one_of(assignees)
@@ -137,7 +139,8 @@ def without_inherited(delegations: Delegations) -> Delegations:
 
 def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterator[Excluded]:
     """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
-    approver, is_user = respondent(user), False
+    approver = respondent(user)
+    is_user = False
     if by_name := rules.excludes_by_name(request.record.started_by):
         requester = identity.requester_of(request.record)
         aliases = [alias for account in requester.candidates for alias in identity.aliases(account)]

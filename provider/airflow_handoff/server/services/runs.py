@@ -115,9 +115,11 @@ def _only_instance(asked: list[OpenRequest], key: str, map_index: int | None) ->
 def asked_in(run: records.RunRecord) -> list[Asked]:
     """List a run's requests in order of creation. Blocks on the database."""
     found = [OpenRequest.leniently(record) for record in records.read_run_requests(run.dag_id, run.run_id)]
-    outcomes, asked = outcomes_of([one for one in found if one.status is not RequestStatus.OPEN]), []
+    outcomes = outcomes_of([one for one in found if one.status is not RequestStatus.OPEN])
+    asked = []
     for request in found:
-        record, outcome = request.record, outcomes.get(request.record.ti_id, {})
+        record = request.record
+        outcome = outcomes.get(request.record.ti_id, {})
         key = request.state.approval_key if request.state else outcome.get("approval_key")
         if not isinstance(key, str):
             key = approval_keys.of_dag(record.dag_id, record.dag_version_id).get(record.task_id, "")
@@ -132,7 +134,8 @@ def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
     found: dict[str, Outcome] = {}
     for name in (keys.XCom.OUTCOME, keys.XCom.OUTCOME_SUMMARY):
         for task_key, value in xcoms.read_xcoms_of(attempts.values(), name).items():
-            outcome, record = unwrapped(value), attempts[task_key]
+            outcome = unwrapped(value)
+            record = attempts[task_key]
             formats.OUTCOME.check(outcome)
             # With a custom XCom backend, the value may be only a reference.
             if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
@@ -174,7 +177,8 @@ def _awaits_answer(request: OpenRequest) -> bool:
 
 
 def _interrupt(asked: Asked) -> Interrupt:
-    record, state = asked.request.record, asked.request.state
+    record = asked.request.record
+    state = asked.request.state
     assert record.row is not None  # noqa: S101 - it is open
     return Interrupt(
         approval_key=asked.key,

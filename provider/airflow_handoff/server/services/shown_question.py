@@ -131,7 +131,8 @@ def _shown(detail: Any, requests: Mapping[TaskKey, OpenRequest]) -> str | None:
         return None
     if request.status not in (RequestStatus.OPEN, RequestStatus.BUSY):
         return None
-    task, record = detail["task_instance"], request.record
+    task = detail["task_instance"]
+    record = request.record
     # Airflow's endpoint for a specific try returns no ID.
     same = str(task["id"]) == record.ti_id if "id" in task else task.get("try_number") == record.try_number
     # Python 3.10 cannot parse the Z.

@@ -22,7 +22,9 @@ from airflow_handoff.hitl.values import shortened
 from airflow_handoff.server.services import files, masking
 
 #: The size limits of the subject, of the body, and of the values as JSON.
-MAX_SUBJECT_CHARS, MAX_BODY_CHARS, MAX_VALUES_CHARS = 500, 4_000, 16_000
+MAX_SUBJECT_CHARS = 500
+MAX_BODY_CHARS = 4_000
+MAX_VALUES_CHARS = 16_000
 #: The size up to which cells are added for searching. The whole entry must fit MySQL's ``TEXT`` column.
 _MAX_SNAPSHOT_BYTES = 45_000
 

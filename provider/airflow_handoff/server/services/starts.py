@@ -38,7 +38,8 @@ def enforce(ti_id: str) -> tuple[str, str] | None:
 
 
 def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
-    graph, mapped = check.graph, [one for one in check.deciders if one.is_mapped]
+    graph = check.graph
+    mapped = [one for one in check.deciders if one.is_mapped]
     items = recorded_items(graph, record, mapped)
     own = [one.task_id for one in mapped if check.needs_only_own_index(one, items.get(one.task_id, Items()))]
     stored = _records(_select(graph, record, [one.task_id for one in check.deciders], own))

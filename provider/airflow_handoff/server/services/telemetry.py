@@ -40,7 +40,8 @@ def accepted(request: OpenRequest, given: Submission, decided: Decision | None) 
     """Count an answer that was written."""
     outcome = _outcome(request, given.chosen_options, decided)
     metrics.incr(ANSWERS, {"channel": given.channel, "outcome": outcome})
-    state, row = request.state, request.record.row
+    state = request.state
+    row = request.record.row
     # Prefer asked_at, because each vote updates the row's created_at.
     if asked_at := (state and state.asked_at) or (row and row.created_at):
         waited = datetime.now(timezone.utc) - asked_at
@@ -59,7 +60,8 @@ def held(why: str) -> None:
 
 def record_answer_error(request: OpenRequest, code: str) -> None:
     """Add an invalid or denied answer to the request's trace. Blocks on the row lock."""
-    record, kwargs = request.record, request.record.next_kwargs
+    record = request.record
+    kwargs = request.record.next_kwargs
     event = Event(at=datetime.now(timezone.utc), name="refused", detail=code)
     try:
         # If the request has changed in between, only this event is lost.
@@ -89,7 +91,8 @@ def start_gauges() -> threading.Thread | None:
 
 
 def _gauge_for_ever(interval: float) -> None:
-    pause, known = threading.Event(), frozenset[str]()
+    pause = threading.Event()
+    known = frozenset[str]()
     while not pause.wait(interval):
         try:
             known = gauge(known)

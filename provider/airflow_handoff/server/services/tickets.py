@@ -46,7 +46,8 @@ class Place:
         self.is_first = True
         #: Its valid ticket, if it has one.
         self.ticket: Ticket | None = None
-        self.max_wait, self._turn = max_wait, turn
+        self.max_wait = max_wait
+        self._turn = turn
         self._record: RequestRecord | None = None
         self._is_renewed = False
 
@@ -92,11 +93,14 @@ class Place:
         return Viewer(self.given.user).access(request).denial is None
 
     def _write(self, record: RequestRecord) -> None:
-        now, arrived_at = tickets.now(), self.given.arrived_at
+        now = tickets.now()
+        arrived_at = self.given.arrived_at
         waited = (datetime.now(timezone.utc) - arrived_at).total_seconds()
         ticket = self.ticket or Ticket(now - waited, self._key, arrived_at)
         tickets.write(record, self._who, ticket, expires=now + self.max_wait + RETRY_WITHIN)
-        self.ticket, self._record, self._is_renewed = ticket, record, True
+        self.ticket = ticket
+        self._record = record
+        self._is_renewed = True
 
     @property
     def _who(self) -> str:

@@ -75,7 +75,8 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
     :returns: ``None`` for a request without Handoff state, which is validated against its HITL row.
     :raises ApiError: If the answer is not accepted. The request is unchanged.
     """
-    request, denial = access.request, access.denial
+    request = access.request
+    denial = access.denial
     # Without permission on the Dag, the user must not learn anything about the request.
     if denial is not None and denial.code in (None, "barred"):
         raise _forbidden(denial)
@@ -97,7 +98,8 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
     if request.state is None:
         _validate_against_row(request, given)
         return None
-    state, now = request.state, datetime.now(timezone.utc)
+    state = request.state
+    now = datetime.now(timezone.utc)
     answer = Answer(
         chosen_options=given.chosen_options,
         params_input=dict(given.params_input),
@@ -108,7 +110,8 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
     decided = checked if isinstance(checked, Refused) else decide(state, checked, now, admitted=True)
     if not isinstance(decided, Refused):
         return decided
-    status, text = STATUS[decided.because], " ".join(decided.reasons)
+    status = STATUS[decided.because]
+    text = " ".join(decided.reasons)
     if status == 400:
         raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
     raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
@@ -183,7 +186,8 @@ def sentence(text: str) -> str:
 
 def require_pending(request: OpenRequest) -> None:
     """Raise if the request is no longer pending or does not exist yet."""
-    status, row = request.status, request.record.row
+    status = request.status
+    row = request.record.row
     if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
         by = (row.responded_by or {}).get("name") or "the system"
         at = row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
@@ -246,7 +250,8 @@ def _page_of(request: OpenRequest) -> str:
 
 def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
     """Return whether the markers sent by the client, if any, match the pending question."""
-    record, row = request.record, request.record.row
+    record = request.record
+    row = request.record.row
     known = {
         "digest": request.digest,
         "try_number": record.try_number,
@@ -254,7 +259,8 @@ def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
         "created_at": row and row.created_at.isoformat(),
     }
     facts = {name: value for name, value in expected.items() if value is not None}
-    blanks, asked_at = facts.pop("blanks", None), facts.pop("asked_at", None)
+    blanks = facts.pop("blanks", None)
+    asked_at = facts.pop("asked_at", None)
     return (
         (blanks is None or shown_question.shows(request, blanks))
         and (asked_at is None or _was_open_at(request, asked_at))
@@ -267,7 +273,8 @@ def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
 
     Each vote updates ``created_at``, so only the audit log shows whether one of them was a correction.
     """
-    record, state = request.record, request.state
+    record = request.record
+    state = request.state
     if record.row is None or asked_at == record.row.created_at:
         return record.row is not None
     if state is None or not state.votes:
@@ -295,8 +302,11 @@ class Obstacle:
 
 def obstacle(request: OpenRequest, viewer: Viewer) -> Obstacle:
     """Explain a user's access to a request. Blocks on the database."""
-    access, now = viewer.access(request), datetime.now(timezone.utc)
-    state, denial, closed = access.request.state, access.denial, access.closed_options
+    access = viewer.access(request)
+    now = datetime.now(timezone.utc)
+    state = access.request.state
+    denial = access.denial
+    closed = access.closed_options
     if denial is not None and denial.code is None:
         dag_id = request.record.dag_id
         return Obstacle(

@@ -84,7 +84,8 @@ class InvalidFields(ApiError):
 
 def parse(payload: Mapping[str, Any]) -> Interaction | None:
     """Parse a verified payload. Return ``None`` if there is nothing to do."""
-    team, view = _installation_of(payload), payload.get("view") or {}
+    team = _installation_of(payload)
+    view = payload.get("view") or {}
     if payload.get("type") == "view_submission" and view.get("callback_id") == slack.OPEN_MODAL:
         click = Click.model_validate_json(view["private_metadata"])
         return Interaction(team, payload["user"]["id"], click, inputs=modal.inputs_of(view))
@@ -142,7 +143,9 @@ async def process(interaction: Interaction) -> None:
 
 async def _answer(interaction: Interaction, reply: Callable[[str], Awaitable[None]]) -> str:
     """Submit the answer until it is saved or refused, and return the final message."""
-    arrived_at, give_up, is_delayed = datetime.now(timezone.utc), time.monotonic() + RETRY_FOR, False
+    arrived_at = datetime.now(timezone.utc)
+    give_up = time.monotonic() + RETRY_FOR
+    is_delayed = False
     while True:
         try:
             request, given = await run_in_threadpool(_submission, interaction)
@@ -170,7 +173,8 @@ async def _answer(interaction: Interaction, reply: Callable[[str], Awaitable[Non
 
 def _entered(request: OpenRequest, given: Submission) -> str:
     """Repeat a modal's input, because it closed when it was submitted."""
-    form, values = request.question.form, given.params_input
+    form = request.question.form
+    values = given.params_input
     changes = display.changes(form, display.defaults(form), values, slack.FORMATS)
     lines = [f"{change.label}: {change.after}" for change in changes]
     lines += [f"Comment: {values[COMMENT]}"] if values.get(COMMENT) else []
@@ -192,7 +196,8 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
     opened = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
     try:
         request, user = _authorize(interaction)
-        denied, click = obstacle(request, Viewer(user)), interaction.click
+        denied = obstacle(request, Viewer(user))
+        click = interaction.click
         if set(denied.options) >= set(request.question.options):
             raise ApiError(403, denied.why)
         if slack.shows_secret(request.question, secrets.redacted_on_server):
@@ -228,7 +233,8 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
             else _OUTDATED,
         )
     # A click has the same authority as a signed link from when the request opened, and is revoked like one.
-    approver, now = _user_of(interaction.member, state), datetime.now(timezone.utc)
+    approver = _user_of(interaction.member, state)
+    now = datetime.now(timezone.utc)
     user = SignedUser.of(
         LinkClaim(record.ti_id, click.digest, approver, now, made_at=state.asked_at or record.row.created_at)
     )
@@ -258,7 +264,9 @@ def _user_of(member: str, state: RequestState) -> Respondent:
 
 def _submission(interaction: Interaction) -> tuple[OpenRequest, Submission]:
     request, user = _authorize(interaction)
-    click, inputs, question = interaction.click, interaction.inputs or {}, request.question
+    click = interaction.click
+    inputs = interaction.inputs or {}
+    question = request.question
     index = inputs.get(modal.OPTION, str(click.option))
     chosen = tuple(option for number, option in enumerate(question.options) if str(number) == index)
     values, errors = modal.read(question, inputs) if inputs else ({}, {})

@@ -13,7 +13,8 @@ from airflow_handoff.hitl.slack import FORMATS, MAX_LABEL, OPEN_MODAL, plain, se
 from airflow_handoff.server.pages.controls import Control, Form
 
 #: The block ID of the answer, and the action ID of every input.
-OPTION, _INPUT = "option", "value"
+OPTION = "option"
+_INPUT = "value"
 _MAX_HINT = 2_000
 
 
@@ -51,7 +52,8 @@ def build(
 
 
 def _field(control: Control) -> dict[str, Any]:
-    kind, text = control.kind, control.kind.edit(control.current, FORMATS)
+    kind = control.kind
+    text = control.kind.edit(control.current, FORMATS)
     if control.widget == "fixed":
         return section(f"{control.label}: {kind.display(kind.schema['const'], FORMATS)}")
     if isinstance(kind, Choice):

@@ -47,13 +47,15 @@ def of(index: TableIndex) -> Amounts:
 
 def calculated(index: TableIndex) -> list[str]:
     """Return the labels of the summed columns whose values the task calculates from other columns."""
-    review, chosen = index.review, of(index)
+    review = index.review
+    chosen = of(index)
     columns = chosen.columns if chosen.is_summed else ()
     return [review.labels[name] for name in columns if review.columns[name].schema.get("readOnly")]
 
 
 def _choose(index: TableIndex) -> Amounts:
-    table, names = index.review.table, index.review.columns
+    table = index.review.table
+    names = index.review.columns
     groups = (table.sum_by,) if table.sum_by in names else _unit_columns(index)
     if table.sum_columns:
         return Amounts(tuple(name for name in table.sum_columns if name in names), groups, is_summed=True)
@@ -93,7 +95,9 @@ def _is_currency(index: TableIndex, column: str) -> bool:
 
 
 def _is_amount(index: TableIndex, column: str, groups: tuple[str, ...]) -> bool:
-    table, kind, words = index.review.table, index.review.columns[column], _words(column)
+    table = index.review.table
+    kind = index.review.columns[column]
+    words = _words(column)
     if index.contents[column] != "number" or column in (*table.key_columns, *table.hidden, *groups):
         return False
     # A calculated column would not follow a user's changes.

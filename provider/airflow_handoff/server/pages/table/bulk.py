@@ -94,7 +94,8 @@ class Bulk:
         return self._exclude(keys, sent.get("reason", "")) if action == "exclude" else self._include(keys)
 
     def _exclude(self, keys: Sequence[str], reason: str) -> tuple[str, str]:
-        review, reason = self.index.review, " ".join(reason.split())
+        review = self.index.review
+        reason = " ".join(reason.split())
         if not reason:
             raise NotApplied("Enter a reason for excluding these rows.")
         if len(reason) > MAX_REASON_CHARS:
@@ -127,7 +128,8 @@ class Bulk:
         review = self.index.review
         if column is None or column not in review.table.editable:
             raise NotApplied(f"{review.labels[column] if column else 'This column'} cannot be changed.")
-        label, kind = review.labels[column], review.columns[column]
+        label = review.labels[column]
+        kind = review.columns[column]
         entered = value_control(review, column, self.formats, sent)
         if entered.blank and not kind.nullable:
             raise NotApplied(f"{label}: Enter a value.")
@@ -156,7 +158,9 @@ class Bulk:
 
     def _parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
         """Return a function that reads *texts* as the cell of a row would, and raises if they are invalid."""
-        review, parsed, valid = self.index.review, dict[str, Any](), set[str]()
+        review = self.index.review
+        parsed = dict[str, Any]()
+        valid = set[str]()
 
         def value_of(key: str) -> Any:
             # The current value settles details such as the number of decimal places.

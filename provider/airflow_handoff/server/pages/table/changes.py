@@ -61,10 +61,12 @@ class Group:
 
 def between(before: Patch, after: Rows, formats: Formats) -> tuple[list[Group], list[ChangedRow]]:
     """Return the groups, and the rows with other changes."""
-    index, review = after.index, after.review
+    index = after.index
+    review = after.review
     steps = defaultdict[Step, dict[str, Change | None]](dict)
     for change in review.changes(before, after.patch):
-        key, column = change.key, change.column
+        key = change.key
+        column = change.column
         if column is not None:
             old, new = (review.text(column, value, formats) for value in (change.before, change.after))
             steps[Step("changed", column, new)][key] = Change(review.labels[column], old, new)
@@ -110,7 +112,8 @@ def _row(table: Rows, key: str, formats: Formats, cell: Change | None = None) ->
 
 def about(index: TableIndex, row: Row, formats: Formats, most: int) -> str:
     """Return the first cells of a row apart from its key and its amounts, by which users recognize it."""
-    review, chosen = index.review, amounts.of(index)
+    review = index.review
+    chosen = amounts.of(index)
     omitted = {*review.table.key_columns, *chosen.columns, *(chosen.groups if chosen.columns else ())}
     texts: list[str] = []
     for name in review.columns:

@@ -23,7 +23,8 @@ def of(selection: Selection, name: str, wanted: str, unsent: Collection[str] = (
 
     :param unsent: The keys of the rows that have changes of the user.
     """
-    review, patch = selection.rows.review, selection.rows.patch
+    review = selection.rows.review
+    patch = selection.rows.patch
     notes: dict[str, Callable[[str], Any]] = {}
     if review.table.before:
         notes["(Difference)"] = review.difference

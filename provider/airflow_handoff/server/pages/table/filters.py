@@ -41,9 +41,11 @@ OPERATORS: dict[Content, dict[str, str]] = {
 }
 _COMPARISONS = {"equals": operator.eq, "above": operator.gt, "below": operator.lt}
 #: With cents in its sample, this type reads "10,000" as the thousands that the page prints.
-_AMOUNT, _DATE = DecimalNumber({}, sample="0.00"), Date({})
+_AMOUNT = DecimalNumber({}, sample="0.00")
+_DATE = Date({})
 #: Values are suggested for text columns with up to this many, in tables with up to this many columns.
-_MAX_SUGGESTIONS, _MAX_COLUMNS = 200, 20
+_MAX_SUGGESTIONS = 200
+_MAX_COLUMNS = 20
 
 
 @dataclass
@@ -154,7 +156,8 @@ class ColumnFilter:
 
     def apply(self, rows: Rows, positions: Sequence[int]) -> Sequence[int]:
         """Return the rows that pass this filter, which must be active and valid."""
-        cells, passes = self._cells(rows), self._test()
+        cells = self._cells(rows)
+        passes = self._test()
         return [position for position in positions if passes(cells[position])]
 
     def _cells(self, rows: Rows) -> Sequence[Any]:

@@ -26,7 +26,8 @@ from airflow_handoff.server.services import files
 T = TypeVar("T")
 Content = Literal["number", "date", "choice", "text"]
 #: The limits of the cache. The size is that of the tables as JSON. The latest table is kept even if larger.
-_MAX_TABLES, _MAX_BYTES = 8, 16 * MB
+_MAX_TABLES = 8
+_MAX_BYTES = 16 * MB
 #: The number of derived lists that are kept for each table.
 _MAX_DERIVED = 32
 #: Text such as a postal code, which would lose its leading zero as a number.

@@ -18,7 +18,8 @@ class Paging:
     """
 
     def __init__(self, selection: Selection, sent: forms.Sent, size: int, focus: int | None = None) -> None:
-        matches, action = selection.matches, sent.get("go", "")
+        matches = selection.matches
+        action = sent.get("go", "")
         table_rows = len(selection.rows.index.keys)
         passed: set[int] = set()
         starts_over = focus is not None or action.partition(":")[0] in ("filter", "apply")

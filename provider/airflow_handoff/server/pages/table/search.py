@@ -16,7 +16,8 @@ from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import Rows
 
 #: Date patterns that are understood in addition to those of the user's locale.
-_WITH_YEAR, _WITHOUT_YEAR = ("d MMM y", "MMM d y"), ("d MMM", "MMM d")
+_WITH_YEAR = ("d MMM y", "MMM d y")
+_WITHOUT_YEAR = ("d MMM", "MMM d")
 
 
 def found(rows: Rows, positions: Sequence[int], query: str, formats: Formats) -> Sequence[int]:
@@ -41,7 +42,8 @@ def found(rows: Rows, positions: Sequence[int], query: str, formats: Formats) ->
 
 def _texts(rows: Rows, formats: Formats) -> list[str]:
     """Return the searchable text of each row."""
-    review, contents = rows.review, rows.index.contents
+    review = rows.review
+    contents = rows.index.contents
 
     @functools.lru_cache(maxsize=4096, typed=True)
     def formatted(column: str, value: Any) -> str:

@@ -51,7 +51,9 @@ class Comparison(NamedTuple):
 
 def released(rows: Rows, positions: Iterable[int]) -> list[Sum]:
     """Sum what an approval releases of these rows. An excluded row counts as it is in ``before``."""
-    keys, review, excluded = rows.index.keys, rows.review, rows.patch.excluded
+    keys = rows.index.keys
+    review = rows.review
+    excluded = rows.patch.excluded
     before = review.before or {}
     kept: list[int] = []
     restored: list[Row] = []
@@ -139,7 +141,8 @@ def skipped_note(count: int) -> str:
 
 def compared(requested: Rows, before: Rows, after: Rows, formats: Formats) -> list[Comparison]:
     """Return the sums of all released rows in three versions of a table."""
-    index, lines = after.index, []
+    index = after.index
+    lines = []
     versions = [released(rows, range(len(index.keys))) for rows in (requested, before, after)]
     for sums in zip(*versions, strict=True):
         column = sums[0].column
@@ -157,7 +160,8 @@ def compared(requested: Rows, before: Rows, after: Rows, formats: Formats) -> li
 
 def amount_of(index: TableIndex, row: Row, formats: Formats) -> str:
     """Describe the amounts of one row, such as ``1,250.50 EUR``."""
-    review, chosen = index.review, amounts.of(index)
+    review = index.review
+    chosen = amounts.of(index)
     texts = {
         name: review.text(name, row[name], formats)
         for name in chosen.columns
