@@ -1,4 +1,4 @@
-"""Fail if any modules of the package import each other, including through imports inside functions."""
+"""Fail if any modules of the package import each other, also inside functions or for annotations."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import grimp
 
 def main(package: str = "airflow_handoff") -> int:
     """Print the first import cycle and return the exit code."""
-    graph = grimp.build_graph(package, exclude_type_checking_imports=True, cache_dir=None)
+    graph = grimp.build_graph(package, cache_dir=None)
     importers = {name: graph.find_modules_that_directly_import(name) for name in sorted(graph.modules)}
     try:
         graphlib.TopologicalSorter(importers).prepare()

@@ -12,7 +12,7 @@ from airflow.utils.session import create_session
 from sqlalchemy import update
 from tests.model.payments import Payments, pay
 
-from airflow_handoff._store.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store.xcoms import read_xcoms
 
 INVOICES = {"row_key": "invoices.number", "edit": ["invoices.due", "invoices.amount"], "allow_exclude": True}

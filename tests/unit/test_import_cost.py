@@ -98,7 +98,8 @@ def test_workers_do_not_load_the_queries():
         "import airflow_handoff.notifications.smtp, airflow_handoff.triggers.hitl"
     )
     store = {name.rpartition(".")[2] for name in modules if name.startswith("airflow_handoff._store.")}
-    assert store <= {"keys", "formats", "envelopes", "sql", "users", "variables"}
+    assert store <= {"sql", "users", "variables"}
+    assert "airflow_handoff._schema.entries" not in modules
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="they load no Airflow: once is enough, with the newest")

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
-from airflow_handoff._store.keys import Call, XCom
+from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.revocations import key_of

@@ -12,8 +12,8 @@ from typing import Any
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import plugin_calls
+from airflow_handoff._schema.keys import created_at
 from airflow_handoff._store import variables
-from airflow_handoff._store.keys import created_at
 from airflow_handoff.hitl import callback
 
 log = logging.getLogger(__name__)

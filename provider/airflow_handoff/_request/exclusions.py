@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts, plugin_calls
 from airflow_handoff._request.definition import RequestArguments
-from airflow_handoff._store.keys import XCom
+from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Excluded, unique_users

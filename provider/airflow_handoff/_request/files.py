@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff._store import formats, keys
-from airflow_handoff._store.file_parts import joined
+from airflow_handoff._schema import formats, keys
+from airflow_handoff._schema.file_parts import joined
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import (

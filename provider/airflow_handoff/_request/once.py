@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._store import formats, keys
+from airflow_handoff._schema import formats, keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.exceptions import HandoffError

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from airflow_handoff._airflow import metrics, plugin_calls
 from airflow_handoff._request import outcomes, skipping, telemetry
 from airflow_handoff._request.definition import RequestArguments
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl import text
 from airflow_handoff.hitl.question import Answer

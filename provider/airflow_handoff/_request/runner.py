@@ -39,7 +39,8 @@ from airflow_handoff._request.outcomes import (
     TooManyRefused,
 )
 from airflow_handoff._request.recovery import RecoveredAnswer
-from airflow_handoff._store import keys, variables
+from airflow_handoff._schema import keys
+from airflow_handoff._store import variables
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion

@@ -17,7 +17,7 @@ from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request.dagchecks import downstream_of, rejected_items_warning
 from airflow_handoff._request.expansion import mapping_of, matcher_of
 from airflow_handoff._request.outcomes import SkipImpossible
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped

@@ -13,7 +13,7 @@ from pydantic import BaseModel, RootModel
 from airflow_handoff._results import keys, masking
 from airflow_handoff._results.values import to_json
 from airflow_handoff.hitl.fields.registry import column_type
-from airflow_handoff.hitl.fields.tables import fits_control
+from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.fields.temporal import ZONED
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import field_name

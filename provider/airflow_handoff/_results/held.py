@@ -17,7 +17,7 @@ from airflow_handoff._results.pending import PendingResult, Release
 from airflow_handoff._results.proposal import Proposal
 from airflow_handoff._results.table import BEFORE, RESULT, Table
 from airflow_handoff._results.values import is_frame, to_json
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import authors, digest

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from airflow_handoff.hitl.fields import tables
+from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.result import ENGLISH
 from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.hitl.state import ShownTable
@@ -30,7 +30,7 @@ def summarized(review: Review) -> ShownTable:
     """Add the counts, the first changes and the first rows to a table's description."""
     changes = list(review.changes(Patch(), review.patch))
     rows = list(review.released.values())[:_PREVIEW_ROWS]
-    while len(preview := tables.of_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
+    while len(preview := rendering.of_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
         rows.pop()
     summary = {
         "released_rows": len(review.released),

@@ -15,7 +15,8 @@ from airflow.triggers.base import TriggerEvent
 from airflow.utils.session import create_session
 from sqlalchemy import JSON, Text, cast, func, or_, select, type_coerce, update
 
-from airflow_handoff._store import audit_log, entries, tickets
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log, tickets
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,

@@ -16,7 +16,8 @@ from uuid import UUID
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import JSON, select, type_coerce
 
-from airflow_handoff._store import dags, envelopes, keys
+from airflow_handoff._schema import envelopes, keys
+from airflow_handoff._store import dags
 from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native, row_columns
 from airflow_handoff._store.sql import reading
 from airflow_handoff.compat.versions import HAS_REGIONS

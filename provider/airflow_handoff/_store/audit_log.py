@@ -18,10 +18,10 @@ from airflow.utils.session import create_session
 from cryptography.fernet import InvalidToken
 from sqlalchemy import ARRAY, Integer, Text, and_, func, literal, null, or_, select, tuple_
 
-from airflow_handoff._store import entries
-from airflow_handoff._store.entries import Details, Unreadable
-from airflow_handoff._store.formats import FormatTooNew
-from airflow_handoff._store.keys import Event
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.entries import Details, Unreadable
+from airflow_handoff._schema.formats import FormatTooNew
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,

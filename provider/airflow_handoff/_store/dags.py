@@ -15,7 +15,7 @@ from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import select
 
-from airflow_handoff._store.envelopes import tasks_of
+from airflow_handoff._schema.envelopes import tasks_of
 from airflow_handoff._store.records import (
     native,
 )

@@ -8,8 +8,9 @@ from __future__ import annotations
 from airflow.models.log import Log
 from airflow.utils.session import create_session
 
-from airflow_handoff._store import audit_log, entries, keys, xcoms
-from airflow_handoff._store.file_parts import joined
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._schema.file_parts import joined
+from airflow_handoff._store import audit_log, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
 
 #: The Base64 characters in one entry, which must fit MySQL's ``TEXT`` column.

@@ -19,9 +19,9 @@ from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import Text, and_, cast, false, func, or_, select, true, tuple_
 from sqlalchemy.orm import aliased
 
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.inbox import ACTIVE_STATES, Filters, Order, row_has_word, select_requests
-from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import iteration_column, map_index_column
 from airflow_handoff._store.sql import (
     contains,

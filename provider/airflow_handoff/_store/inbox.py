@@ -14,7 +14,7 @@ from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import JSON, Text, cast, func, literal_column, or_, select
 
-from airflow_handoff._store import keys as names
+from airflow_handoff._schema import keys as names
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,

@@ -18,8 +18,9 @@ from airflow.models.log import Log
 from sqlalchemy import event, select, update
 from sqlalchemy.orm import Session
 
-from airflow_handoff._store import audit_log, entries
-from airflow_handoff._store.keys import Event
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.sql import borrowing, reading
 

@@ -14,10 +14,10 @@ from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
 from sqlalchemy import Text, and_, case, cast, func, or_, select
 
+from airflow_handoff._schema.entries import Details, StartDenied, parse
+from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.keys import Event, XCom
 from airflow_handoff._store import audit_log
-from airflow_handoff._store.entries import Details, StartDenied, parse
-from airflow_handoff._store.envelopes import unwrapped
-from airflow_handoff._store.keys import Event, XCom
 from airflow_handoff._store.records import RequestRecord, iteration_column, map_index_column, native
 from airflow_handoff._store.sql import fetch, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -61,7 +61,7 @@ class Instances:
         return [(task_id, _parsed(text)) for task_id, text in rows]
 
     def attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
-        """Return the task and map index of each instance, with the fields of ``evidence.Records``."""
+        """Return the task and map index of each instance, with the fields of ``Records``."""
         from airflow.models.hitl import HITLDetail as Row
 
         own = (TI.state, TI.pid, TI.next_method, TI.try_number)

@@ -16,8 +16,9 @@ from airflow.models.log import Log
 from airflow.utils.session import create_session
 from sqlalchemy import literal_column, select
 
-from airflow_handoff._store import audit_log, entries
-from airflow_handoff._store.keys import Event
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.sql import dialect, reading
 

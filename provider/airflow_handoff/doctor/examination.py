@@ -8,7 +8,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import accounts, assignees
-from airflow_handoff._store import inbox, keys, variables
+from airflow_handoff._schema import keys
+from airflow_handoff._store import inbox, variables
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import database, deployment, patches, runtimes

@@ -17,8 +17,8 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
-from airflow_handoff._store import formats
-from airflow_handoff._store.keys import Variable
+from airflow_handoff._schema import formats
+from airflow_handoff._schema.keys import Variable
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import CALLBACK_ID
 from airflow_handoff.hitl.question import FormField, Respondent

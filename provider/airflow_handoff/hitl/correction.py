@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
-from airflow_handoff.hitl.fields import tables
+from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import FieldType, Formats, Path
 from airflow_handoff.hitl.fields.containers import ListOf, Record
@@ -112,7 +112,7 @@ class Correction:
 
     def _text(self, value: Any, formats: Formats) -> str:
         if self.is_cell:
-            return tables.cell_text(self.kind, value, formats)
+            return rendering.cell_text(self.kind, value, formats)
         text = self.kind.display(value, formats)
         return visible(text, block=True) if text == value else text
 

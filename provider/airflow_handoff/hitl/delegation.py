@@ -10,7 +10,7 @@ from typing import Any
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 
-from airflow_handoff._store import formats, keys
+from airflow_handoff._schema import formats, keys
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 

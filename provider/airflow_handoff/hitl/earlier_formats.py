@@ -7,15 +7,12 @@ or cleared any more, which requires a change of the compatibility policy.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
-from airflow_handoff._store.keys import XCom
+from airflow_handoff._schema.keys import XCom
 from airflow_handoff.hitl import text
 from airflow_handoff.hitl.graph import Graph, Node, over_results, withholds
 from airflow_handoff.hitl.routing import Items
-
-if TYPE_CHECKING:
-    from airflow_handoff.hitl.evidence import Records
+from airflow_handoff.hitl.task_records import Records
 
 
 def absent(graph: Graph, decider: Node, found: Records) -> frozenset[str]:

@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from collections.abc import Mapping
+from typing import NamedTuple
 
-from airflow_handoff._store.entries import Details, Outcome
-from airflow_handoff._store.keys import Event, XCom
+from airflow_handoff._schema.keys import Event
 from airflow_handoff.hitl import earlier_formats
 from airflow_handoff.hitl.graph import Graph, Node, over_results, withholds
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.routing import Items, Routing
+from airflow_handoff.hitl.task_records import Records
 
 #: A successful summary or loop gate that has not run.
 MARKED = "marked"
@@ -21,50 +20,6 @@ UNRECORDED = "unrecorded"
 #: A request that the Dag skipped before it opened.
 NOT_ASKED = "not asked"
 FINISHED = ("success", "skipped", "failed", "upstream_failed", MARKED, UNRECORDED, NOT_ASKED)
-OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
-
-
-@dataclass(frozen=True)
-class Records:
-    """What is stored about the current attempt of one instance.
-
-    :param is_suspended: Whether it still has the method to resume with, as after a mark.
-    :param has_request: Whether it has a HITL row.
-    :param chosen: The options that a user chose in that row.
-    :param xcoms: Its XComs by key. The value is ``None`` if only their existence matters.
-    :param entries: The details of its audit log entries, by event.
-    """
-
-    state: str | None
-    has_started: bool = True
-    is_suspended: bool = False
-    try_number: int = 1
-    has_request: bool = False
-    chosen: Collection[str] = ()
-    xcoms: dict[str, Any] = field(default_factory=dict)
-    entries: dict[str, Details] = field(default_factory=dict)
-
-    @property
-    def outcomes(self) -> list[Any]:
-        """The records of how its request ended."""
-        found = [self.xcoms[key] for key in OUTCOME_KEYS if key in self.xcoms]
-        entry = self.entries.get(Event.OUTCOME)
-        if isinstance(entry, Outcome):
-            found.append({"outcome": entry.outcome, "code": entry.code})
-        return found
-
-    @property
-    def routing(self) -> Mapping[str, Any] | None:
-        """Handoff's record of the excluded tasks, unless it excludes nothing and Airflow's does.
-
-        Only Airflow's is written by 0.2.0, by programs, and by subclasses that override ``skip``.
-        """
-        stored = [
-            one for key in (XCom.ROUTING, XCom.SKIPPED) if isinstance(one := self.xcoms.get(key), Mapping)
-        ]
-        return max(
-            stored, key=lambda one: bool(one.get("skipped")) or one.get("followed") is not None, default=None
-        )
 
 
 class Decision(NamedTuple):

@@ -1,6 +1,6 @@
 """The columns of the export for auditors. The REST API, the CLI, the workbook and the manual use this list.
 
-To export a field of an audit log entry as it is, annotate it with ``Exported`` in ``_store/entries.py``.
+To export a field of an audit log entry as it is, annotate it with ``Exported`` in ``_schema/entries.py``.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Any, Literal, NamedTuple, get_args
 
 from pydantic import AwareDatetime, BaseModel, Field
 
-from airflow_handoff._store import entries
+from airflow_handoff._schema import entries
 from airflow_handoff.hitl.files import File
 
 DecisionKind = Literal[

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Literal
 
-from airflow_handoff._store.envelopes import content, tasks_of, unwrapped
+from airflow_handoff._schema.envelopes import content, tasks_of, unwrapped
 from airflow_handoff.exceptions import HandoffError
 
 #: A ``request`` only collects an answer. A ``decision`` is an approval or a branch, whose answer can exclude

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from airflow_handoff.hitl.fields import Formats, tables
+from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES, PATCH_FIELDS, field_name
@@ -36,7 +36,7 @@ def rendered(
         value := {key: item for key, item in value.items() if key not in omit}
     ):
         return ""
-    return tables.of_value(value, formats, json.loads(result.types), numbered=numbered)
+    return rendering.of_value(value, formats, json.loads(result.types), numbered=numbered)
 
 
 def computed(result: ShownResult) -> set[str]:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from airflow_handoff.hitl.correction import MASK, Action, Correction
-from airflow_handoff.hitl.fields import FieldType, Formats, tables, type_of
+from airflow_handoff.hitl.fields import FieldType, Formats, rendering, type_of
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
@@ -97,7 +97,7 @@ class Review:
     @functools.cached_property
     def labels(self) -> dict[str, str]:
         """The heading of each column."""
-        return tables.labels(self.columns)
+        return rendering.labels(self.columns)
 
     @functools.cached_property
     def keys(self) -> list[str]:
@@ -248,7 +248,7 @@ class Review:
 
     def text(self, column: str, value: Any, formats: Formats) -> str:
         """Format a cell for reading."""
-        return tables.cell_text(self.columns[column], value, formats)
+        return rendering.cell_text(self.columns[column], value, formats)
 
     def name(self, key: str) -> str:
         """Return how messages refer to a row."""

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from pydantic import AwareDatetime, ConfigDict, TypeAdapter
 
-from airflow_handoff._store import formats, keys
+from airflow_handoff._schema import formats, keys
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.token import decoded, encoded

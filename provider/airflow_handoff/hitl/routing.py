@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from airflow_handoff._store import formats
+from airflow_handoff._schema import formats
 
 #: The trigger rules that need one successful parent.
 NEED_ONE_SUCCESS = ("one_success", "all_done_min_one_success", "none_failed_min_one_success")

@@ -10,8 +10,8 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_serializer, model_validator
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff._store import formats, keys
-from airflow_handoff._store.envelopes import content, unwrapped
+from airflow_handoff._schema import formats, keys
+from airflow_handoff._schema.envelopes import content, unwrapped
 from airflow_handoff.exceptions import UnknownStateVersion
 from airflow_handoff.hitl import digest as digests
 from airflow_handoff.hitl.files import File

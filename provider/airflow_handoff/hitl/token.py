@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
-from airflow_handoff._store import formats
+from airflow_handoff._schema import formats
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 

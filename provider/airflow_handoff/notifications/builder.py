@@ -16,7 +16,7 @@ from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import deadlines, links, markdown, result, text
 from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
-from airflow_handoff.hitl.fields import CANONICAL, tables
+from airflow_handoff.hitl.fields import CANONICAL, rendering
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim, LinkKeys
@@ -341,7 +341,7 @@ class _Builder:
         name = getattr(self._run, "triggering_user_name", None)
         self._started_by = text.starter(name, getattr(kind, "value", kind))
         given = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
-        shown = tables.of_value(given, CANONICAL) if given else ""
+        shown = rendering.of_value(given, CANONICAL) if given else ""
         self._conf = shown if len(shown) <= MAX_CONF else ""
         self.is_open = self._event["event"] not in ENDED
         self._body = content.body(state, is_open=self.is_open)

@@ -30,7 +30,7 @@ from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipExcep
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, OnFatal, Post
-from airflow_handoff.hitl.fields import CANONICAL, tables
+from airflow_handoff.hitl.fields import CANONICAL, rendering
 from airflow_handoff.hitl.links import callback_path
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question
 from airflow_handoff.hitl.state import CallbackSettings, Kind, RequestState
@@ -271,7 +271,7 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _escalated(self, run: RequestRunner, state: RequestState, post: Post) -> RequestState:
         """Return the approval request for a fatal result. Its body is part of stored digests."""
-        shown = tables.of_value(post.payload, CANONICAL)
+        shown = rendering.of_value(post.payload, CANONICAL)
         body = f"{callback.FATAL_PREFIX}\n\n{shown}\n\nGo on all the same?"
         question = Question(
             subject=state.question.subject,

@@ -32,7 +32,7 @@ from airflow_handoff._request.outcomes import (
     SkipImpossible,
     TooManyRefused,
 )
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
 from airflow_handoff.compat.params import inherited_names, raise_invalid_value

@@ -23,7 +23,7 @@ from airflow.sdk import BaseOperator  # noqa: E402
 
 from airflow_handoff._airflow.supervisor.config import configured  # noqa: E402
 from airflow_handoff._airflow.supervisor.replies import Reply, failure  # noqa: E402
-from airflow_handoff._store.keys import Call  # noqa: E402
+from airflow_handoff._schema.keys import Call  # noqa: E402
 from airflow_handoff.compat import comms, decimals  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowException,

@@ -9,7 +9,7 @@ from airflow.sdk import BaseOperator
 
 from airflow_handoff._request import dagchecks, skipping
 from airflow_handoff._request.outcomes import HumanRejected
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import APPROVED

@@ -19,7 +19,7 @@ from airflow_handoff._request.expansion import matcher_of
 from airflow_handoff._results import held, modelform
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.options import ResultOptions
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat.structure import MappedOperator, checking_mapped
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff._airflow.supervisor.native import is_native
 from airflow_handoff._native.dags import build_dag, finalize_result
-from airflow_handoff._store.envelopes import content, tasks_of, unwrapped
+from airflow_handoff._schema.envelopes import content, tasks_of, unwrapped
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch, read_native_dags
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator

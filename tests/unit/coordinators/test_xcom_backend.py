@@ -11,7 +11,7 @@ import psutil
 import pytest
 from airflow.sdk.execution_time.xcom import BaseXCom  # The first import must not see a test's backend.
 
-from airflow_handoff._store import keys
+from airflow_handoff._schema import keys
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.coordinators.base import DirectCoordinator
 from airflow_handoff.wire.requests import SucceedTask

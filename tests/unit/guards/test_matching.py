@@ -7,7 +7,7 @@ from airflow.sdk import Asset, task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, review_each, step
 
 from airflow_handoff._request.expansion import matcher_of
-from airflow_handoff._store.formats import FormatTooNew
+from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.hitl.routing import Items, Routing
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 

@@ -7,8 +7,8 @@ from datetime import datetime, timezone
 
 import pytest
 
+from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store.audit_log import LogEntry, require_supported
-from airflow_handoff._store.formats import FormatTooNew
 from airflow_handoff.hitl import callback, delegation, revocations, token
 from airflow_handoff.hitl.state import RequestState
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff._store.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff.exceptions import UnknownStateVersion
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.policy import Level, Rules

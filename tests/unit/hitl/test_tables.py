@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from tests import results
 
 from airflow_handoff._results.display import shown
-from airflow_handoff.hitl.fields import Formats, tables
+from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.markdown import as_html, as_text
 from airflow_handoff.hitl.result import ENGLISH, rendered
 
@@ -52,7 +52,7 @@ def test_case_read_only_values():
 def test_user_content_is_escaped():
     """This covers values, field names and text that closes a code fence."""
     for value in ({EVIL: EVIL}, [{EVIL: EVIL}], [EVIL], EVIL, {"a": f"```\n{EVIL}\n```"}):
-        found = tables.of_value(value, ENGLISH)
+        found = rendering.of_value(value, ENGLISH)
         assert not any(tag in as_html(found) for tag in ("<script", "<em>", "<a "))
         assert EVIL in as_text(found)
 

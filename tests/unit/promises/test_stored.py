@@ -17,8 +17,8 @@ from tests import invoices
 
 from airflow_handoff._request import recovery
 from airflow_handoff._results import display
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.callback import Address
 from airflow_handoff.hitl.question import Answer, Vote

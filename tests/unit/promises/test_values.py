@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 from airflow.sdk import DAG
 
-from airflow_handoff._store.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff.compat import decimals
 from airflow_handoff.operators.hitl import ApprovalOperator, BusinessHours
 

@@ -8,7 +8,8 @@ import pytest
 from dev import rows
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import keys, variables
+from airflow_handoff._schema import keys
+from airflow_handoff._store import variables
 from airflow_handoff._store.records import _request_columns, task_columns
 from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
 from airflow_handoff.doctor import examination

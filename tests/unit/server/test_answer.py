@@ -14,7 +14,8 @@ from airflow.utils.session import create_session
 from dev import rows
 from tests.unit.server.conftest import Api
 
-from airflow_handoff._store import audit_log, entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS, installed_airflow
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.server.middleware.dispatch import VALIDATED

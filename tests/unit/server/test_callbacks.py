@@ -18,7 +18,8 @@ from sqlalchemy.engine import Engine
 from tests.forged import forged_posts
 from tests.unit.server.conftest import ROOT_PATH, Api
 
-from airflow_handoff._store import audit_log, dags, keys, records, variables
+from airflow_handoff._schema import keys
+from airflow_handoff._store import audit_log, dags, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address

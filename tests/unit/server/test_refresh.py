@@ -7,7 +7,8 @@ import json
 import pytest
 from dev import rows
 
-from airflow_handoff._store import audit_log, keys
+from airflow_handoff._schema import keys
+from airflow_handoff._store import audit_log
 from airflow_handoff.server.middleware import refresh
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 

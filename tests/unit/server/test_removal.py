@@ -14,8 +14,8 @@ from dev import rows
 from dev.harness import event, supervised
 from sqlalchemy import update
 
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store import records
-from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Respondent

@@ -24,8 +24,8 @@ from sqlalchemy import delete
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store import audit_log, records, tickets
-from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
 from airflow_handoff.hitl.question import Question, Respondent, Vote

@@ -6,7 +6,7 @@ import contextlib
 import json
 from typing import Any
 
-from airflow_handoff._store.envelopes import content, tasks_of
+from airflow_handoff._schema.envelopes import content, tasks_of
 
 
 def _normalized(asset: dict[str, Any]) -> dict[str, Any]:

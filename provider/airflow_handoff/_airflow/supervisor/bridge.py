@@ -27,7 +27,7 @@ from airflow_handoff._airflow.supervisor.config import custom_xcom_backend
 from airflow_handoff._airflow.supervisor.lookups import Lookups
 from airflow_handoff._airflow.supervisor.masking import mask_secrets
 from airflow_handoff._airflow.supervisor.replies import Emit, Reply, completed, failure, refusal
-from airflow_handoff._store.keys import bypasses_xcom_backend
+from airflow_handoff._schema.keys import bypasses_xcom_backend
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
 
 __all__ = ["TaskBridge", "ending", "revived", "startup_details"]

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.native import is_native
-from airflow_handoff._store.keys import Call
+from airflow_handoff._schema.keys import Call
 from airflow_handoff.exceptions import HandoffError
 
 #: The entry in the ignored options for the arguments of ``expand()`` and ``partial()``.

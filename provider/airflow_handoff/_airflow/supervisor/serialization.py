@@ -10,7 +10,7 @@ from typing import Any
 import pendulum
 from airflow.sdk import Asset
 
-from airflow_handoff._store.envelopes import tasks_of
+from airflow_handoff._schema.envelopes import tasks_of
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
 try:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk.log import redact  # type: ignore[attr-defined]
 
 from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure
-from airflow_handoff._store.keys import bypasses_xcom_backend
+from airflow_handoff._schema.keys import bypasses_xcom_backend
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection

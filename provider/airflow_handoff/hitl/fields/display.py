@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from airflow_handoff.hitl.correction import Change, Form, Redact, between, record_of
-from airflow_handoff.hitl.fields import tables
+from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.base import Formats
 from airflow_handoff.hitl.question import Vote
 
@@ -32,4 +32,4 @@ def changes(
 
 def as_markdown(form: Form, values: Mapping[str, Any], formats: Formats, *, numbered: bool = False) -> str:
     """Format form values as Markdown tables."""
-    return tables.of_type(record_of(form), values, formats, numbered=numbered) if values else ""
+    return rendering.of_type(record_of(form), values, formats, numbered=numbered) if values else ""

@@ -14,7 +14,8 @@ from starlette.concurrency import run_in_threadpool
 from starlette.types import ASGIApp
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User

@@ -19,7 +19,8 @@ from urllib.parse import unquote, urlsplit
 import itsdangerous
 from starlette.requests import Request
 
-from airflow_handoff._store import audit_log, entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError

@@ -12,7 +12,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
-from airflow_handoff._store.keys import CALLS, XCom
+from airflow_handoff._schema.keys import CALLS, XCom
 from airflow_handoff.server.scope import AIRFLOW, HIDDEN_QUERY, VALIDATED
 
 if TYPE_CHECKING:

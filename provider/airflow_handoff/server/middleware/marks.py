@@ -22,7 +22,8 @@ from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, changes, dags, entries, keys, records
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._store import audit_log, changes, dags, records
 from airflow_handoff.hitl import clearing
 from airflow_handoff.hitl.graph import Graph, UnreadableDag
 from airflow_handoff.server.exchanges import BufferedResponse, hold

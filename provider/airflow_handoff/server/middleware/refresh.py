@@ -10,7 +10,8 @@ import json
 import logging
 from typing import Any
 
-from airflow_handoff._store import answers, audit_log, entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import answers, audit_log, records
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES, Respondent

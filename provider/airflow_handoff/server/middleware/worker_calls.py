@@ -16,8 +16,9 @@ import jwt
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
-from airflow_handoff._store import audit_log, dags, entries, notes, records, tickets
-from airflow_handoff._store.keys import Call, XCom
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.keys import Call, XCom
+from airflow_handoff._store import audit_log, dags, notes, records, tickets
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.question import Respondent

@@ -7,9 +7,9 @@ import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from airflow_handoff._store import entries
+from airflow_handoff._schema import entries
 from airflow_handoff.hitl import result
-from airflow_handoff.hitl.fields import Formats, display, tables, type_of
+from airflow_handoff.hitl.fields import Formats, display, rendering, type_of
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
@@ -139,8 +139,8 @@ def _calculated_columns(
         rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
         if _shows_rows(form[name], rows, formats):
             found[name] = {
-                label: [tables.cell_text(columns[column], row.get(column), formats) for row in value[key]]
-                for column, label in tables.labels(columns).items()
+                label: [rendering.cell_text(columns[column], row.get(column), formats) for row in value[key]]
+                for column, label in rendering.labels(columns).items()
             }
     return found
 
@@ -149,7 +149,7 @@ def _shows_rows(field: FormField, rows: list[dict[str, Any]], formats: Formats) 
     """Return whether a field's controls are a table that shows exactly these rows."""
     is_table = isinstance(Form({field.name: field}, formats).controls[field.name], Table)
     nested = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
-    return is_table and rows == field.value and tables.fits_control(nested)
+    return is_table and rows == field.value and rendering.fits_control(nested)
 
 
 def _outcome_snapshot(request: OpenRequest) -> entries.Snapshot | None:

@@ -18,7 +18,7 @@ from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, 
 from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import Choice, to_json
 from airflow_handoff.hitl.fields.containers import ListOf, Record
-from airflow_handoff.hitl.fields.tables import fits_control
+from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.markdown import FEW_ROWS
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
 from airflow_handoff.hitl.text import cut, visible

@@ -14,8 +14,8 @@ from fastapi.routing import APIRouter
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import workbook
+from airflow_handoff._schema.entries import Unreadable
 from airflow_handoff._store.audit_log import Line, Task, only
-from airflow_handoff._store.entries import Unreadable
 from airflow_handoff._store.history import oldest_entry
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff.server.caller import User

@@ -10,7 +10,8 @@ from urllib.parse import quote, urlencode
 from fastapi import Request, Response
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import records
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.fields import Formats

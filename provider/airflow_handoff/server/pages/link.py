@@ -18,7 +18,8 @@ from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 
-from airflow_handoff._store import entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import records
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import InvalidLink, LinkClaim

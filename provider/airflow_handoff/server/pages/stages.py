@@ -8,8 +8,9 @@ from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import entries, inbox, stages, xcoms
-from airflow_handoff._store.keys import Event
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import inbox, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.graph import UnreadableDag

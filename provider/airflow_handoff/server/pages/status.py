@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from datetime import datetime, timezone
 from typing import NamedTuple
 
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import requesters
-from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.approvers import listed, turns
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote

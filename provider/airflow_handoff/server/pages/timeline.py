@@ -9,10 +9,10 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._schema import entries as kinds
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
-from airflow_handoff._store import entries as kinds
 from airflow_handoff._store.audit_log import Line, LogEntry
-from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl import channels
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in

@@ -13,11 +13,12 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import have_left
-from airflow_handoff._store import entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import records
 from airflow_handoff.hitl import deadlines, links
 from airflow_handoff.hitl.approvers import listed, open_to
 from airflow_handoff.hitl.comments import comment_box
-from airflow_handoff.hitl.fields import CANONICAL, Formats, display, tables
+from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
 from airflow_handoff.hitl.question import REJECT, Respondent
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.values import shortened
@@ -393,6 +394,7 @@ def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
     query = f"?{urlencode(record.region.query)}" if record.region and record.iteration else ""
     conf = records.read_conf(record.dag_id, record.run_id)
     own, others = delegations.reassignable(request, user)
+    plain_conf = to_jsonable_python(conf, fallback=str)
     return {
         **visible,
         "airflow": {
@@ -400,7 +402,7 @@ def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
             "task": f"{task}/details{query}",
             "log": f"{task}{query}",
         },
-        "conf": markdown(tables.of_value(to_jsonable_python(conf, fallback=str), CANONICAL)) if conf else "",
+        "conf": markdown(rendering.of_value(plain_conf, CANONICAL)) if conf else "",
         "may_withdraw": withdrawal.may_withdraw(request, user),
         "reassignable": [*own, *others],
         "users": users.candidates(request) if own or others else (),

@@ -23,7 +23,8 @@ from sqlalchemy.exc import OperationalError
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import answers, entries, records
+from airflow_handoff._schema import entries
+from airflow_handoff._store import answers, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.suspension import resume_delay

@@ -7,8 +7,9 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
-from airflow_handoff._store import dags, keys, records
-from airflow_handoff._store.envelopes import unwrapped
+from airflow_handoff._schema import keys
+from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._store import dags, records
 from airflow_handoff.hitl import graph
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 

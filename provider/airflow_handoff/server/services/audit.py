@@ -12,7 +12,8 @@ from pydantic import BaseModel, Field, field_validator
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
-from airflow_handoff._store import audit_log, entries, history, keys
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._store import audit_log, history
 from airflow_handoff._store.audit_log import D, Line, LogEntry
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import TaskKey

@@ -20,8 +20,9 @@ from pydantic import ValidationError
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import answers, attempts, audit_log, dags, entries, keys, records, variables
-from airflow_handoff._store.envelopes import unwrapped
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._store import answers, attempts, audit_log, dags, records, variables
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.callback import Address, InvalidSignature, Post

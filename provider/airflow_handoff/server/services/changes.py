@@ -8,9 +8,9 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Any
 
-from airflow_handoff._store import entries
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.entries import ChangedValue
 from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff._store.entries import ChangedValue
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.correction import Correction, between
 from airflow_handoff.hitl.fields import FieldType, display, type_of

@@ -8,10 +8,11 @@ from typing import Any
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
-from airflow_handoff._store import dags, entries, history
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import dags, history
 from airflow_handoff._store.audit_log import Line, only
 from airflow_handoff._store.inbox import Filters
-from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.export import RECORDED
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.server.models import Audit, AuditDecision

@@ -13,7 +13,8 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from airflow_handoff._airflow import accounts, apiserver
-from airflow_handoff._store import answers, audit_log, entries, variables
+from airflow_handoff._schema import entries
+from airflow_handoff._store import answers, audit_log, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation, revocations
 from airflow_handoff.hitl.approvers import open_to, turns

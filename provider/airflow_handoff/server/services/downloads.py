@@ -24,8 +24,8 @@ def listed(user: Any, task_key: TaskKey, try_number: int | None) -> list[File]:
     for attempt in attempts:
         if try_number in (None, attempt.entries[0].try_number):
             return snapshots.files_in(attempt.question, is_released=attempt.is_released)
-    attempt = f" in attempt {try_number}" if try_number else ""
-    raise ApiError(404, f"There is no record of {task_key}{attempt}.")
+    suffix = f" in attempt {try_number}" if try_number else ""
+    raise ApiError(404, f"There is no record of {task_key}{suffix}.")
 
 
 def serve(user: Any, task_key: TaskKey, sha256: str, table: str | None) -> Response:

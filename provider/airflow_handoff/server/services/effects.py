@@ -10,9 +10,10 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from airflow_handoff._store import attempts, audit_log, entries, inbox, records
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import attempts, audit_log, inbox, records
 from airflow_handoff._store.audit_log import Line, LogEntry
-from airflow_handoff._store.keys import Event
 from airflow_handoff.hitl.export import DecisionKind
 from airflow_handoff.hitl.question import APPROVE, APPROVED
 from airflow_handoff.server.services import audit

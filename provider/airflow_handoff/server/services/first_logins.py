@@ -14,7 +14,8 @@ from typing import Literal
 from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff._store import keys, variables
+from airflow_handoff._schema import keys
+from airflow_handoff._store import variables
 
 log = logging.getLogger(__name__)
 

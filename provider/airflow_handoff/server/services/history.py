@@ -9,10 +9,10 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._schema.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
+from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff._store.audit_log import D, Line, LogEntry
-from airflow_handoff._store.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
-from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import APPROVED
 from airflow_handoff.server.services import audit

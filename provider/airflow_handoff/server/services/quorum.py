@@ -6,7 +6,8 @@ from collections.abc import Collection, Sequence
 from datetime import datetime, timezone
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import keys, xcoms
+from airflow_handoff._schema import keys
+from airflow_handoff._store import xcoms
 from airflow_handoff.hitl.approvers import at_level, level_at, listed, open_to
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote

@@ -9,10 +9,11 @@ from typing import Any, TypeVar
 
 from pydantic_core import to_jsonable_python
 
-from airflow_handoff._store import attempts, audit_log, dags, entries, records, requesters
+from airflow_handoff._schema import entries
+from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import attempts, audit_log, dags, records, requesters
 from airflow_handoff._store.audit_log import Line
-from airflow_handoff._store.envelopes import unwrapped
-from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.approvers import MayAnswer, eligibility

@@ -8,10 +8,11 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from airflow_handoff._airflow.plugin_calls import AttemptsInfo
-from airflow_handoff._store import attempts, audit_log, entries, keys
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.attempts import Attempt
 from airflow_handoff._store.audit_log import Line, LogEntry
-from airflow_handoff._store.keys import Event
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
 from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
 from airflow_handoff.hitl.state import RequestState

@@ -8,8 +8,8 @@ from enum import Enum
 
 from pydantic import ValidationError
 
+from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store import answers, dags, records
-from airflow_handoff._store.envelopes import unwrapped
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers, events

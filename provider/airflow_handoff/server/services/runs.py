@@ -6,8 +6,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import dags, formats, keys, records, xcoms
-from airflow_handoff._store.envelopes import unwrapped
+from airflow_handoff._schema import formats, keys
+from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._store import dags, records, xcoms
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services import approval_keys, withdrawal

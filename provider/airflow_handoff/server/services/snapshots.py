@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable
 from airflow_handoff._store import dags
-from airflow_handoff._store.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl import callback
 from airflow_handoff.hitl.export import AuditTable

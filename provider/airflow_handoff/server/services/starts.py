@@ -8,10 +8,11 @@ from collections.abc import Collection, Mapping
 from airflow_handoff._store import records, starts
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import earlier_formats, evidence
-from airflow_handoff.hitl.evidence import Evidence, Records
+from airflow_handoff.hitl.evidence import Evidence
 from airflow_handoff.hitl.graph import Graph, Node
 from airflow_handoff.hitl.routing import Items
 from airflow_handoff.hitl.start_check import StartCheck
+from airflow_handoff.hitl.task_records import Records
 from airflow_handoff.server.services import approval_keys
 
 _compiled = functools.lru_cache(maxsize=4096)(StartCheck)

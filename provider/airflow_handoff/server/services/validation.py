@@ -9,7 +9,8 @@ from itertools import islice
 from typing import Any
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, entries, keys
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._store import audit_log
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.links import required_actions_url
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField, Respondent

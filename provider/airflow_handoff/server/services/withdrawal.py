@@ -7,7 +7,8 @@ from typing import Any
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._store import audit_log, entries
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log
 from airflow_handoff.hitl.state import WITHDRAWN
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError

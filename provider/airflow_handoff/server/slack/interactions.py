@@ -14,7 +14,8 @@ from typing import Any
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow.slack import connect
-from airflow_handoff._store import keys, records
+from airflow_handoff._schema import keys
+from airflow_handoff._store import records
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to

@@ -16,8 +16,8 @@ from typing import Annotated, Any, ClassVar
 from pydantic import AliasChoices, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
-from airflow_handoff._store.formats import AUDIT_ENTRY, FormatTooNew
-from airflow_handoff._store.keys import Event
+from airflow_handoff._schema.formats import AUDIT_ENTRY, FormatTooNew
+from airflow_handoff._schema.keys import Event
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
 _OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from airflow_handoff._store import formats
+from airflow_handoff._schema import formats
 
 
 def joined(read: Callable[[int], Any]) -> str:

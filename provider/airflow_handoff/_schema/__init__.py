@@ -1,0 +1,1 @@
+"""The names, versions and shapes of stored data. Nothing here imports Airflow or reads a database."""
