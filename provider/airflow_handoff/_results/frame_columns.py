@@ -57,6 +57,11 @@ class Column:
 
         :raises InvalidQuestion: If Airflow cannot pass its values, or approvers cannot read them.
         """
+        if isinstance(values.dtype, pd.CategoricalDtype) and _has_intervals(values.dtype.categories):
+            raise InvalidQuestion(
+                f"The column {name!r} has bins, which Airflow cannot pass in a DataFrame. Give pandas.cut() "
+                "labels, or convert the column with .astype('string')."
+            )
         try:
             array = pa.array(values, from_pandas=True)
         except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
@@ -65,7 +70,7 @@ class Column:
             array = array.combine_chunks()
         if pa.types.is_dictionary(array.type):
             array = array.dictionary_decode()
-        if isinstance(values.dtype, pd.PeriodDtype) or _has_bins(values):
+        if isinstance(values.dtype, pd.PeriodDtype) or _has_intervals(values):
             array = pa.array([None if pd.isna(one) else str(one) for one in values], pa.string())
             position = None  # Such text only describes the value, so it cannot be corrected.
         return cls(name, position, values.dtype, array)
@@ -182,11 +187,8 @@ def _name(label: Any) -> str:
     return str(label)
 
 
-def _has_bins(values: Any) -> bool:
-    dtype = values.dtype
-    if isinstance(dtype, pd.CategoricalDtype):
-        dtype = dtype.categories.dtype
-    return isinstance(dtype, pd.IntervalDtype)
+def _has_intervals(values: Any) -> bool:
+    return isinstance(values.dtype, pd.IntervalDtype)
 
 
 def _refuse_mixed(name: str, values: Any, error: Exception) -> NoReturn:

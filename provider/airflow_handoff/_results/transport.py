@@ -87,10 +87,15 @@ def check_same(shown: Any, read: Any, what: str, path: Path = ()) -> None:
         check_storable(shown, what)
         raise
     if difference is not None:
-        raise InvalidQuestion(_changed(difference, what))
+        raise InvalidQuestion(_changed(difference, what, _is_in_frame(shown, difference.path)))
 
 
-def _changed(difference: Difference, what: str) -> str:
+def _is_in_frame(value: Any, path: Path) -> bool:
+    field = keys.fields_of(value).get(str(path[0])) if path else None
+    return is_frame(value) or is_frame(field)
+
+
+def _changed(difference: Difference, what: str, is_in_frame: bool) -> str:
     path = difference.path
     if difference.read is MISSING:
         return (
@@ -99,10 +104,13 @@ def _changed(difference: Difference, what: str) -> str:
         )
     shown = _quoted(difference.shown, path)
     read = _quoted(difference.read, path)
+    problem = f"{what} shows {shown}{at(path)}, but a downstream task would read {read}."
+    if is_in_frame:
+        return f"{problem} Airflow passes a DataFrame as Parquet. Give the column a dtype, such as Int64."
     return (
-        f"{what} shows {shown}{at(path)}, but a downstream task would read {read}. Airflow rebuilds a result "
-        "each time it is read, so a validator, serializer or __post_init__ must not change a value again. "
-        "Calculate it before you create the object, or in a computed field."
+        f"{problem} Airflow rebuilds a result each time it is read, so a validator, serializer or "
+        "__post_init__ must not change a value again. Calculate it before you create the object, or in a "
+        "computed field."
     )
 
 
