@@ -17,7 +17,7 @@ HEADLINES = (
     "Inbox: CPU time, 5,000 pending",
     "Filtered page of 20,000 rows",
     "Two approvals of 10,000 rows (frame)",
-    "XLSX export of 100,003 rows, History page: elapsed time",
+    "XLSX export of 100,002 rows: CPU time",
     "Launch to first request",
     "Parsing a Dag that does not use Handoff",
     "Invariant violations",
@@ -126,14 +126,27 @@ def table_release(results: Any) -> Iterator[str]:
     yield row(f"{name}: memory", "3.4", "MB", limit["memory"])
 
 
+def export(results: Any) -> Iterator[str]:
+    """Yield the rows for the XLSX export and the history search."""
+    airflow = results["airflow"]
+    for result in results["exports"]:
+        name = f"XLSX export of {result['rows']:,} rows"
+        peer = ("XlsxWriter", result["xlsxwriter"])
+        target = f"<= {results['export_target']}"
+        yield row(f"{name}: CPU time", airflow, "s", result["api_server"] + result["database"], peer, target)
+        idle = ("before", result["idle_memory"])
+        yield row(f"{name}: API server peak memory", airflow, "MB", result["peak_memory"], idle)
+    peer = ("Airflow's search", results["airflow_search"])
+    name = "History search of 50,000 requests, all dates: CPU time"
+    yield row(name, airflow, "s", results["search_all"], peer, f"<= {results['search_target']}")
+
+
 def scale(results: Any) -> Iterator[str]:
     """Yield the rows for a large database."""
     lists = {
         "inbox": ("Inbox", "airflow", "Airflow's list"),
         "first_page": ("First page of `handoff pending`", "inbox", "inbox"),
         "history": ("History", "airflow_history", "Airflow's list"),
-        "search": ("History search, 30 days", "airflow_search", "Airflow's search"),
-        "search_all": ("History search, all dates", "airflow_search", "Airflow's search"),
     }
     for size, result in results["sizes"].items():
         suffix = f", {int(size):,} pending"
@@ -143,13 +156,6 @@ def scale(results: Any) -> Iterator[str]:
         yield row(f"`handoff audit`, {result['answers']:,} answers: CPU time", "3.4", "s", result["audit"])
         yield row(f"Delegation: CPU time{suffix}", "3.4", "s", result["delegation"])
         yield row(f"API server peak memory{suffix}", "3.4", "MB", result["memory"])
-    for result in results["exports"]:
-        name, idle = f"XLSX export of {result['rows']:,} rows", ("before", result["idle_memory"])
-        yield row(f"{name}, History page: elapsed time", "3.4", "s", result["page_seconds"])
-        yield row(f"{name}, History page: CPU time", "3.4", "s", result["page_cpu"])
-        yield row(f"{name}, History page: API server peak memory", "3.4", "MB", result["page_memory"], idle)
-        yield row(f"{name}, CLI: elapsed time", "3.4", "s", result["cli_seconds"])
-        yield row(f"{name}, CLI: peak memory", "3.4", "MB", result["cli_memory"])
 
 
 def language(results: Any) -> Iterator[str]:
@@ -252,6 +258,7 @@ def table() -> str:
         tables,
         table_page,
         table_release,
+        export,
         scale,
         language,
         runtime,

@@ -77,6 +77,7 @@ _FAILURES = ("tests/model/test_guard_failures.py", "-k")
 _ROWS = ("tests/model/test_generated_tables.py", "-m", "not full")
 _CLASSES = ("tests/unit/results/test_generated_rows.py", "-m", "not full")
 _FRAMES = ("tests/unit/results/test_frames.py", "-m", "not full", "-k", "as_it_was_shown")
+_EXPORT = ("tests/model/test_export_generated.py", "-m", "not full")
 _PROMISE = ("tests/unit/results/test_promise.py",)
 #: Mutations that particular tests must notice, with the arguments for pytest.
 TESTS = {
@@ -91,6 +92,13 @@ TESTS = {
         "if list(rows.values()) != list(self.review.proposed.values()):",
         "if False:",
         _ROWS,
+    ),
+    # The export
+    "failed-attempt-releases": ("if ti_id not in self._provisional:", "if True:", _EXPORT),
+    "sum-omits-text": (
+        "if isinstance(value, bool) or not isinstance(value, Decimal | int | float):",
+        "if isinstance(cell, str | bool):",
+        _EXPORT,
     ),
     # Results
     "result-not-compared": ("if difference is not None:", "if False:", _CLASSES),
