@@ -56,8 +56,12 @@ test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests 
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
 
 test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) system-shared system-separate model slow fab \
-		$(filter-out compat-$(OLDEST),$(COMPAT))
+	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) $(addprefix timed-,system-shared system-separate \
+		model slow fab $(filter-out compat-$(OLDEST),$(COMPAT)))
+
+# Run a target and print its CPU time, as in `make timed-model`.
+timed-%:
+	@$(BUDGET) "make $*" inf $(MAKE) --no-print-directory $*
 
 test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
 	@scripts/install-tools.sh --full
@@ -206,11 +210,11 @@ features: environments ## Record feature test results for each Airflow version a
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
-	bench-native-dags bench-inbox bench-tables bench-table-page bench-export bench-scale bench-middleware
+	bench-native-dags bench-inbox bench-tables bench-table-page bench-table-release bench-export bench-scale bench-middleware
 $(BENCHMARKS): environments
 	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
 
-bench-answers: environments ## Benchmark answers; see docs/reference/benchmarks.md for all bench-* targets
+bench-answers: environments ## Benchmark answers; see benchmarks/README.md for all bench-* targets
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
 		standalone policy batch votes; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 

@@ -1,7 +1,7 @@
 """Run a command and report its CPU time: ``budget.py "make test" 500 COMMAND ...``.
 
 The total includes all descendants. Exceeding the budget only prints a warning, because the same work takes
-different amounts of CPU time on different machines.
+different amounts of CPU time on different machines. With the budget ``inf``, the time is only reported.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ def main(name: str, budget: str, *command: str) -> int:
             pass
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     spent = used.ru_utime + used.ru_stime
-    print(f"{name}: {spent:.0f} of {budget} CPU seconds, in {time.monotonic() - began:.0f} s", flush=True)
+    limit = "" if budget == "inf" else f" of {budget}"
+    print(f"{name}: {spent:.0f}{limit} CPU seconds, in {time.monotonic() - began:.0f} s", flush=True)
     if spent > float(budget):
         print(f"WARNING: {name} exceeded its CPU budget.", flush=True)
     return code

@@ -10,13 +10,20 @@ permissions:
 
 jobs:
   test-full:
+    name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
     # scripts/install-tools.sh uses the names of Debian's packages.
     container:
       image: python:3.11-bookworm
       options: --init --user root
-    timeout-minutes: 300
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        # The parts of make test-full.
+        target: [full-system, full-deployments, full-unit, full-model, mysql, managed]
     env:
+      TARGET: ${{ matrix.target }}
       # The workspace belongs to the runner's user.
       GIT_CONFIG_COUNT: 1
       GIT_CONFIG_KEY_0: safe.directory
@@ -28,4 +35,5 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
       - uses: mamba-org/setup-micromamba@v2 # Installs MySQL, etcd and kube-apiserver.
-      - run: make test-full
+      - run: scripts/install-tools.sh --full
+      - run: make --keep-going environments "$TARGET"

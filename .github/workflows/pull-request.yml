@@ -27,7 +27,11 @@ jobs:
         include:
           - {target: test, python: "3.11"}
           - {target: test, python: "3.14"}
-          - {target: test-system, python: "3.11"}
+          # These four are the parts of make test-system.
+          - {target: tools environments timed-system-shared, python: "3.11"}
+          - {target: tools environments timed-system-separate, python: "3.11"}
+          - {target: timed-model, python: "3.11"}
+          - {target: tools environments timed-slow fab compat, python: "3.11"}
           - {target: release, python: "3.11"}
     env:
       TARGET: ${{ matrix.target }}
@@ -42,5 +46,6 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
       - uses: mamba-org/setup-micromamba@v2 # Installs etcd and kube-apiserver.
-        if: matrix.target == 'test-system'
-      - run: make "$TARGET"
+        if: contains(matrix.target, 'system-separate')
+      - run: xargs make <<< "$TARGET"
+        shell: bash

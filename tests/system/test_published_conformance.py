@@ -7,11 +7,14 @@ import os
 import re
 import shutil
 
+import pytest
 from dev.node import NODE
 
 from airflow_handoff.conformance.session import conform
 from tests.system.coordinator_settings import CACHE, ROOT, SOURCES
 from tests.system.languages import available, run
+
+pytestmark = pytest.mark.full
 
 
 def build():

@@ -13,6 +13,8 @@ from tests.system.languages import available
 from tests.system.restored import answer_by_link, database
 from tests.upgrade_fixtures.d1a843a.deployment import build_dags, deployment
 
+pytestmark = pytest.mark.full
+
 RUN = ("upgrade", "may")
 
 

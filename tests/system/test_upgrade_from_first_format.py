@@ -11,6 +11,8 @@ from dev.stack import Stack
 
 from tests.system.restored import FIXTURES, answer_by_link, database
 
+pytestmark = pytest.mark.full
+
 KEY = "throwaway-key-of-the-parked-data"
 USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}
 

@@ -7,6 +7,8 @@ import pytest
 from tests.system.restored import database
 from tests.upgrade_fixtures.c698f95c9.record import MAPPED, answer, deployment
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def upgraded(airflow_version, tmp_path_factory):
@@ -31,9 +33,7 @@ def paid(stack, dag_id, run_id):
     return sorted(stack.xcom(dag_id, run_id, "pay", map_index=index) for index in indexes)
 
 
-@pytest.mark.parametrize(
-    "dag_id", [one if one == "chain" else pytest.param(one, marks=pytest.mark.full) for one in MAPPED]
-)
+@pytest.mark.parametrize("dag_id", MAPPED)
 def test_exactly_the_approved_items_are_paid(upgraded, dag_id):
     unpause(upgraded, dag_id)
     answer(upgraded, dag_id, "open", "review", "Approve", 2)

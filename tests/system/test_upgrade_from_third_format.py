@@ -9,6 +9,8 @@ import pytest
 from tests.system.restored import database
 from tests.upgrade_fixtures.v0_2_0.record import answer, deployment
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(scope="module")
 def upgraded(tmp_path_factory):
