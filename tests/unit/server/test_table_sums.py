@@ -80,7 +80,8 @@ def test_two_currency_columns_need_the_authors_choice():
 
 
 def test_sums_are_exact():
-    """Floats count as they are written."""
+    """Floats count as they are written, to 15 digits."""
+    assert summed({"amount": [0.1 * 3, 0.1 * 7]}) == {"Amount": ["1.0"]}
     assert summed({"amount": [0.1, 0.2, None]}) == {"Amount": ["0.3"]}
     large = summed({"amount": ["1" + "0" * 30, "0.01"]}, {"amount": DECIMAL})
     assert large == {"Amount": [f"{10**30:,}.01"]}

@@ -97,6 +97,9 @@ def of(rows: Rows, positions: Sequence[int], more: Sequence[Row] = ()) -> list[S
 
 
 def _addend(value: Any) -> Decimal | None:
+    if isinstance(value, float):
+        # Further digits are noise from binary arithmetic, as in 0.30000000000000004.
+        value = float(f"{value:.15g}")
     return Decimal(0) if values.is_empty(value) else values.number(value)
 
 
@@ -115,7 +118,7 @@ def _text(index: TableIndex, column: str, number: Decimal, formats: Formats) -> 
     """Format a sum with as many decimal places as the longest value of its column."""
 
     def longest() -> int:
-        numbers = (one for one in map(values.number, index.filled_cells(column)) if one is not None)
+        numbers = (one for one in map(_addend, index.filled_cells(column)) if one is not None)
         return max((-int(one.as_tuple().exponent) for one in numbers), default=0)
 
     return format_number(number, formats, places=max(index.fact(("places", column), longest), 0))
