@@ -54,6 +54,9 @@ def test_refused_action_changes_nothing(airflow, action):
     before = snapshot(run)
     method, path, body = ACTIONS[action]
     path = path.format(run=run.path, dag=f"/api/v2/dags/{run.dag_id}")
+    if "actions" in body:  # Airflow 3.2.0 and 3.2.1 ignore an entity that does not name its run.
+        entity = {**BULK_MARK, "dag_id": run.dag_id, "dag_run_id": "R"}
+        body = {"actions": [{"action": "update", "entities": [entity]}]}
     response = run.call("bob", method, path, **body)
     assert snapshot(run) == before
     assert response.status_code in (403, 409) or "without an answer" in response.text, response.text
