@@ -12,6 +12,7 @@ from airflow.utils.session import create_session
 from cryptography.fernet import Fernet
 from sqlalchemy import event, update
 from sqlalchemy.exc import OperationalError
+from tests.model.payments import Payments, pay
 from tests.model.run import CHANNELS, Run
 from tests.model.scenarios import APPROVAL, QUORUM, USERS
 from tests.unit.notifications.receivers import mail_server, smtp_environment
@@ -184,3 +185,10 @@ def test_voters_of_an_earlier_attempt_are_sent_the_outcome(airflow):
     airflow.emails.clear()
     run.approve("bob")
     assert {email["To"].addresses[0].username for email in airflow.emails} == {"ada", "bob", "cleo", "rita"}
+
+
+def test_the_result_has_the_username(airflow):
+    """Airflow 3.4 itself records the display name, which is Ada Example."""
+    run = Payments(airflow, lambda: pay(ApprovalOperator(task_id="ask", subject="Pay?").output))
+    run.answer("ask", "Approve")
+    assert run.paid[0]["responded_by_user"]["name"] == "ada"

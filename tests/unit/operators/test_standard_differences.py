@@ -108,6 +108,7 @@ TESTS = {
     "A request with `defaults=[]`": "test_empty_defaults_are_no_defaults",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",
+    "A task reads `responded_by_user": "tests/model/test_identity.py::test_the_result_has_the_username",
     "A link to the request": "test_a_link_keeps_the_path_and_encodes_ids",
 }
 
