@@ -56,20 +56,21 @@ async def test_renamed_authentication_blocks_only_mark_success(
     monkeypatch.delattr("airflow.api_fastapi.core_api.security.get_user")
     from airflow_handoff.server.middleware.marks import guard_state_changes
 
-    async def mark(*_: Any) -> None:
+    async def mark(task_id: str) -> None:
         from airflow.models.taskinstance import TaskInstance
         from airflow.utils.session import create_session
 
-        with create_session(scoped=False) as session:
-            tasks = {ti.task_id: ti for ti in session.query(TaskInstance).filter_by(dag_id=dag_id)}
-            tasks["plain"].state = "success"
-            with pytest.raises(Exception, match="403"):
-                tasks["ours"].state = "success"
+        async def endpoint(*_: Any) -> None:
+            with create_session(scoped=False) as session:
+                session.query(TaskInstance).filter_by(dag_id=dag_id, task_id=task_id).one().state = "success"
+
+        scope = {"path": "/", "method": "PATCH"}
+        await guard_state_changes(endpoint, scope, None, None, marks=True, partial_clears=True)
 
     rows.add_task(dag_id, "run", "plain", ours=False, row=False, state="running")
-    await guard_state_changes(
-        mark, {"path": "/", "method": "PATCH"}, None, None, marks=True, partial_clears=True
-    )
+    await mark("plain")
+    with pytest.raises(Exception, match="403"):
+        await mark("ours")
     assert rows.stored(dag_id, "run", "plain")[0] == "success"
 
 

@@ -189,7 +189,7 @@ def test_loading_the_plugin_imports_nothing_heavy():
     } == set()
     ours = {m.removeprefix("airflow_handoff.server") for m in loaded if m.startswith("airflow_handoff.")}
     constants = {
-        f"airflow_handoff.{name}" for name in ("_store", "_schema.keys", "_airflow", "_airflow.routes")
+        f"airflow_handoff.{name}" for name in ("_schema", "_schema.keys", "_airflow", "_airflow.routes")
     }
     assert ours - constants <= {
         "",
