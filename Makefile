@@ -59,9 +59,11 @@ test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run sys
 	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) $(addprefix timed-,system-shared system-separate \
 		model slow fab $(filter-out compat-$(OLDEST),$(COMPAT)))
 
-# Run a target and print its CPU time, as in `make timed-model`.
+# Run a target and print its CPU time, as in `make timed-model`. Make would not hold back the output of a recipe
+# that names $(MAKE) itself.
+ALONE = env -u MAKEFLAGS $(MAKE) --no-print-directory
 timed-%:
-	@$(BUDGET) "make $*" inf $(MAKE) --no-print-directory $*
+	@$(BUDGET) "make $*" inf $(ALONE) $*
 
 test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
 	@scripts/install-tools.sh --full

@@ -128,3 +128,11 @@ def test_doctor_dag_detects_a_server_without_the_plugin(managed):
     for task_id in ("check_worker", "must_not_start"):
         index = 0 if task_id == "must_not_start" else -1
         assert "--apps all" in managed.task_log("handoff_doctor", run_id, task_id, map_index=index)
+
+
+def test_a_result_that_the_proxy_refuses_names_the_setting(managed):
+    """The result is an ordinary XCom, so it is not sent in parts."""
+    run_id = managed.trigger("too_large")
+    assert managed.wait_run("too_large", run_id) == "failed"
+    log = str(managed.task_log("too_large", run_id, "references"))
+    assert all(fact in log for fact in ("2.0 MB", "413", "client_max_body_size")), log

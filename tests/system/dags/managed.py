@@ -51,3 +51,12 @@ with DAG("programs"):
 
     values() >> [as_stub(), as_runtime()]
     BashOperator(task_id="doctor", bash_command="handoff doctor --all --no-probe")
+
+with DAG("too_large"):
+
+    @task.approval(row_key="number")
+    def references() -> list[dict]:
+        """Publish these references?"""
+        return [{"number": n, "reference": CONTRACT[n * 500 : n * 500 + 500].hex()} for n in range(2000)]
+
+    references()
