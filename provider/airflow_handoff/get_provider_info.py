@@ -199,9 +199,9 @@ def get_provider_info() -> dict[str, Any]:
                             "is implied by ``AUTH_USER_REGISTRATION``, and by ``AUTH_REMOTE_USER`` with a "
                             "custom ``SECURITY_MANAGER_CLASS``."
                         ),
-                        "version_added": "0.3.0",
+                        "version_added": "0.4.0",
                         "type": "boolean",
-                        "example": None,
+                        "example": "True",
                         "default": "False",
                     },
                     "guards": {

@@ -82,6 +82,7 @@ def test_examples_pass_and_mistakes_do_not(tmp_path):
             typed = re.sub(r"@task\.(?=approval|asking|hitl|runtime)", "@typed.task.", source)
             file = tmp_path / f"example_{re.sub(r'[^a-z0-9]', '_', name.lower())}.py"
             file.write_text(f"{typed}\n{LENIENT}{IMPORTS}")
+    (tmp_path / "mypy.ini").write_text("[mypy]\n[mypy-pandas]\nignore_missing_imports = True\n")
     (tmp_path / "mistakes.py").write_text(MISTAKES)
     # Without this project's configuration, whose Pydantic plugin accepts any value for a field.
     command = [sys.executable, "-m", "mypy", "--strict", "--disable-error-code=used-before-def", "."]

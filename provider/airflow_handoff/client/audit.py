@@ -11,12 +11,10 @@ import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from airflow_handoff import workbook
 from airflow_handoff.client.calls import NO_ROUTES, Call, ask, part
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
-from airflow_handoff.hitl import export
 
 #: Entries per page.
 PAGE = 1000
@@ -35,9 +33,14 @@ _FIRST_FULL_COLUMNS = (
     *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
     *("dag_version", "bundle_version", "id", "changes", "files", "arrived_at"),
 )
-FULL_COLUMNS = tuple(
-    name for name in dict.fromkeys((*COLUMNS, *_FIRST_FULL_COLUMNS, *export.COLUMNS)) if name != "tables"
-)
+
+
+def full_columns() -> tuple[str, ...]:
+    """Return the columns of a full export as CSV."""
+    from airflow_handoff.hitl import export  # It imports Pydantic, which would slow down every command.
+
+    names = dict.fromkeys((*COLUMNS, *_FIRST_FULL_COLUMNS, *export.COLUMNS))
+    return tuple(name for name in names if name != "tables")
 
 
 def pages(
@@ -110,6 +113,8 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
 
     :param warnings: Read after the last page, like *filters*.
     """
+    from airflow_handoff import workbook  # It imports Pydantic.
+
     with tempfile.TemporaryFile() as file:
         with workbook.writing(file) as book:
             for page in pages:
@@ -137,6 +142,8 @@ def flat(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str
 
 
 def _cell(value: Any) -> str:
+    from airflow_handoff import workbook  # It imports Pydantic.
+
     if value is None:
         return ""
     if isinstance(value, list) and all(isinstance(item, str) for item in value):

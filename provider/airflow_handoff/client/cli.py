@@ -550,7 +550,7 @@ def audit(
         if form == "xlsx":
             audit_trail.write_xlsx(pages, chosen, warnings)
         elif form == "csv":
-            audit_trail.write_csv(pages, audit_trail.FULL_COLUMNS if full else audit_trail.COLUMNS, bom=bom)
+            audit_trail.write_csv(pages, audit_trail.full_columns() if full else audit_trail.COLUMNS, bom=bom)
         elif form == "json":
             audit_trail.write_json(pages)
         else:
