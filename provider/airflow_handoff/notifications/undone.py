@@ -60,7 +60,7 @@ def authors(state: RequestState) -> list[Respondent]:
 
 
 def sentences(state: RequestState, user: Respondent, *, names_rows: bool) -> list[str]:
-    """Tell a user which of their corrections were undone, and by whom."""
+    """Describe which corrections of a user were undone, and by whom."""
     places: dict[str, list[str]] = {}
     for one in in_request(state):
         voters = [voter for voter in (one.author.respondent, one.author.on_behalf_of) if voter]

@@ -1,4 +1,4 @@
-"""Tell an account that its owner's first login created from one that replaces a deleted account.
+"""Distinguish an account that a first login created from one that replaces a deleted account.
 
 Both are newer than the links and delegations that name them, and FAB keeps no trace of a deleted account.
 If logins create accounts, Handoff therefore records which account it has seen under each name.

@@ -136,7 +136,7 @@ def shown(index: TableIndex, sums: Iterable[Sum], formats: Formats) -> list[Show
 
 
 def skipped_note(count: int) -> str:
-    """Say that a sum is incomplete."""
+    """Return the note for an incomplete sum."""
     if count == 1:
         return "without 1 value that is not a number"
     return f"without {count:,} values that are not numbers" if count else ""
