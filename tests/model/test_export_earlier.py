@@ -59,7 +59,9 @@ def export_of(airflow, prefix):
         query = {"dag_id_contains": prefix, "limit": 1000, **options}
         entries = airflow.call("admin", "GET", "/handoff/v1/audit", params=query).json()["entries"]
         found[name] = [{**entry, "id": None} for entry in entries]
-    response = airflow.call("admin", "GET", "/handoff/history/export", params={"dag": prefix})
+    # Without a first day, the History page covers only the last weeks.
+    filters = {"dag": prefix, "since": "2026-01-01"}
+    response = airflow.call("admin", "GET", "/handoff/history/export", params=filters)
     sheets = read_sheets(io.BytesIO(response.content))
     about = dict(sheets.pop("About"))
     found["About"] = [{name: value for name, value in about.items() if ": " in name or "Request" in name}]
