@@ -13,7 +13,7 @@ from sqlalchemy import delete, select
 from tests.model.reviews import Review
 from tests.model.test_export_rows import exported, released
 
-from airflow_handoff._request import files
+from airflow_handoff._request import uploads
 from airflow_handoff.decorators import Question
 
 XCOM = getattr(xcom, "XComModelV2", xcom.XComModel)
@@ -68,7 +68,7 @@ def test_a_file_in_one_large_part_is_still_read(airflow, monkeypatch):
     """Release 0.3 wrote every file like that."""
     question = scan(150_000)
     with monkeypatch.context() as earlier:
-        earlier.setattr(files, "_PART_CHARS", 10**8)
+        earlier.setattr(uploads, "_PART_CHARS", 10**8)
         run = Review(airflow, question)
     assert download(run, question).content == question.attachments["scan.pdf"]
 

@@ -157,7 +157,7 @@ def test_listeners_take_no_second_connection(airflow, build):
 
     def note(*_):
         frames = {(Path(frame.filename).name, frame.name) for frame in traceback.extract_stack()}
-        listeners = {name for file, name in frames if file in ("changes.py", "requesters.py")}
+        listeners = {name for file, name in frames if file in ("task_changes.py", "requesters.py")}
         # These take the session's own first connection, which Airflow's commit would take anyway.
         is_first = "_within" in listeners or (
             listeners == {"_on_commit"} and ("session.py", "flush") in frames

@@ -422,10 +422,10 @@ def is_waiting(one: Waiting) -> bool:
 
 def read_file(waiting: Waiting, sha256: str) -> bytes | None:
     """Return a file of a waiting task's request."""
-    from airflow_handoff._store import files, records
+    from airflow_handoff._store import file_contents, records
 
     record = records.read_attempt(waiting.ti_id)
-    return unpacked(files.from_xcom(record, sha256), sha256) if record else None
+    return unpacked(file_contents.from_xcom(record, sha256), sha256) if record else None
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request import arguments, assignees, exclusions, files, policy, unanswerable
+from airflow_handoff._request import arguments, assignees, exclusions, policy, unanswerable, uploads
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import inherited_names
@@ -67,7 +67,7 @@ def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -
         kind=given.kind,
         question=question,
         defaults=None if defaults is None else tuple(defaults),
-        attachments=files.attach(ti, given.attachments),
+        attachments=uploads.attach(ti, given.attachments),
         try_number=ti.try_number,
         ti_id=str(ti.id),
         deadline=given.deadline(),

@@ -18,7 +18,6 @@ from airflow_handoff._request import (
     arguments,
     delayed,
     exclusions,
-    files,
     opening,
     outcomes,
     policy,
@@ -28,6 +27,7 @@ from airflow_handoff._request import (
     suspend,
     telemetry,
     timers,
+    uploads,
 )
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._request.notify import Notifications
@@ -510,7 +510,7 @@ class RequestRunner:
         """
         returned = self.policy.called["revise"](self.context, verdict.vote.comment)
         if isinstance(returned, QuestionChange) and "attachments" in (given := returned.said()):
-            attachments = files.attach(self.context["ti"], given["attachments"])
+            attachments = uploads.attach(self.context["ti"], given["attachments"])
             state = state.model_copy(update={"attachments": attachments})
         revised = self.task._revision(self, state, returned)
         changed = revised.question

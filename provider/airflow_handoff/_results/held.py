@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
 
-from airflow_handoff._request import files
+from airflow_handoff._request import uploads
 from airflow_handoff._results import display, earlier, transport
 from airflow_handoff._results.encoding import encodable
 from airflow_handoff._results.options import ResultOptions
@@ -113,7 +113,7 @@ class HeldResult:
             table = proposal.table.shown.model_copy(update={"before_digest": before_digest})
             shown = shown.model_copy(update={"table": table})
         text = proposal.text_difference()
-        text_diff = () if text is None else files.attach(self._ti, {_TEXT_DIFF: text})
+        text_diff = () if text is None else uploads.attach(self._ti, {_TEXT_DIFF: text})
 
         self._log_omissions(proposal)
         if self.options.edit or proposal.table:
@@ -141,7 +141,7 @@ class HeldResult:
 
     def _push_files(self, contents: Mapping[str, bytes]) -> None:
         for name, content in contents.items():
-            files.push(self._ti, name, content, is_table=True)
+            uploads.push(self._ti, name, content, is_table=True)
 
     def _log_omissions(self, proposal: Proposal) -> None:
         if hidden := proposal.hidden:
@@ -254,7 +254,7 @@ class HeldResult:
         pending = PendingResult(result, self.fields, hint)
         if shown := state.table:
             before = self._read(keys.XCom.BEFORE, shown.before_digest, is_verified) if shown.before else None
-            review = Review.load(shown, functools.partial(files.pull, self._ti))
+            review = Review.load(shown, functools.partial(uploads.pull, self._ti))
             if review is None:
                 raise ResultChanged
             # The Dag's arguments may have changed since the request opened.

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from airflow.sdk import DAG
 from dev.harness import SUSPENDED, event
 
-from airflow_handoff._request import files
+from airflow_handoff._request import uploads
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import RequestState, ShownResult
@@ -95,4 +95,4 @@ class Approval:
 
     def _file(self, file):
         ti = SimpleNamespace(dag_id="d", task_id="review", run_id="manual__1", map_index=-1)
-        return files.pull(ti, file)
+        return uploads.pull(ti, file)

@@ -23,7 +23,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log, changes, dags, records
+from airflow_handoff._store import audit_log, dags, records, task_changes
 from airflow_handoff.hitl import clearing
 from airflow_handoff.hitl.graph import Graph, UnreadableDag
 from airflow_handoff.server.exchanges import BufferedResponse, hold
@@ -47,7 +47,7 @@ async def guard_state_changes(
     if (guard.marks or partial_clears) and dag_id in KNOWN_DAGS:
         # The auth manager may need a connection, which it should not wait for while Airflow holds one.
         await run_in_threadpool(lambda: guard.is_exempt)
-    with changes.observing(guard):
+    with task_changes.observing(guard):
         if is_bulk:
             receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
         elif guard.marks and (run := _RUN.search(scope["path"])):
@@ -153,7 +153,7 @@ class _Guard:
             raise HTTPException(403, reason)
         self._has_marked = True
 
-    def check_commit(self, runs: Sequence[changes.ChangedRun]) -> None:
+    def check_commit(self, runs: Sequence[task_changes.ChangedRun]) -> None:
         """Raise 403 or 409 if a transaction must be rolled back."""
         if self.is_atomic and self._denial:
             raise HTTPException(403, self._denial)
@@ -239,7 +239,7 @@ async def _without_denied_runs(
     return receive, hold(add_errors, {200}, send) if errors else send
 
 
-def _check_clear(graph: Graph, run: changes.ChangedRun) -> None:
+def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
     """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
     changed = run.cleared | run.deleted
     instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}

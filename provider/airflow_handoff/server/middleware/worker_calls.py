@@ -27,10 +27,10 @@ from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.pages import stages
 from airflow_handoff.server.services import (
-    files,
     identity,
     recording,
     recovery,
+    request_files,
     respondents,
     superseding,
 )
@@ -118,7 +118,7 @@ def _store(record: RequestRecord, key: str, value: Any) -> None:
         details = entries.Once(name=value["name"], encrypted=audit_log.encrypt(value["value"]))
         audit_log.append(details, record, record.task_id)
     elif key.startswith(XCom.FILE):
-        files.keep_pushed(record, key.removeprefix(XCom.FILE), value)
+        request_files.keep_pushed(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:
         recording.record_outcome(record, value)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.

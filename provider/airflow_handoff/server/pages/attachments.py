@@ -11,7 +11,7 @@ from typing import NamedTuple
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import MB, File
 from airflow_handoff.hitl.text import visible
-from airflow_handoff.server.services import files
+from airflow_handoff.server.services import request_files
 
 _IMAGE_BYTES = 2 * MB
 _TEXT_LINES = 200
@@ -46,7 +46,7 @@ def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Pre
     """Yield each attachment, with a preview if it is an image or text."""
     budget = _IMAGE_BYTES
     for file in attachments:
-        data = files.read(record, file)
+        data = request_files.read(record, file)
         found = Preview(file, visible(file.name))
         kind = next(
             (kind for kind, start in _IMAGES.items() if re.match(start, data or b"", re.DOTALL)), None

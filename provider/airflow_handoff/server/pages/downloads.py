@@ -11,7 +11,7 @@ from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.status import status_of
 from airflow_handoff.server.pages.table import download, index
 from airflow_handoff.server.pages.table.selection import Selection
-from airflow_handoff.server.services import files
+from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.request import OpenRequest
 
 _GONE = "This file is no longer available. Reload the request."
@@ -30,9 +30,9 @@ def file_for(request: OpenRequest, sent: forms.Sent) -> Response | None:
         selection = Selection(rows, submitted_formats(sent), sent)
         return None if selection.errors else download.of(selection, request.record.task_id, wanted, unsent)
     listed = {f"{number}:{file.sha256}": file for number, file in enumerate(stored.attachments)}
-    if wanted not in listed or (data := files.read(request.record, listed[wanted])) is None:
+    if wanted not in listed or (data := request_files.read(request.record, listed[wanted])) is None:
         raise ApiError(404, _GONE)
-    return files.download(listed[wanted].name, data)
+    return request_files.download(listed[wanted].name, data)
 
 
 def _rows(request: OpenRequest, stored: content.Stored, sent: forms.Sent) -> tuple[index.Rows, set[str]]:

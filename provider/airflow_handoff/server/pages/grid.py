@@ -12,7 +12,7 @@ from airflow_handoff.hitl.review import Patch
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.controls import Control
 from airflow_handoff.server.pages.draft import MAX_CELL_BYTES, Draft, cell, is_editable
-from airflow_handoff.server.pages.table import amounts, bulk, changes, sums, values
+from airflow_handoff.server.pages.table import amounts, bulk, change_groups, sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 from airflow_handoff.server.pages.table.paging import Paging
 from airflow_handoff.server.pages.table.selection import Selection
@@ -189,7 +189,7 @@ class Grid:
             authors.append("you")
         name = review.text(self.heading, row.get(self.heading), self.formats) if self.heading else key
         about = [
-            changes.about(self.index, row, self.formats, 1),
+            change_groups.about(self.index, row, self.formats, 1),
             sums.amount_of(self.index, row, self.formats),
         ]
         cells = list(self._cells(number, key))

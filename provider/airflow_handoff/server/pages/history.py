@@ -30,7 +30,7 @@ from airflow_handoff.server.pages.status import (
     why_closed,
 )
 from airflow_handoff.server.pages.timeline import Entry, action, logged
-from airflow_handoff.server.services import audit, changes, effects, files, history, snapshots
+from airflow_handoff.server.services import audit, corrected_cells, effects, history, request_files, snapshots
 from airflow_handoff.server.services.history import Attempt
 from airflow_handoff.server.services.runs import outcomes_of
 from airflow_handoff.server.services.snapshots import as_file
@@ -185,7 +185,7 @@ def _timeline(attempt: Attempt, subject: str, only: str | None, formats: Formats
         if line.id in answers and only not in (None, line.who):
             entry = replace(entry, comment=None, notes=())
         elif line.id in answers:
-            made = changes.corrections(answers[line.id])
+            made = corrected_cells.corrections(answers[line.id])
             entry = replace(entry, changes=[one.shown(formats) for one in made])
         notes = list(entry.notes)
         asked = line.details.question if isinstance(line.details, entries.AboutRequest) else None
@@ -220,5 +220,5 @@ def _files(
     )
     for label, file, name in found:
         query = urlencode({"map_index": attempt.task_key.map_index, **({"csv": name} if name else {})})
-        url = files.read(source, file) is not None and f"{path}/{file.sha256}?{query}"
+        url = request_files.read(source, file) is not None and f"{path}/{file.sha256}?{query}"
         yield {"label": label, "file": file, "is_table": bool(name), "url": url}

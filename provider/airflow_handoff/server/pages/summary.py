@@ -8,7 +8,7 @@ from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.server.pages.entered import Entered
-from airflow_handoff.server.pages.table import amounts, changes, selection, sums, typos
+from airflow_handoff.server.pages.table import amounts, change_groups, selection, sums, typos
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 
@@ -39,7 +39,7 @@ def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
     patch = entered.applied[0]
     formats = entered.form.formats
     requested, before, after = (Rows(table, one) for one in (Patch(), entered.current, patch))
-    groups, rows = changes.between(entered.current, after, formats)
+    groups, rows = change_groups.between(entered.current, after, formats)
     found: dict[str, Any] = {
         "groups": groups,
         "rows": rows,

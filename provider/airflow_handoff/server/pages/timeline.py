@@ -19,7 +19,7 @@ from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, changes, effects, files, masking, snapshots
+from airflow_handoff.server.services import audit, corrected_cells, effects, masking, request_files, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
@@ -126,7 +126,7 @@ def _changes_of(
     return (
         of_vote
         or compare(line.details.changed or {})
-        or [one.shown(formats) for one in changes.corrections(line)]
+        or [one.shown(formats) for one in corrected_cells.corrections(line)]
     )
 
 
@@ -291,7 +291,7 @@ def _table_of(request: OpenRequest, lines: Sequence[Line], outcome: Outcome) -> 
 def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, formats: Formats) -> Compare:
     """Return a function that describes corrections. It reads the request's table once, if it needs it."""
     table = _table_of(request, lines, outcome)
-    read = functools.cache(lambda: files.read_table(request.record, table) if table else None)
+    read = functools.cache(lambda: request_files.read_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
     redact = masking.for_result(request.state.result if request.state else None)
 

@@ -16,7 +16,7 @@ from airflow_handoff._store.inbox import Filters
 from airflow_handoff.hitl.export import RECORDED
 from airflow_handoff.hitl.markdown import as_text
 from airflow_handoff.server.models import Audit, AuditDecision
-from airflow_handoff.server.services import audit, changes, effects, masking, snapshots
+from airflow_handoff.server.services import audit, corrected_cells, effects, masking, snapshots
 from airflow_handoff.server.services.effects import Effect
 
 #: A page with released rows ends once it has this many.
@@ -152,10 +152,10 @@ def _submitted(values: Mapping[str, Any], own: entries.Snapshot | None) -> dict[
 
 def _add_rows_and_changes(row: Row, line: Line, released: entries.Snapshot | None) -> bool:
     """Return whether all their files are still stored."""
-    parts = [changes.recorded(answer) for answer in only([line], entries.Answer)]
+    parts = [corrected_cells.recorded(answer) for answer in only([line], entries.Answer)]
     tables = snapshots.released(line.task_key, released) if released else []
     if released:
-        parts.append(changes.calculated(line.task_key, released))
+        parts.append(corrected_cells.calculated(line.task_key, released))
     row["changes"] = [vars(change) for part in parts for change in part or ()]
     row["tables"] = [vars(table) for table in tables or ()]
     return tables is not None and None not in parts

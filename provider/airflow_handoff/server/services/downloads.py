@@ -12,7 +12,7 @@ from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.files import File
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import files, history, snapshots
+from airflow_handoff.server.services import history, request_files, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 
 
@@ -41,14 +41,16 @@ def serve(user: Any, task_key: TaskKey, sha256: str, table: str | None) -> Respo
     if not found:
         raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
     snapshot, file = found[0]
-    if (content := files.read(record or task_key, file)) is None:
+    if (content := request_files.read(record or task_key, file)) is None:
         raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
     if table is None:
-        return files.download(file.name, content)
+        return request_files.download(file.name, content)
     tables = snapshots.tables_of_file(snapshot, file, content)
     for one in tables:
         if one.field == table:
-            return files.download(f"{table}-{file.name[:-5]}.csv", workbook.as_csv(one.columns, one.rows))
+            return request_files.download(
+                f"{table}-{file.name[:-5]}.csv", workbook.as_csv(one.columns, one.rows)
+            )
     raise ApiError(400, f"{file.name!r} has no table {table!r}.")
 
 

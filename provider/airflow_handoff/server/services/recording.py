@@ -21,7 +21,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, comment_in, without_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
-from airflow_handoff.server.services import audit, changes, effects, masking, snapshots
+from airflow_handoff.server.services import audit, corrected_cells, effects, masking, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.validation import Submission
 
@@ -63,7 +63,7 @@ def answer_details(
         details.changed = _changed_fields(decided, state.result if state else None)
     is_rejection = tuple(given.chosen_options) == (REJECT,)
     if settings.switch("audit_snapshots") and not is_rejection and not (state and state.callback):
-        changes.add_to(details, request, final)
+        corrected_cells.add_to(details, request, final)
     _add_context(details, request.record, _snapshot(request, request.question, final))
     return details
 
@@ -85,7 +85,7 @@ def _changed_fields(decided: Counted, result: ShownResult | None) -> dict[str, A
         return {}
     changed = masking.for_result(result)(to_jsonable_python(decided.vote.changed))
     # Two copies of a long list would displace the rest on MySQL.
-    return dict(changed) if len(json.dumps(changed)) <= changes.MAX_CHARS else {}
+    return dict(changed) if len(json.dumps(changed)) <= corrected_cells.MAX_CHARS else {}
 
 
 def record_request(record: RequestRecord) -> None:

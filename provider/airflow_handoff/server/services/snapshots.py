@@ -19,7 +19,7 @@ from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, FormField, Ques
 from airflow_handoff.hitl.result import by_field
 from airflow_handoff.hitl.state import ShownResult, ShownTable
 from airflow_handoff.hitl.values import shortened
-from airflow_handoff.server.services import files, masking
+from airflow_handoff.server.services import masking, request_files
 
 #: The size limits of the subject, of the body, and of the values as JSON.
 MAX_SUBJECT_CHARS = 500
@@ -54,7 +54,7 @@ def of(
         snapshot.body_is_result = not result.is_private
     if isinstance(snapshot.values, str):
         content = json.dumps({"values": shown["values"], "types": types}).encode()
-        snapshot.file = stored_file(files.keep(record, "values.json", content))
+        snapshot.file = stored_file(request_files.keep(record, "values.json", content))
         snapshot.values = _fitted(_counted(shown["values"]))
         # Earlier releases ignore the file, and must still see that the entry is not complete.
         snapshot.truncated = True
@@ -198,7 +198,7 @@ def is_truncated(snapshot: Snapshot) -> bool:
 
 def complete(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
     """Return a snapshot with the values that it keeps in a file, if that is still stored."""
-    content = files.read(source, as_file(snapshot.file)) if snapshot.file else None
+    content = request_files.read(source, as_file(snapshot.file)) if snapshot.file else None
     return snapshot if content is None else _with_values(snapshot, content)
 
 
@@ -241,7 +241,7 @@ def released(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditT
         return None
     if snapshot.table is None:
         return tables_in(whole)
-    content = files.read(source, as_file(snapshot.table.released))
+    content = request_files.read(source, as_file(snapshot.table.released))
     return None if content is None else [_as_table(snapshot.table, content), *tables_in(whole)]
 
 

@@ -7,7 +7,7 @@ from airflow_handoff.hitl.question import REJECT, Answer
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import files
+from airflow_handoff.server.services import request_files
 
 
 def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answer | Refused:
@@ -17,8 +17,8 @@ def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answe
     """
     if not state.files or (state.kind == "approval" and REJECT in answer.chosen_options):
         return answer
-    review = files.read_table(record, state.table) if state.table else None
-    missing = [repr(file.name) for file in state.attachments if files.read(record, file) is None]
+    review = request_files.read_table(record, state.table) if state.table else None
+    missing = [repr(file.name) for file in state.attachments if request_files.read(record, file) is None]
     if missing or (state.table and review is None):
         raise ApiError(
             409,

@@ -11,7 +11,7 @@ from starlette.responses import Response
 from airflow_handoff import workbook
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.table.selection import Selection
-from airflow_handoff.server.services import files
+from airflow_handoff.server.services import request_files
 
 log = logging.getLogger(__name__)
 #: The file extension for each value of the download buttons.
@@ -49,4 +49,4 @@ def of(selection: Selection, name: str, wanted: str, unsent: Collection[str] = (
         log.error("Could not write the temporary files of a download: %s", error)
         text = "The API server cannot write temporary files. Download the rows as CSV instead."
         raise ApiError(503, text) from None
-    return files.download(f"{name}{suffix}.{FORMATS[wanted]}", content)
+    return request_files.download(f"{name}{suffix}.{FORMATS[wanted]}", content)

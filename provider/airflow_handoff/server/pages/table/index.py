@@ -21,7 +21,7 @@ from airflow_handoff.hitl.files import MB
 from airflow_handoff.hitl.review import Patch, Review, Row
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.table import values
-from airflow_handoff.server.services import files
+from airflow_handoff.server.services import request_files
 
 T = TypeVar("T")
 Content = Literal["number", "date", "choice", "text"]
@@ -43,7 +43,7 @@ def load(record: RequestRecord, table: ShownTable) -> TableIndex | None:
     The files are read and verified every time. Only the work of parsing them is saved.
     """
     distinct = {file.sha256: file for file in table.files}
-    contents = {sha256: files.read(record, file) for sha256, file in distinct.items()}
+    contents = {sha256: request_files.read(record, file) for sha256, file in distinct.items()}
     if None in contents.values():
         return None
     identity = table.model_dump_json()

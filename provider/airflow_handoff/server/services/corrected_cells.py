@@ -19,7 +19,7 @@ from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.text import titled, visible
-from airflow_handoff.server.services import files, masking, snapshots
+from airflow_handoff.server.services import masking, request_files, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 
 #: Longer lists are kept as a file, because the entry must also hold the answer.
@@ -38,13 +38,13 @@ def add_to(details: entries.Answer, request: OpenRequest, values: Mapping[str, A
     ]
     old = Patch.of(shown)
     new = Patch.of({**shown, **values})
-    if table and old != new and (review := files.read_table(request.record, table)):
+    if table and old != new and (review := request_files.read_table(request.record, table)):
         for one in review.changes(old, new):
             found += _masked(_of_table(review, one, old, new), table, result.not_secret if result else ())
     listed = [one.model_dump(mode="json", exclude_defaults=True) for one in found]
     if len(text := json.dumps(listed)) > MAX_CHARS:
         details.changes_file = snapshots.stored_file(
-            files.keep(request.record, "changes.json", text.encode())
+            request_files.keep(request.record, "changes.json", text.encode())
         )
     elif listed:
         details.changes = [ChangedValue(**one) for one in listed]
@@ -54,7 +54,7 @@ def recorded(line: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
     """Return the changes of an answer, or ``None`` if their file is missing."""
     if line.details.changes_file is None:
         return line.details.changes
-    content = files.read(line.task_key, snapshots.as_file(line.details.changes_file))
+    content = request_files.read(line.task_key, snapshots.as_file(line.details.changes_file))
     return None if content is None else [ChangedValue(**one) for one in json.loads(content)]
 
 
@@ -62,7 +62,7 @@ def calculated(task_key: TaskKey, snapshot: entries.Snapshot) -> list[ChangedVal
     """Return the released cells that the task has calculated, or ``None`` if a file is missing."""
     if snapshot.table is None or snapshot.table.patch is None:
         return []
-    review = files.read_table(task_key, snapshots.shown_table(snapshot.table))
+    review = request_files.read_table(task_key, snapshots.shown_table(snapshot.table))
     return None if review is None else [_cell(one) for one in review.calculated()]
 
 

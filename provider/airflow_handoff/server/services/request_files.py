@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
-from airflow_handoff._store import files
+from airflow_handoff._store import file_contents
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.files import File, packed, unpacked
@@ -29,10 +29,10 @@ def read(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     :param source: The attempt, or the key of a task instance whose run may have been deleted.
     """
     if isinstance(source, RequestRecord):
-        if (content := unpacked(files.from_xcom(source, file.sha256), file.sha256)) is not None:
+        if (content := unpacked(file_contents.from_xcom(source, file.sha256), file.sha256)) is not None:
             return content
         source = source.coordinates
-    return unpacked(files.from_audit_log(source, file.sha256), file.sha256)
+    return unpacked(file_contents.from_audit_log(source, file.sha256), file.sha256)
 
 
 def read_table(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
@@ -53,14 +53,14 @@ def keep_pushed(record: RequestRecord, sha256: str, pushed: Any) -> None:
         return
     if "is_table" not in pushed:  # The task pushes the first part, which has this key, after the others.
         return
-    data = files.from_xcom(record, sha256) if "parts" in pushed else str(pushed.get("data"))
+    data = file_contents.from_xcom(record, sha256) if "parts" in pushed else str(pushed.get("data"))
     if (pushed["is_table"] or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
         _copy_once(record, sha256, data)
 
 
 def _copy_once(record: RequestRecord, sha256: str, data: str) -> None:
-    if unpacked(files.from_audit_log(record.coordinates, sha256), sha256) is None:
-        files.copy_to_audit_log(record, sha256, data)
+    if unpacked(file_contents.from_audit_log(record.coordinates, sha256), sha256) is None:
+        file_contents.copy_to_audit_log(record, sha256, data)
 
 
 def download(name: str, content: bytes) -> Response:
