@@ -38,11 +38,13 @@ def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: C
             if "value" not in entry:
                 raise OnceUncertain(name, "it was too large for the audit log or cannot be decrypted")
             return entry["value"]
-    run = _with_audit_log if context.get("task_state_store") is None else _with_state_store
+    run = (
+        _call_once_with_audit_log if context.get("task_state_store") is None else _call_once_with_state_store
+    )
     return run(context, retries, name, call)
 
 
-def _with_state_store(
+def _call_once_with_state_store(
     context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
 ) -> Any:
     ti = context["ti"]
@@ -70,7 +72,7 @@ def _with_state_store(
     return value
 
 
-def _with_audit_log(
+def _call_once_with_audit_log(
     context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
 ) -> Any:
     ti = context["ti"]

@@ -24,7 +24,7 @@ log = logging.getLogger(__name__)
 BY_RULE = Rules.model_construct()
 
 
-def new_state(given: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
+def create_state(given: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
     """Validate the arguments, and resolve the policy and its users.
 
     :param may_approve: Whether to evaluate ``approve_if``. If it is true, no users are looked up.

@@ -91,13 +91,13 @@ class RequestOperator(Protocol):
     def log(self) -> Any:
         """The task's logger."""
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         """Build the first request."""
 
-    def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+    def _apply_revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Return the state with the question and result that ``revise`` returned."""
 
-    def _with_corrections(
+    def _apply_corrections(
         self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
         """Return the state with its result recalculated for these form values."""
@@ -108,7 +108,7 @@ class RequestOperator(Protocol):
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return the outcome of an answer, and the error name if it fails the task."""
 
-    def _value(
+    def _release_value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
     ) -> Any:
         """Compute the task's return value from the standard result."""
@@ -161,11 +161,11 @@ class RequestRunner:
         :param may_approve: Whether to evaluate ``approve_if``, which applies only before the request opens.
         """
         self._is_due_date = arguments.due_date(given.response_timeout) is not None
-        return opening.new_state(given, self.context, may_approve=may_approve)
+        return opening.create_state(given, self.context, may_approve=may_approve)
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
-        state = self.task._new_state(self, may_approve=True)
+        state = self.task._create_state(self, may_approve=True)
         if (self.arguments.notifiers or self.policy.called) and self._began_before:
             state = state.model_copy(update={"threads": plugin_calls.threads(self.context["ti"])})
         self.notifications.remember(state)
@@ -190,9 +190,9 @@ class RequestRunner:
             state = found.with_its_digest(state)
             self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
             if isinstance(decided, Revised):
-                state = self._revised(state, decided)
+                state = self._run_revision(state, decided)
             elif isinstance(decided, (Approved, Rejected)):
-                return self.finish(self._voted(state, decided))
+                return self.finish(self._count_vote(state, decided))
             else:
                 state = transitions.with_recovered_vote(state, decided, utcnow())
         if state.votes:
@@ -272,7 +272,7 @@ class RequestRunner:
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
         if state.result is not None and state.result.is_outdated:
-            state = self.task._with_corrections(self, state, display.defaults(state.question.form))
+            state = self.task._apply_corrections(self, state, display.defaults(state.question.form))
         if state.question.assigned_users:
             known = delegation.read(variables.of_task(delegation.VARIABLE))
             delegations = delegation.concerning(known, state, utcnow())
@@ -312,7 +312,7 @@ class RequestRunner:
         """
         state = self.resumed
         if state is None:  # The standard provider's operator suspended the task with the same question.
-            state = self.task._new_state(self)
+            state = self.task._create_state(self)
             ends = self.arguments.deadline(self.context["ti"].start_date)
             state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
         self.task._show(state)
@@ -329,7 +329,7 @@ class RequestRunner:
                 if reasons := self._answer_errors(state, decided.answer):
                     self.discard_answer(state, Refused(tuple(reasons), answer=answer))
                 return (
-                    self._voted(state, decided)
+                    self._count_vote(state, decided)
                     if isinstance(decided, Counted)
                     else Decided(state, decided.answer)
                 )
@@ -400,7 +400,7 @@ class RequestRunner:
 
     def resume_without_kwargs(self, reason: str) -> NoReturn:
         """Reopen the request after an answer that Airflow could not deliver."""
-        state = self.task._new_state(self)
+        state = self.task._create_state(self)
         ti = self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
         known, votes = (
@@ -453,10 +453,10 @@ class RequestRunner:
         at = answer.responded_at
         shown = {name: returned[name] for name in ("chosen_options", "params_input", "responded_by_user")}
         self.task.hitl_summary_extra.update(shown, responded_at=at.isoformat() if at else None)
-        value = self.task._value(self, state, answer, returned)
+        value = self.task._release_value(self, state, answer, returned)
         is_approved = APPROVE in answer.chosen_options
         final = answer.params_input if is_approved else display.defaults(state.question.form)
-        self.end(self.task._with_corrections(self, state, final), outcome, code, answer, timedout=timedout)
+        self.end(self.task._apply_corrections(self, state, final), outcome, code, answer, timedout=timedout)
         self.task._finish(self.context, state, answer, value)
         return value
 
@@ -479,13 +479,13 @@ class RequestRunner:
 
     # -- votes
 
-    def _voted(self, state: RequestState, verdict: Counted) -> Decided:
+    def _count_vote(self, state: RequestState, verdict: Counted) -> Decided:
         """Count a vote, then return the decision or reopen the request."""
         asked = state
         state = after(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
-            self.ask(self.refresh_assignees(self._revised(asked, verdict)))
+            self.ask(self.refresh_assignees(self._run_revision(asked, verdict)))
         if isinstance(verdict, Approved):
             return Decided(state, verdict.answer)
         if isinstance(verdict, Rejected):
@@ -503,7 +503,7 @@ class RequestRunner:
         self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.votes(state.votes))
         comms.push_plainly(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 
-    def _revised(self, state: RequestState, verdict: Revised) -> RequestState:
+    def _run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
         """Call ``revise`` and return the state for the next round.
 
         :raises InvalidQuestion: If it returns an invalid question.
@@ -512,7 +512,7 @@ class RequestRunner:
         if isinstance(returned, QuestionChange) and "attachments" in (given := returned.said()):
             attachments = uploads.attach(self.context["ti"], given["attachments"])
             state = state.model_copy(update={"attachments": attachments})
-        revised = self.task._revision(self, state, returned)
+        revised = self.task._apply_revision(self, state, returned)
         changed = revised.question
         options = state.question.options
         users = state.question.assigned_users

@@ -195,7 +195,7 @@ def skip_instances(
     :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
     """
     index = -1 if ti.map_index is None else ti.map_index
-    shared = list(where.shared) if index < 0 or policy == "any" else _agreed(ti, where.shared, policy)
+    shared = list(where.shared) if index < 0 or policy == "any" else _vote_to_skip(ti, where.shared, policy)
     names = sorted({*where.own_index, *where.index_wise, *where.unmatched, *shared})
     if not names:
         return
@@ -242,7 +242,7 @@ def _instances(
     return [(name, index) for index in range(-1, count)]
 
 
-def _agreed(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: str) -> list[str]:
+def _vote_to_skip(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy: str) -> list[str]:
     """Add the vote of this map index and return the tasks that enough indexes want to be skipped.
 
     Each index writes before it counts, so the last one sees all votes.

@@ -67,7 +67,7 @@ def write_starter(
     if language == "go":
         written += write_go_module(folder, project, values["sdk"])
     if sdk is None and _LANGUAGES[language]["copy_sdk"]:
-        written += _copied(sdk_sources(language), folder / _OWN_SDK)
+        written += _copy_sdk(sdk_sources(language), folder / _OWN_SDK)
     return written
 
 
@@ -85,7 +85,7 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
     return [folder / "go.mod", shutil.copyfile(sources / "go.sum", folder / "go.sum")]
 
 
-def _copied(sources: Path, target: Path) -> list[Path]:
+def _copy_sdk(sources: Path, target: Path) -> list[Path]:
     """Copy the sources of an SDK and its license, without its tests and build output."""
     ignored = shutil.ignore_patterns(
         "target", "tests", "*_test.go", "examples", "*.md", "capabilities.*", "Cargo.lock"

@@ -165,12 +165,14 @@ class ExternalCallbackOperator(HITLOperator):
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
         run = self._runner(context)
-        state = self._new_state(run)
+        state = self._create_state(run)
         early = self.early(context, state)
         try:
-            return run.ask_unless_answered(state) if early is None else self._received(run, state, early)
+            return (
+                run.ask_unless_answered(state) if early is None else self._handle_callback(run, state, early)
+            )
         except _CameEarly as came:
-            return self._received(run, state, came.answer)
+            return self._handle_callback(run, state, came.answer)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Process the callback, or the user's decision on a fatal result."""
@@ -180,10 +182,10 @@ class ExternalCallbackOperator(HITLOperator):
         decided = run.resume(event)
         if decided.state.callback is None:
             return run.finish(decided)
-        return self._received(run, decided.state, decided.answer)
+        return self._handle_callback(run, decided.state, decided.answer)
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._new_state(run, may_approve=may_approve)
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._create_state(run, may_approve=may_approve)
         wait = arguments.duration(run.arguments.response_timeout)
         terms = CallbackSettings(
             schema_=self.payload_schema, manual=self.manual, extends=wait.total_seconds() if wait else None
@@ -233,7 +235,7 @@ class ExternalCallbackOperator(HITLOperator):
             return "received", None
         return "fatal", CallbackFailed.__name__ if self.on_fatal == "fail" else None
 
-    def _received(self, run: RequestRunner, state: RequestState, answer: Answer) -> Any:
+    def _handle_callback(self, run: RequestRunner, state: RequestState, answer: Answer) -> Any:
         post = callback.post_of(answer.params_input)
         run.log_progress(state)
         if post.status != "success":
@@ -249,7 +251,7 @@ class ExternalCallbackOperator(HITLOperator):
             self._queue_of(run.context).keep_fatal(post)
         return run.ask_unless_answered(state)
 
-    def _value(
+    def _release_value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
     ) -> Any:
         """Return the payload."""

@@ -535,20 +535,20 @@ class HITLOperator(BaseOperator):
 
     # -- Hooks for the different request kinds
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         """Build the request state from the rendered arguments.
 
         :raises InvalidQuestion: If the arguments are invalid.
         """
         return run.state_for(run.arguments, may_approve=may_approve)
 
-    def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+    def _apply_revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Return *state* with the question of the next round, and its result if it has one."""
         from airflow_handoff._request.runner import revised_question
 
         return state.asking(revised_question(state, returned))
 
-    def _with_corrections(
+    def _apply_corrections(
         self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
         """Return *state* with the result that these form values would release, if it has one."""
@@ -570,7 +570,7 @@ class HITLOperator(BaseOperator):
         """Return the outcome of *answer*, and the error name if it fails the task."""
         return "answered", None
 
-    def _value(
+    def _release_value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
     ) -> Any:
         """Compute the task's return value.
@@ -890,8 +890,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         if arguments.is_literal(self.options):
             self._targets(self.options)
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._new_state(run, may_approve=may_approve)
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._create_state(run, may_approve=may_approve)
         self._targets(state.question.options)
         return state
 

@@ -160,7 +160,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         if modelform.is_model(form := given.get("form")):
             modelform.register_model(form)
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         return self._state_of(run, self._question_of(run, call(self, run.context)), may_approve)
 
     def _state_of(self, run: RequestRunner, question: Question, may_approve: bool) -> RequestState:
@@ -217,7 +217,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             return reasons
         return arguments.errors_from(modelform.validated, self.form_model, answer.params_input)
 
-    def _value(
+    def _release_value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
     ) -> Any:
         if self.form_model is None:
@@ -238,8 +238,8 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
     custom_operator_name: str = "@task.hitl_branch"
     needs_options = True
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._new_state(run, may_approve=may_approve)
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._create_state(run, may_approve=may_approve)
         self._targets(state.question.options)
         return state
 
@@ -249,10 +249,10 @@ class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
 
     custom_operator_name: str = "@task.hitl_entry"
 
-    def _value(
+    def _release_value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
     ) -> Any:
-        value = super()._value(run, state, answer, returned)
+        value = super()._release_value(run, state, answer, returned)
         only_ok = list(state.question.options) == [self.OK]
         return value["params_input"] if self.form_model is not None and only_ok else value
 
@@ -335,7 +335,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         found: HeldResult = run.held_result
         return found
 
-    def _new_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
         _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
         value = call(self, run.context)
         is_question = isinstance(value, (Question, AskedQuestion))
@@ -377,7 +377,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         overrides["body"] = result if is_text else rendered(shown, ENGLISH)
         return Question(**overrides), stored
 
-    def _with_corrections(
+    def _apply_corrections(
         self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
         return self._held_result(run).store_corrections(state, values)
@@ -388,7 +388,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         reasons = super()._answer_errors(run, state, answer)
         return reasons or self._held_result(run).errors(state, answer.params_input)
 
-    def _revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+    def _apply_revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
         """Replace the result too, so that the rejected one is never released.
 
         :raises InvalidQuestion: If *returned* does not provide a new result.
@@ -398,7 +398,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         changes = returned.said() if is_partial else {}
         result = changes.pop("result", _KEEP)
         before = changes.pop("before", _KEEP)
-        asked = super()._revision(run, state, Question(**changes) if is_partial else returned).question
+        asked = super()._apply_revision(run, state, Question(**changes) if is_partial else returned).question
         if not is_partial:
             changes["body"] = asked.body
         if result is _KEEP:
@@ -428,7 +428,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was not the one shown."""
-        again = self._new_state(run)
+        again = self._create_state(run)
         notice = f"**{reason}**"
         body = "\n\n".join(filter(None, (notice, again.question.body)))
         question = again.question.model_copy(update={"body": body})
@@ -443,7 +443,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         again = again.model_copy(update={**retained, "earlier": earlier}).asking(question)
         run.discard_answer(again, Refused((reason,), answer=answer))
 
-    def _value(
+    def _release_value(
         self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:

@@ -178,7 +178,7 @@ def _run(
     require_airflow("handoff test")
     from airflow_handoff._airflow import inprocess
     from airflow_handoff.testing.human import RealClock, VirtualClock, dag_of, run_scripted
-    from airflow_handoff.testing.serving import HttpResponder, served
+    from airflow_handoff.testing.serving import HttpResponder, serve_inprocess
     from airflow_handoff.testing.terminal import PrintingResponder, PromptingResponder
 
     folder_of_dags = inprocess.configured_dags_folder()
@@ -189,7 +189,7 @@ def _run(
         dag_id = dag
     found = dag_of(path, dag_id)
     if serve:
-        with served(folder, report.line) as address:
+        with serve_inprocess(folder, report.line) as address:
             return run_scripted(found, conf, HttpResponder(script, report.line, address), RealClock())
     responder = (PromptingResponder if interactive else PrintingResponder)(script, report.line)
     run = run_scripted(found, conf, responder, VirtualClock())

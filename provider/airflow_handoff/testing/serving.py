@@ -32,7 +32,7 @@ class NotServed(HandoffError):
 
 
 @contextlib.contextmanager
-def served(folder: Path, report: Callable[[str], None]) -> Iterator[str]:
+def serve_inprocess(folder: Path, report: Callable[[str], None]) -> Iterator[str]:
     """Run an API server on the temporary database, and yield its URL.
 
     :raises NotServed: If it does not start in time.

@@ -156,11 +156,11 @@ class SupervisorSession:
                 try:
                     events.append(self._request(decode_payload(frame), frame.offset))
                 except FrameViolation as violation:
-                    events.append(self._broken(violation))
+                    events.append(self._report_frame_violation(violation))
                 if isinstance(events[-1], Violation) and events[-1].fatal:
                     break
         except FrameViolation as violation:
-            events.append(self._broken(violation))
+            events.append(self._report_frame_violation(violation))
         return events
 
     def reply(
@@ -231,7 +231,7 @@ class SupervisorSession:
     def _move(self, event: Input) -> None:
         self.state = after(SUPERVISOR_TABLE, self.state, event)
 
-    def _broken(self, violation: FrameViolation) -> Violation:
+    def _report_frame_violation(self, violation: FrameViolation) -> Violation:
         seen = Violation(str(violation), violation.offset, not (self._continue_reading and violation.in_sync))
         self._record(seen)
         return seen

@@ -63,7 +63,7 @@ class HandoffMiddleware:
             _start_gauges()
         path = _inner_path(scope) if scope["type"] == "http" else ""
         if path.startswith("/execution/"):
-            await self._execution_api(path, scope, receive, send)
+            await self._route_execution_api(path, scope, receive, send)
         elif path.startswith("/handoff/"):
             if path.rstrip("/") == "/handoff/link":
                 # Modify the server's own scope, so that the token does not appear in access logs.
@@ -71,7 +71,7 @@ class HandoffMiddleware:
                 scope["query_string"] = b""
             await self._own_api(scope, receive, send)
         elif "/api/v2/" in path:
-            await self._public_api(path, scope, receive, send)
+            await self._route_public_api(path, scope, receive, send)
         elif (
             scope.get("method") == "GET" and path in ("", "/") and (login := _load("middleware.login_return"))
         ):
@@ -87,7 +87,7 @@ class HandoffMiddleware:
         else:
             await refuse(scope, receive, send)
 
-    async def _public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _route_public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
         if method == "PATCH" and _ANSWER.match(path):
             await self._answer(scope, receive, send)
@@ -123,7 +123,7 @@ class HandoffMiddleware:
         app = functools.partial(refuse_for_approvals, self.app) if self._is_on("guards") else self.app
         await app(scope, receive, send)
 
-    async def _execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
+    async def _route_execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
         xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
         is_push = xcom in _PUSHES or xcom.startswith(XCom.FILE)

@@ -49,7 +49,7 @@ async def guard_state_changes(
         await run_in_threadpool(lambda: guard.is_exempt)
     with task_changes.observing(guard):
         if is_bulk:
-            receive, send = await _without_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
+            receive, send = await _remove_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
         elif guard.marks and (run := _RUN.search(scope["path"])):
             request = Request(scope, receive)
             receive = _replaying(await request.body(), request)
@@ -199,7 +199,7 @@ class _Guard:
         return graph.nodes[ti.task_id].kind if graph and ti.task_id in graph.nodes else None
 
 
-async def _without_denied_runs(
+async def _remove_denied_runs(
     guard: _Guard, dag_id: str, request: Request, send: Send
 ) -> tuple[Receive, Send]:
     """Remove the runs that the user may not mark from a bulk request, and report them as errors.

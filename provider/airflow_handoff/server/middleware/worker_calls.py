@@ -76,7 +76,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     # Airflow would log an empty list as a missing XCom.
     Call.EARLIER: lambda record, text: {"lines": stages.in_words(record, Respondent.of(decoded(text)))},
     Call.RESUME_OLDER: lambda record, text: superseding.resume_older(record, decoded(text)),
-    Call.UNAVAILABLE_USERS: lambda record, text: respondents.unavailable(users_of(text), record.dag_id),
+    Call.UNAVAILABLE_USERS: lambda record, text: respondents.screen_recipients(users_of(text), record.dag_id),
 }
 
 

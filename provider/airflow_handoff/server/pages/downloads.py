@@ -28,7 +28,11 @@ def file_for(request: OpenRequest, sent: forms.Sent) -> Response | None:
     if wanted in download.FORMATS:
         rows, unsent = _rows(request, stored, sent)
         selection = Selection(rows, submitted_formats(sent), sent)
-        return None if selection.errors else download.of(selection, request.record.task_id, wanted, unsent)
+        return (
+            None
+            if selection.errors
+            else download.build_response(selection, request.record.task_id, wanted, unsent)
+        )
     listed = {f"{number}:{file.sha256}": file for number, file in enumerate(stored.attachments)}
     if wanted not in listed or (data := request_files.read(request.record, listed[wanted])) is None:
         raise ApiError(404, _GONE)

@@ -31,7 +31,7 @@ _CHUNK_BYTES = 1 << 16
 @router.get("/history/export")
 def export(request: Request, user: User) -> Response:
     """Start the download. The first batch is written beforehand, so that errors get an error page."""
-    content = _content(user, lists.history_query(request).filters)
+    content = _write_workbook(user, lists.history_query(request).filters)
     try:
         first = next(content)
     except ConnectionError:
@@ -48,7 +48,7 @@ def export(request: Request, user: User) -> Response:
     )
 
 
-def _content(user: Any, filters: Filters) -> Iterator[bytes]:
+def _write_workbook(user: Any, filters: Filters) -> Iterator[bytes]:
     with tempfile.TemporaryFile() as file:
         with workbook.writing(file) as book:
             progress = _Progress(user, book)

@@ -48,7 +48,7 @@ def record(names: Collection[str]) -> None:
         _update(names, accounts.creations(names))
 
 
-def successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
+def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
     """Return the references, each a name and a time, that were meant for an earlier account of that name.
 
     This also records the accounts that first logins have created.

@@ -62,7 +62,7 @@ def _is_successor(account: Any, claim: LinkClaim) -> bool:
         return False
     user = claim.person
     name = user.id if accounts.find([user.id]) else user.name
-    return bool(first_logins.successors([(name, claim.made_at)]))
+    return bool(first_logins.check_successors([(name, claim.made_at)]))
 
 
 def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
@@ -133,7 +133,7 @@ def read_delegations() -> Delegations:
 def without_inherited(delegations: Delegations) -> Delegations:
     """Drop the delegations from or to a deleted account whose name a new account has taken."""
     dated = {one: {(one.delegator, one.at), (one.receiver, one.at)} for one in delegations if one.at}
-    inherited = first_logins.successors(set().union(*dated.values()))
+    inherited = first_logins.check_successors(set().union(*dated.values()))
     return tuple(one for one in delegations if inherited.isdisjoint(dated.get(one, ())))
 
 
@@ -190,7 +190,7 @@ def _excluding(state: RequestState, more: Iterable[Excluded]) -> RequestState:
     return state.model_copy(update={"policy": rules})
 
 
-def unavailable(users: Iterable[Respondent], dag_id: str) -> list[str]:
+def screen_recipients(users: Iterable[Respondent], dag_id: str) -> list[str]:
     """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known.
 
     The others are about to get links, so this also records their accounts.

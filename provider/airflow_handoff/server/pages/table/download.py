@@ -18,7 +18,7 @@ log = logging.getLogger(__name__)
 FORMATS = {"rows": "csv", "rows.xlsx": "xlsx"}
 
 
-def of(selection: Selection, name: str, wanted: str, unsent: Collection[str] = ()) -> Response:
+def build_response(selection: Selection, name: str, wanted: str, unsent: Collection[str] = ()) -> Response:
     """Return the matches in the order of the page, with their corrections and exclusions.
 
     :param unsent: The keys of the rows that have changes of the user.
