@@ -97,7 +97,8 @@ class RecoveredAnswer:
         body = self.asked["body"] or ""
         added = ""
         if state.policy is not None and body.startswith(asked.body or ""):
-            body, added = asked.body or "", body[len(asked.body or "") :]
+            added = body.removeprefix(asked.body or "")
+            body = asked.body or ""
         same = (self.asked["subject"], tuple(self.asked["options"]), body) == (
             asked.subject,
             asked.options,

@@ -209,7 +209,9 @@ def _watch(poll: Callable[[], list[Request]], every: float, as_json: bool, url: 
                 # Keep watching through a server restart, and report each outage once.
                 if not waiting:
                     _warn(f"{error} (still watching)")
-                waiting, fresh, pause = True, [], max(every, error.retry_after or 0)
+                waiting = True
+                fresh = []
+                pause = max(every, error.retry_after or 0)
             else:
                 waiting = False
             for request in fresh:

@@ -105,7 +105,8 @@ def _address(conn: Any) -> str:
     scheme = conn.schema or "https"
     path = ""
     if scheme not in ("http", "https"):
-        scheme, path = conn.conn_type, f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
+        path = f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
+        scheme = conn.conn_type
     host = conn.host or ""
     parts = urlsplit(host if "://" in host else f"{scheme}://{host}")
     if parts.scheme not in ("http", "https") or not parts.netloc:

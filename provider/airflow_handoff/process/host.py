@@ -219,7 +219,8 @@ class Host:
         if self._comm is None or self._outbox:
             return None if self._comm is None else sum(map(len, self._outbox))
         try:
-            remote, local = self._comm.getpeername(), self._comm.getsockname()
+            remote = self._comm.getpeername()
+            local = self._comm.getsockname()
         except OSError:
             return None
         return unread(Connection(Address(*remote[:2]), Address(*local[:2])))

@@ -166,7 +166,8 @@ def _reply(number: int, body: Any, error: Any) -> ReplyReceived:
         # A newer supervisor may have more reply types. Fail this request but keep the connection.
         return ReplyReceived(number, None, ErrorResponse(detail={"message": str(invalid)}), body)
     if isinstance(message, ErrorResponse):
-        message, failure = None, message
+        failure = message
+        message = None
     elif failure is not None and not isinstance(failure, ErrorResponse):
         failure = ErrorResponse(detail={"message": f"expected an error, got {failure}"})
     return ReplyReceived(number, message, failure, body)

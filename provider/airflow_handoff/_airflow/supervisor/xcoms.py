@@ -120,7 +120,8 @@ class XComBackend:
     def close(self) -> None:
         """Terminate the backend's process, if there is one."""
         if self._process is not None:
-            (pid, channel), self._process = self._process, None
+            pid, channel = self._process
+            self._process = None
             channel.close()
             with contextlib.suppress(ProcessLookupError, ChildProcessError):
                 os.kill(pid, signal.SIGKILL)

@@ -67,7 +67,8 @@ def _revoke(user: Any, sent: forms.Sent) -> str:
 
 
 def _page(request: Request, user: Any, status: int = 200, **content: Any) -> Response:
-    (given, received), may_delegate = delegations.concerning(user), delegations.may_delegate(user)
+    given, received = delegations.concerning(user)
+    may_delegate = delegations.may_delegate(user)
     now = datetime.now(formats_of(request).zone)
     return render(
         request,

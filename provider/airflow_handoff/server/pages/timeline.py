@@ -82,7 +82,8 @@ def timeline(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[
     :param user: A logged-in user, who may be permitted to see more of the audit log.
     :returns: The events, and a message if some are hidden from the user.
     """
-    record, (entries, withheld) = request.record, answers(request, formats, user)
+    record = request.record
+    entries, withheld = answers(request, formats, user)
     if (started := record.started_at) is None:
         return entries, withheld
     if entries and entries[0].at and entries[0].at < started:  # Clearing a finished run resets its start.
