@@ -19,9 +19,9 @@ from datetime import datetime, timezone
 from typing import Any
 from unittest import mock
 
+from dev.deployment import start
+from dev.payments import Payments, pay, review, step
 from dev.services import Postgres
-from tests.model.deployment import start
-from tests.model.payments import Payments, pay, review, step
 
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 

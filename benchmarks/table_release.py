@@ -22,7 +22,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from tests import invoices  # noqa: E402
+from dev import invoices  # noqa: E402
 
 RESULTS = ROOT / "benchmarks" / "results" / "table_release.json"
 KINDS = ("dictionaries", "models", "frame")
@@ -93,7 +93,7 @@ def measure_ratios() -> dict[str, dict[str, float]]:
         assert stack.xcom(dag_id, run_id, "pay") == (ROWS - 1 if dag_id.startswith("approved") else ROWS)
         return seconds
 
-    allowed = {"AIRFLOW__CORE__ALLOWED_DESERIALIZATION_CLASSES": "airflow.* tests.invoices.*"}
+    allowed = {"AIRFLOW__CORE__ALLOWED_DESERIALIZATION_CLASSES": "airflow.* dev.invoices.*"}
     found = {}
     with Stack(NEWEST, ROOT / "benchmarks" / "release_dags", database="postgresql", env=allowed) as stack:
         database = sqlalchemy.create_engine(stack.env["AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"])

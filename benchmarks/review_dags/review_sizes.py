@@ -9,7 +9,7 @@ from airflow.sdk import dag, task
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from tests.invoices import PaymentRun, payment_run
+from dev.invoices import PaymentRun, payment_run
 
 
 @dag(schedule=None)

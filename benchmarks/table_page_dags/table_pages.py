@@ -9,7 +9,7 @@ from airflow.sdk import dag, task
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from tests.supplier_invoices import Invoice, invoices
+from dev.supplier_invoices import Invoice, invoices
 
 
 @dag(schedule=None)

@@ -15,11 +15,11 @@ from pathlib import Path
 
 import psutil
 import tests.conftest  # noqa: F401 - keeps Airflow's imports away from the caller's AIRFLOW_HOME
+from dev.receivers import mail_server, smtp_environment
 from dev.stack import NEWEST, ROOT
 from tests.chaos.faults import FaultyCluster
 from tests.chaos.users import Users
 from tests.model.scenarios import SCENARIOS, USERS
-from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 PROGRAM = str(Path(__file__).with_name("program.py"))
 CONCURRENT_RUNS = 8

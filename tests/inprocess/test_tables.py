@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 from airflow.sdk import DAG, ObjectStoragePath, task
+from dev import invoices
+from dev.invoices import Invoice, PaymentRun
 from pydantic import BaseModel, ConfigDict, Field, model_validator
-from tests import invoices
-from tests.invoices import Invoice, PaymentRun
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion

@@ -82,7 +82,7 @@ def main(package):
         from tests.model.databases import database
 
         url = stack.enter_context(database(os.environ.get("HANDOFF_DATABASE", "postgresql"), Path(home)))
-        from tests.model.deployment import start
+        from dev.deployment import start
 
         airflow = stack.enter_context(start(url))
         return bool(search(arguments, airflow, output, importlib.import_module(f"{package}.search")))

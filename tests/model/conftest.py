@@ -20,7 +20,7 @@ def database_url(tmp_path_factory):
 @pytest.fixture(scope="session")
 def airflow(database_url):
     """The deployment. Each test uses its own Dag."""
-    from tests.model.deployment import start
+    from dev.deployment import start
 
     with start(database_url) as deployment:
         yield deployment

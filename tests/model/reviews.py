@@ -9,8 +9,8 @@ from urllib.parse import urlencode
 from airflow.models import xcom
 from airflow.sdk import task
 from airflow.utils.session import create_session
+from dev.payments import Payments, pay
 from sqlalchemy import update
-from tests.model.payments import Payments, pay
 
 from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store.xcoms import read_xcoms

@@ -12,8 +12,8 @@ from urllib.parse import urlencode
 from airflow.models import Log, Variable
 from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
+from dev.deployment import SUSPENDED
 from sqlalchemy import delete
-from tests.model.deployment import SUSPENDED
 from tests.model.scenarios import RECEIVED, USERS
 
 CHANNELS = ("rest", "airflow", "page", "link", "slack")

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import task_group
-from tests.model.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, invoices, pay, review, step
 
 from airflow_handoff.operators.hitl import ApprovalSummaryOperator
 

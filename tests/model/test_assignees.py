@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.model.payments import Payments, pay
+from dev.payments import Payments, pay
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 
 import pytest
-from tests import invoices
-from tests.invoices import PaymentRun
+from dev import invoices
+from dev.invoices import PaymentRun
 from tests.model.reviews import INVOICES, Review
 
 from airflow_handoff.notifications.smtp import RequestMail

@@ -10,7 +10,7 @@ import pytest
 from airflow.providers.fab.auth_manager.models import User
 from airflow.sdk import task
 from airflow.utils.session import create_session
-from tests.model.payments import Payments, invoices, pay, review
+from dev.payments import Payments, invoices, pay, review
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM
 

@@ -8,8 +8,8 @@ import pytest
 from airflow.api_fastapi.app import get_auth_manager
 from airflow.models import Log
 from airflow.utils.session import create_session
+from dev.payments import Payments, step
 from sqlalchemy import delete
-from tests.model.payments import Payments, step
 
 from airflow_handoff.doctor import examination
 from airflow_handoff.doctor.dag import doctor_dag

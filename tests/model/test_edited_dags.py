@@ -6,8 +6,8 @@ import pytest
 from airflow.models import DagRun, TaskInstance
 from airflow.sdk import task
 from airflow.utils.session import create_session
+from dev.payments import Payments, pay, step
 from sqlalchemy import update
-from tests.model.payments import Payments, pay, step
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.decorators import ask

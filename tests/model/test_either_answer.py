@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import DAG, task
-from tests.model.payments import Payments, pay, step
+from dev.payments import Payments, pay, step
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta, timezone
 
 import pytest
-from tests import invoices
+from dev import invoices
 from tests.model.reviews import Review
 
 from airflow_handoff.hitl.links import signed_link_url

@@ -12,9 +12,9 @@ from decimal import Decimal
 import pytest
 from airflow.models import Log
 from airflow.utils.session import create_session
+from dev import invoices
+from dev.invoices import PaymentRun
 from sqlalchemy import delete, select, update
-from tests import invoices
-from tests.invoices import PaymentRun
 from tests.model.reviews import INVOICES, Review
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM

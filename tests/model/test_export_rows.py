@@ -19,14 +19,14 @@ from airflow.models import Log
 from airflow.sdk import task
 from airflow.utils.session import create_session
 from click.testing import CliRunner
+from dev import invoices
+from dev.invoices import PaymentRun
+from dev.payments import Payments
+from dev.receivers import web_server
 from sqlalchemy import delete
-from tests import invoices
-from tests.invoices import PaymentRun
-from tests.model.payments import Payments
 from tests.model.reviews import INVOICES, Review
 from tests.model.test_history import rows as listed
 from tests.model.test_history import text
-from tests.unit.notifications.receivers import web_server
 from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff.cli import handoff

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 from airflow import settings
+from dev.payments import Payments, pay, step
 from sqlalchemy import event
-from tests.model.payments import Payments, pay, step
 
 import airflow_handoff
 from airflow_handoff._airflow import apiserver

@@ -10,12 +10,12 @@ from airflow.models import Log, Variable
 from airflow.sdk import DAG
 from airflow.utils.session import create_session
 from cryptography.fernet import Fernet
+from dev.payments import Payments, pay
+from dev.receivers import mail_server, smtp_environment
 from sqlalchemy import event, update
 from sqlalchemy.exc import OperationalError
-from tests.model.payments import Payments, pay
 from tests.model.run import CHANNELS, Run
 from tests.model.scenarios import APPROVAL, QUORUM, USERS
-from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator

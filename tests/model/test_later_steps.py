@@ -6,7 +6,7 @@ import warnings
 
 import pytest
 from airflow.sdk import DAG, task, task_group
-from tests.model.payments import Payments, invoices, pay, review
+from dev.payments import Payments, invoices, pay, review
 
 from airflow_handoff.operators.hitl import ApprovalOperator
 

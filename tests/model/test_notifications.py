@@ -6,9 +6,9 @@ import json
 from datetime import datetime, timedelta, timezone
 
 import pytest
+from dev.receivers import web_server
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
-from tests.unit.notifications.receivers import web_server
 
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail

@@ -7,7 +7,7 @@ import itertools
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import task, task_group
-from tests.model.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, invoices, pay, review, step
 
 from airflow_handoff._store import dags
 from airflow_handoff.compat.versions import HAS_REGIONS

@@ -8,8 +8,8 @@ from datetime import timedelta
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import Param, task
+from dev.payments import Payments, pay
 from pydantic import BaseModel
-from tests.model.payments import Payments, pay
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.operators import hitl

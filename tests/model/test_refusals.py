@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from tests.model.payments import Payments, pay, step
+from dev.payments import Payments, pay, step
 
 from airflow_handoff.operators.hitl import ApprovalOperator
 

@@ -9,15 +9,15 @@ from decimal import Decimal
 
 import pytest
 from airflow.sdk import Param, task
+from dev.payments import Payments, pay
+from dev.receivers import web_server
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, model_validator
 from pydantic.alias_generators import to_camel
 from tests import results
-from tests.model.payments import Payments, pay
 from tests.model.run import Forms, post_form
 from tests.results import Invoice, Line, missing, text_of
-from tests.unit.notifications.receivers import web_server
 
 from airflow_handoff.client import mcp, present
 from airflow_handoff.client.request import Request

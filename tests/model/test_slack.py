@@ -6,9 +6,9 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import Param
+from dev.slack_workspace import TEAM, signed
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
-from tests.unit.notifications.slack_workspace import TEAM, signed
 
 from airflow_handoff._airflow.slack import _connect
 from airflow_handoff.notifications.slack import RequestSlackMessage

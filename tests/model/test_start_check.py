@@ -13,8 +13,8 @@ from airflow.models.xcom import XComModel
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, BaseOperator, task, task_group
 from airflow.utils.session import create_session
+from dev.payments import Payments, invoices, pay, review, step
 from sqlalchemy import delete, func, select, table
-from tests.model.payments import Payments, invoices, pay, review, step
 
 from airflow_handoff._request import skipping
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS

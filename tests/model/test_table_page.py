@@ -11,8 +11,8 @@ from datetime import date, datetime, timezone
 from decimal import Decimal
 
 import pytest
-from tests import invoices
-from tests.invoices import PaymentRun
+from dev import invoices
+from dev.invoices import PaymentRun
 from tests.model.reviews import INVOICES, Page, Review
 from tests.model.test_tables import link, payments, released
 from tests.unit.spreadsheets import read_sheets, records

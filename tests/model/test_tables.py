@@ -14,9 +14,9 @@ import pytest
 from airflow import settings
 from airflow.models import Log
 from airflow.utils.session import create_session
+from dev import invoices
+from dev.invoices import PaymentRun
 from sqlalchemy import delete, text
-from tests import invoices
-from tests.invoices import PaymentRun
 from tests.model.reviews import INVOICES, Review
 
 from airflow_handoff.compat import secrets

@@ -34,6 +34,7 @@ from typing import Any
 import pytest
 from dev.rest import StackError, TaskKey
 from dev.services import has_tool
+from dev.slack_workspace import SIGNING_SECRET
 from dev.stack import NEWEST, ROOT, VERSIONS, Stack
 
 from tests.collector import Collector, collecting
@@ -42,7 +43,6 @@ from tests.system.coordinator_settings import COORDINATOR_ENV, PROGRAMS, QUEUES
 from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part
-from tests.unit.notifications.slack_workspace import SIGNING_SECRET
 
 #: Behaves like 3.1 for programs and requests. Unit tests cover the differences.
 LIKE_THE_ONE_BEFORE = "3.2"

@@ -8,12 +8,12 @@ import re
 from typing import Any
 
 import pytest
+from dev.receivers import mail_server
 from dev.stack import Stack
 
 from tests.system.browser import Browser, press
 from tests.system.conftest import Run
 from tests.system.pages import DESK, PHONE, SHOTS, form_of, keep, log_in, page_of
-from tests.unit.notifications.receivers import mail_server
 
 PRICE = "document.querySelector('[aria-label=\"Lines, row 1, Unit price\"]')"
 

@@ -13,9 +13,9 @@ from pathlib import Path
 import httpx
 import pytest
 from dev.managed import ManagedStack
+from dev.receivers import mail_server, smtp_environment
 
 from tests.system.keys import LINK_KEY
-from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql", "redis-server", "nginx")]
 FOLDER = Path(__file__).with_name("dags")

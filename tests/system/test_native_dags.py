@@ -15,6 +15,7 @@ from typing import Any
 
 import httpx
 import pytest
+from dev.receivers import mail_server
 
 from airflow_handoff.sdk_path import python_sdk_path
 from tests.system.conftest import Run
@@ -22,7 +23,6 @@ from tests.system.coordinator_settings import CACHE, PROGRAMS, SDKS
 from tests.system.languages import available, tool
 from tests.system.languages import run as built
 from tests.system.pages import form_of
-from tests.unit.notifications.receivers import mail_server
 
 pytestmark = pytest.mark.since("3.4")
 

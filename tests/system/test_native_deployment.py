@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 from dev.node import NODE
+from dev.receivers import mail_server, smtp_environment
 from dev.stack import NEWEST, Stack
 
 from tests.runtimes import native
@@ -18,7 +19,6 @@ from tests.system.keys import LINK_KEY
 from tests.system.languages import write_jar
 from tests.system.test_native_dags import approve_by_email
 from tests.unit.bundles.artifacts import layout_bundle
-from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql")]
 

@@ -14,11 +14,11 @@ from typing import Any
 
 import httpx
 import pytest
+from dev.slack_workspace import ACK_SECONDS, SIGNING_SECRET, Workspace, workspace
 from dev.stack import NEWEST, Stack
 
 from tests.system.conftest import Run
 from tests.system.pages import form_of, page_of
-from tests.unit.notifications.slack_workspace import ACK_SECONDS, SIGNING_SECRET, Workspace, workspace
 
 # Only the newest environment has the Slack provider.
 pytestmark = pytest.mark.since(NEWEST)

@@ -11,12 +11,12 @@ from urllib.parse import quote
 
 import httpx
 import pytest
+from dev.receivers import mail_server, web_server
 from dev.stack import Stack
 
 from tests.system.browser import Browser, chosen, fields, press
 from tests.system.conftest import Run
 from tests.system.pages import form_of, link_of, log_in, page_of, race
-from tests.unit.notifications.receivers import mail_server, web_server
 
 OPTION = '100 % "sure"'
 ASKED = {"city": "Ærø & Søn", "amount": 12, "code": "007", "urgent": True}

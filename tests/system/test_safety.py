@@ -15,10 +15,10 @@ import pytest
 from cryptography.fernet import Fernet
 from dev.cluster import Cluster
 from dev.mysql import mysql
+from dev.receivers import mail_server, smtp_environment
 from dev.stack import NEWEST, Stack
 
 from tests.system.keys import LINK_KEY
-from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 pytestmark = pytest.mark.full
 DAG_FILE = Path(__file__).with_name("dags") / "safety_approvals.py"

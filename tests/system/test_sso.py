@@ -10,11 +10,11 @@ from pathlib import Path
 import httpx
 import pytest
 from dev import fab, keycloak
+from dev.receivers import mail_server, smtp_environment
 from dev.stack import NEWEST, Stack
 
 from tests.system.browser import Browser
 from tests.system.keys import LINK_KEY
-from tests.unit.notifications.receivers import mail_server, smtp_environment
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("mvn", "chromium", "chromedriver")]
 DAG = "sso_approval"

@@ -8,8 +8,8 @@ from datetime import date
 from decimal import Decimal
 
 import pytest
+from dev import supplier_invoices
 
-from tests import supplier_invoices
 from tests.system.browser import Browser
 from tests.system.pages import log_in, page_of
 from tests.system.test_tables import arrive, check, enter, go

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests import invoices
+from dev import invoices
 from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff import workbook

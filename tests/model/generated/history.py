@@ -13,9 +13,9 @@ from typing import NamedTuple
 from airflow.models import DagRun, Variable
 from airflow.models.hitl import HITLDetail
 from airflow.utils.session import create_session
+from dev.deployment import MAX_WORKERS, SUSPENDED
 from sqlalchemy import delete, select
 from sqlalchemy.orm import selectinload
-from tests.model.deployment import MAX_WORKERS, SUSPENDED
 from tests.model.generated import channels, dags, endpoints, rules
 from tests.model.generated.channels import Answer, Mailbox
 from tests.model.generated.concurrency import Call

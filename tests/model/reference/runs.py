@@ -10,8 +10,8 @@ from typing import NamedTuple
 from airflow.models import DagRun
 from airflow.models.hitl import HITLDetail
 from airflow.utils.session import create_session
+from dev.deployment import MAX_WORKERS, SUSPENDED
 from sqlalchemy import select
-from tests.model.deployment import MAX_WORKERS, SUSPENDED
 from tests.model.generated.rules import Violation
 from tests.model.reference import dags
 

@@ -19,9 +19,9 @@ pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
 from airflow.sdk import DAG
 from dev.harness import TIMEOUT, event, supervised
+from dev.receivers import mail_server, web_server
+from dev.slack_workspace import workspace
 from tests.rules.play import aged, suspended_with
-from tests.unit.notifications.receivers import mail_server, web_server
-from tests.unit.notifications.slack_workspace import workspace
 
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent

@@ -13,7 +13,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from tests import invoices
+from dev import invoices
 
 from airflow_handoff._request import recovery
 from airflow_handoff._results import display

@@ -32,8 +32,9 @@ from airflow.utils.session import create_session
 from airflow.utils.state import State
 from sqlalchemy import select
 from starlette.testclient import TestClient
-from tests.unit.notifications.receivers import mail_server, smtp_environment
-from tests.unit.notifications.slack_workspace import SIGNING_SECRET, workspace
+
+from dev.receivers import mail_server, smtp_environment
+from dev.slack_workspace import SIGNING_SECRET, workspace
 
 BASE_URL = "http://airflow.example"
 ROLES = {"admin": "Admin", "olaf": "Op", "viewer": "Viewer"} | dict.fromkeys(
