@@ -1,8 +1,8 @@
 """List the public API of the installed package and the SDKs, one line per item.
 
-``public.txt`` holds everything that commits 769aa2f, d1a843a, 71488e8 and 698f95c9 offered. After a release,
-run this file to add the new items; existing lines are never removed. A module is public only if a heading
-there names it.
+``public.txt`` holds everything that the releases and the commits 769aa2f, d1a843a and 698f95c9 offered.
+After a release, run this file to add the new items; existing lines are never removed. A module is public only
+if a heading there names it.
 """
 
 from __future__ import annotations
