@@ -98,6 +98,7 @@ def released(columns: dict[str, str | None], rows: list[dict[str, Any]]) -> io.B
     [
         ("decimal", ["0.10", "0.20", None], {"sum of n": 0.3}),
         (None, [0.1, 0.2, 7], {"sum of n": 7.3}),
+        (None, [0.1 * 3, 0.1 * 7, 2210], {"sum of n": 2211}),
         (None, [10**15, 1], {"sum of n": "1000000000000001", "sum of n, in text cells only": 10**15}),
         ("decimal", ["1E+20", "1E-20"], {"sum of n": "100000000000000000000.00000000000000000001"}),
         ("decimal", ["5", "***", "NaN"], {"sum of n": 5, "cells of n that are not numbers": 2}),

@@ -55,7 +55,8 @@ class _Total:
         if isinstance(value, bool) or not isinstance(value, Decimal | int | float):
             self.others += cell != ""
             return
-        number = Decimal(repr(value)) if isinstance(value, float) else value
+        # A float's digits after the 15th are noise from binary arithmetic, as in 0.30000000000000004.
+        number = Decimal(f"{value:.15g}") if isinstance(value, float) else value
         self.exact = _EXACT.add(self.exact or 0, number)
         if isinstance(cell, str):
             self.in_text = _EXACT.add(self.in_text or 0, number)
