@@ -19,6 +19,7 @@ from tests.model.scenarios import APPROVAL, QUORUM, USERS
 
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator
+from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 
 @pytest.mark.parametrize("assignee", ["rita", "rita@example.org"])
@@ -192,3 +193,25 @@ def test_the_result_has_the_username(airflow):
     run = Payments(airflow, lambda: pay(ApprovalOperator(task_id="ask", subject="Pay?").output))
     run.answer("ask", "Approve")
     assert run.paid[0]["responded_by_user"]["name"] == "ada"
+
+
+def test_user_is_identified_by_the_header_of_a_proxy(airflow, monkeypatch):
+    """An auth manager's middleware runs inside Handoff's, so it also authenticates the internal calls."""
+    layer = airflow.client.app.middleware_stack
+    while not isinstance(layer, HandoffMiddleware):
+        layer = layer.app
+    inner = layer.app
+
+    async def authenticate(scope, receive, send):
+        headers = dict(scope["headers"])
+        if name := headers.get(b"x-proxy-user"):
+            headers[b"authorization"] = f"Bearer {airflow.token(name.decode())}".encode()
+        await inner({**scope, "headers": list(headers.items())}, receive, send)
+
+    run = Run(airflow, APPROVAL, assigned_users=["ada"])
+    run.advance()
+    monkeypatch.setattr(layer, "app", authenticate)
+    path = f"/handoff/v1/requests?dag_id={run.dag_id}"
+    assert airflow.call(None, "GET", path).status_code == 401
+    listed = airflow.call(None, "GET", path, headers={"x-proxy-user": "ada"})
+    assert (listed.status_code, listed.json().get("total_entries")) == (200, 1)

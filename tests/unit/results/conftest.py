@@ -1,7 +1,11 @@
 """Fixtures of the tests of results."""
 
+from unittest import mock
+
 import pytest
 from dev.harness import supervised
+
+from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
 
 
 @pytest.fixture
@@ -9,3 +13,12 @@ def driver():
     """Airflow's task runner with a double for the supervisor."""
     with supervised() as made:
         yield made
+
+
+@pytest.fixture
+def logged(monkeypatch):
+    """The warnings in the task log. Where Airflow sends them depends on the tests that ran before."""
+    warnings = []
+    log = mock.Mock(warning=lambda text, *values: warnings.append(text % values))
+    monkeypatch.setattr(ApprovalFunctionOperator, "log", log)
+    return warnings

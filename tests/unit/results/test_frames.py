@@ -272,3 +272,10 @@ def test_a_changed_frame_is_asked_about_again(driver):
     approval = Approval(driver, with_column([1]), **TABLE)
     driver.supervisor.xcoms["review", -1, "handoff_result"] = other
     assert "was changed" in approval.approve().refusal
+
+
+def test_a_dtype_that_airflow_changes_is_logged(driver, logged):
+    """Parquet has no type for a column of objects, so it stores these as integers."""
+    frame = pd.DataFrame({"id": [1, 2], "count": pd.Series([3, 4], dtype=object)})
+    assert Approval(driver, frame, **TABLE).is_open
+    assert logged == ["Airflow's XCom changes the dtype of 'count' from object to int64."]

@@ -283,9 +283,10 @@ def test_another_spelling_of_the_same_value_is_released(driver, value):
 PRICES = [{"id": 1, "Secretary": "Mira", "token_price": 9000, "password": 1234}]
 
 
-def test_masking_does_not_depend_on_the_type(driver):
-    """The state names the hidden columns, for the page."""
+def test_masking_does_not_depend_on_the_type(driver, logged):
+    """The task log names the hidden columns, and so does the state, for the page."""
     approval = Approval(driver, PRICES, row_key="id")
+    assert "cannot see the values of 'Secretary', 'token_price', 'password'" in logged[0]
     assert approval.shown == [{"id": 1, "Secretary": "***", "token_price": "***", "password": "***"}]
     assert approval.state.table.hidden == ("Secretary", "token_price", "password")
     assert approval.approve().released == PRICES
@@ -339,9 +340,10 @@ def test_a_long_list_without_a_key_is_a_numbered_table(driver, edit):
     assert approval.released == {"month": "May" if edit else "January", "invoices": rows}
 
 
-def test_a_field_that_no_answer_could_hold_is_read_only(driver):
+def test_a_field_that_no_answer_could_hold_is_read_only(driver, logged):
     """The page sends every field, so the request could not be approved otherwise."""
     approval = Approval(driver, {"title": "Report", "text": "x" * 70_000}, edit=True)
+    assert "Approvers cannot correct 'text'" in logged[0]
     assert list(approval.state.question.form) == ["title"]
     assert approval.approve(title="Final").released == {"title": "Final", "text": "x" * 70_000}
 
