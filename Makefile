@@ -171,7 +171,6 @@ $(FULL_UNIT): full-unit-%: $(ALL) $(FAB)
 	@failed=0; \
 	.venv-$*/bin/python $(TESTS) $(UNIT) || failed=1; \
 	.venv-$*/bin/python $(TESTS) tests/inprocess || failed=1; \
-	.venv-$*-fab/bin/python $(TESTS) tests/model || failed=1; \
 	.venv-$*-fab/bin/python $(TESTS) tests/unit/fab || failed=1; exit $$failed
 
 full-system: $(ALL)
@@ -181,11 +180,13 @@ full-system: $(ALL)
 	$(BIN)/python $(TESTS) -m "shared and $(DIFFERS)" tests/system || failed=1; \
 	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m shared tests/system || failed=1; exit $$failed
 
-# The other targets run these tests on SQLite and MySQL.
-full-model: $(FAB)
-	@failed=0; for version in $(OLDEST) $(NEWEST); do \
-		HANDOFF_DATABASE=postgresql .venv-$$version-fab/bin/python $(TESTS) tests/model || failed=1; \
-	done; exit $$failed
+# Each version runs these tests once: the oldest and the latest on PostgreSQL, and the others on SQLite.
+FULL_MODEL := $(VERSIONS:%=full-model-%)
+full-model: $(FULL_MODEL)
+$(FULL_MODEL): DATABASE = sqlite
+full-model-$(OLDEST) full-model-$(NEWEST): DATABASE = postgresql
+$(FULL_MODEL): full-model-%: .venv-%-fab/ready
+	@HANDOFF_DATABASE=$(DATABASE) .venv-$*-fab/bin/python $(TESTS) tests/model
 
 # These tests choose their own database and executor. As above, executors must not be a prerequisite.
 full-deployments: $(ALL) $(FAB) $(MINIMUM) $(EXECUTORS)
@@ -222,5 +223,5 @@ bench-answers: environments ## Benchmark answers; see benchmarks/README.md for a
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model docs release check-tag demo features \
+	managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model $(FULL_MODEL) docs release check-tag demo features \
 	$(BENCHMARKS) bench-answers
