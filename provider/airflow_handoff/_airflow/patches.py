@@ -78,7 +78,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "mark-success",
-            ("server.middleware.marks", "_store.changes"),
+            ("server.middleware.marks", "_store.task_changes"),
             "Adds SQLAlchemy listeners for task instances that are marked. If one is a Handoff task, the "
             "request is authenticated twice.",
             "Requires permission to edit Variables to mark an approval task as successful.",
@@ -89,7 +89,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "partial-clears",
-            ("server.middleware.marks", "_store.changes"),
+            ("server.middleware.marks", "_store.task_changes"),
             "Adds SQLAlchemy listeners for cleared and deleted task instances in Dags with Handoff tasks.",
             "Refuses to run an upstream task of an approval again unless the approval is cleared too.",
             setting="guard_partial_clears",
@@ -201,7 +201,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "audit-log",
-            ("_store.audit_log", "_store.changes"),
+            ("_store.audit_log", "_store.task_changes"),
             "Stores votes and reassignments in the audit log, and records marking a request as successful or "
             "skipped with a SQLAlchemy listener.",
             "Provides history and recovery without additional tables.",
