@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from airflow.api_fastapi.core_api.datamodels.task_instances import BulkTaskInstanceBody
 from dev.payments import Payments, pay, step
 
 from airflow_handoff.operators.hitl import ApprovalOperator
@@ -54,7 +55,8 @@ def test_refused_action_changes_nothing(airflow, action):
     before = snapshot(run)
     method, path, body = ACTIONS[action]
     path = path.format(run=run.path, dag=f"/api/v2/dags/{run.dag_id}")
-    if "actions" in body:  # Airflow 3.2.0 and 3.2.1 ignore an entity that does not name its run.
+    # Airflow 3.2.0 and 3.2.1 ignore an entity that does not name its run, and 3.1 refuses one that does.
+    if "actions" in body and "dag_run_id" in BulkTaskInstanceBody.model_fields:
         entity = {**BULK_MARK, "dag_id": run.dag_id, "dag_run_id": "R"}
         body = {"actions": [{"action": "update", "entities": [entity]}]}
     response = run.call("bob", method, path, **body)
