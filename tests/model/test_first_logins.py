@@ -10,7 +10,7 @@ from airflow.api_fastapi.app import get_auth_manager
 from airflow.models import Variable
 from airflow.providers.fab.auth_manager.models import User
 from airflow.utils.session import create_session
-from tests.model.run import Run
+from tests.model.run import Forms, Run, post_form
 from tests.model.scenarios import APPROVAL, QUORUM
 
 from airflow_handoff.notifications.smtp import RequestMail
@@ -36,9 +36,9 @@ def name(request, airflow, monkeypatch):
         delete_account(airflow, name)
 
 
-def log_in(airflow, name):
+def log_in(airflow, name, seconds=300):
     """Create the account, as the security manager would a little later."""
-    airflow.clock.shift(timedelta(minutes=5))
+    airflow.clock.shift(timedelta(seconds=seconds))
     airflow.user_ids[name] = airflow.add_user(name, "User")
 
 
@@ -68,15 +68,15 @@ def test_link_works_after_the_first_login(airflow, name):
 
 @pytest.mark.parametrize("had_account", [True, False])
 def test_recreated_account_inherits_no_link(airflow, name, had_account):
+    """Even if the deleted account never used it, and everything happens within seconds."""
     if had_account:
         log_in(airflow, name)
     run = ask(airflow, name)
     (link,) = run.links(name)
     if not had_account:
-        log_in(airflow, name)
-        assert airflow.call(None, "GET", link).status_code == 200
+        log_in(airflow, name, seconds=3)
     delete_account(airflow, name)
-    log_in(airflow, name)
+    log_in(airflow, name, seconds=3)
     page = airflow.call(None, "GET", link)
     assert (page.status_code, "an earlier account" in page.text) == (403, True)
 
@@ -89,7 +89,16 @@ def test_recreated_account_inherits_no_vote(airflow, name):
     delete_account(airflow, name)
     log_in(airflow, name)
     assert run.answer(name).status_code == 403
-    assert run.answer(name, channel="link").status_code == 403
+    assert airflow.call(None, "GET", run.links(name)[-1]).status_code == 403
+
+
+def test_form_that_the_deleted_account_opened_cannot_be_sent(airflow, name):
+    run = ask(airflow, name)
+    log_in(airflow, name, seconds=3)
+    action, values = Forms(airflow.call(None, "GET", run.links(name)[0]).text).forms[0]
+    delete_account(airflow, name)
+    log_in(airflow, name, seconds=3)
+    assert post_form(airflow, None, action, values | {"option": "Approve"}).status_code == 403
 
 
 @pytest.mark.parametrize(("is_recreated", "status"), [(False, 200), (True, 403)])
@@ -100,7 +109,6 @@ def test_delegation_to_a_user_without_an_account(airflow, name, is_recreated, st
     log_in(airflow, name)
     run.advance()
     if is_recreated:
-        airflow.call(name, "GET", "/handoff/v1/delegations")
         delete_account(airflow, name)
         log_in(airflow, name)
     assert run.answer(name).status_code == status

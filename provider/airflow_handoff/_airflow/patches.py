@@ -70,6 +70,15 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             reach="shared",
         ),
         Patch(
+            "new-accounts",
+            ("_store.users",),
+            "With FAB, adds SQLAlchemy listeners for new users. If logins create accounts, each new one "
+            "reads a Variable.",
+            "Prevents a deleted and recreated account from inheriting links and delegations.",
+            requires=("airflow.api_fastapi.app:get_auth_manager",),
+            reach="shared",
+        ),
+        Patch(
             "login-return",
             ("server.middleware.login_return",),
             "Redirects `GET /` after a login that started on a Handoff page.",

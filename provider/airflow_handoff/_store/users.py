@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from datetime import datetime
 from typing import Any
 
@@ -83,6 +83,18 @@ def permissions_of(role: str) -> set[tuple[str, str]]:
     with reading() as session:
         roles = session.scalars(select(Role).where(Role.name == role)).unique()
         return {(one.action.name, one.resource.name) for found in roles for one in found.permissions}
+
+
+def watch_creations(created: Callable[[list[str]], None]) -> None:
+    """Call *created* with the username and email address of each user that this process has committed."""
+    from sqlalchemy import event
+    from sqlalchemy.orm import object_session
+
+    def call_after_commit(_mapper: Any, _connection: Any, user: Any) -> None:
+        names = [user.username, user.email]
+        event.listen(object_session(user), "after_commit", lambda _session: created(names), once=True)
+
+    event.listen(_models().User, "after_insert", call_after_commit)
 
 
 def _models() -> Any:

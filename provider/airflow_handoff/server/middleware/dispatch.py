@@ -61,6 +61,7 @@ class HandoffMiddleware:
         """Handle an ASGI connection."""
         if scope["type"] == "lifespan":
             _start_gauges()
+            _watch_new_accounts()
         path = _inner_path(scope) if scope["type"] == "http" else ""
         if path.startswith("/execution/"):
             await self._route_execution_api(path, scope, receive, send)
@@ -201,6 +202,15 @@ def _start_gauges() -> None:
     except Exception:
         # An error here would skip Airflow's own startup, which breaks the execution API.
         log.exception("Could not start Handoff's metrics")
+
+
+def _watch_new_accounts() -> None:
+    try:
+        from airflow_handoff.server.services.first_logins import watch_new_accounts
+
+        watch_new_accounts()
+    except Exception:
+        log.exception("Could not watch for new accounts")
 
 
 def _is_browser(scope: Scope) -> bool:

@@ -1,11 +1,12 @@
 """Distinguish an account that a first login created from one that replaces a deleted account.
 
 Both are newer than the links and delegations that name them, and FAB keeps no trace of a deleted account.
-If logins create accounts, Handoff therefore records which account it has seen under each name.
+If logins create accounts, Handoff therefore records the account of each name that has a link or a delegation.
 """
 
 from __future__ import annotations
 
+import functools
 import logging
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta, timezone
@@ -15,7 +16,7 @@ from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._schema import keys
-from airflow_handoff._store import variables
+from airflow_handoff._store import users, variables
 
 log = logging.getLogger(__name__)
 
@@ -48,6 +49,21 @@ def record(names: Collection[str]) -> None:
         _update(names, accounts.creations(names))
 
 
+@functools.cache
+def watch_new_accounts() -> None:
+    """Record accounts as this process creates them, because one may be deleted before it uses a link."""
+    if accounts.has_directory():
+        users.watch_creations(_record_new_account)
+
+
+def _record_new_account(names: list[str]) -> None:
+    try:
+        if accounts.first_login_creates_account() and (holders := _read()):
+            record([name for name in names if name.lower() in holders.names])
+    except Exception:  # The login must not fail.
+        log.exception("Could not record the new account %s", names[0])
+
+
 def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
     """Return the references, each a name and a time, that were meant for an earlier account of that name.
 
@@ -67,7 +83,7 @@ def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[
             # Earlier releases recorded nothing, and trusted every new account if users can register.
             return accounts.has_self_registration() and not name.isdecimal()
         holder = holders.names.get(name.lower())
-        return holder is not None and holder.since <= at + _TOLERANCE
+        return holder is not None and holder.since <= at
 
     return {reference for reference in newer if not is_first_login(*reference)}
 
@@ -89,9 +105,13 @@ def _update(names: Collection[str], created: Mapping[str, accounts.Creation]) ->
 
 def _holder(known: Holder | None, creation: accounts.Creation | None) -> Holder:
     account = None if creation is None else f"{creation.id} {creation.created_on}"
-    is_same_user = known is not None and known.account in (None, account)
-    since = known.since if known and is_same_user else datetime.now(timezone.utc)
-    return Holder(since=since, account=account)
+    now = datetime.now(timezone.utc)
+    if known is None:
+        return Holder(since=now - _TOLERANCE, account=account)
+    if known.account in (None, account):
+        return Holder(since=known.since, account=account)
+    # Without a tolerance, because even a link of a moment ago may have been sent to the deleted account.
+    return Holder(since=now, account=account)
 
 
 def _read() -> Holders | None:
