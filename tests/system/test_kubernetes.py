@@ -146,4 +146,5 @@ def test_the_doctor_checks_a_runtime_in_its_own_pod(k8s):
     k8s.cluster.client.post(PODS, json=manifest).raise_for_status()
     k8s.until("the doctor", lambda: [pod for pod in k8s.kubelet.pods("doctor") if pod.exit_code is not None])
     report = json.loads(k8s.cluster.client.get(f"{PODS}/doctor/log").text.splitlines()[-1])
-    assert [one["check"] for one in report["findings"] if one["level"] != "ok"] == ["queues-unread"]
+    warnings = [one["check"] for one in report["findings"] if one["level"] != "ok"]
+    assert sorted(warnings) == ["not-checked", "queues-unread"]

@@ -6,7 +6,11 @@ from dataclasses import dataclass
 from typing import Literal
 
 Level = Literal["ok", "warning", "error"]
-START_CHECK_REMEDY = "run it with `--apps all`, this version of Handoff and [handoff] start_check = True"
+START_CHECK_REMEDY = (
+    "install this version of Handoff on that server, start it as `airflow api-server --apps all`, and leave "
+    "[handoff] start_check on. On a managed service, check that the installation succeeded, and ask the "
+    "vendor whether that server loads plugins"
+)
 
 
 @dataclass(frozen=True)

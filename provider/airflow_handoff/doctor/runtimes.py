@@ -123,11 +123,10 @@ def used_queues(routes: Mapping[str, Any], made: Mapping[str, Any]) -> Iterator[
     """Check that each stub task has a coordinator and a program."""
     try:
         used = deployment.used_queues()
-    except Exception as error:
-        message = f"cannot read task queues from the database: {type(error).__name__}"
-        yield Finding(
-            "queues-unread", "warning", "Dags", message, "run the doctor on a host with database access"
-        )
+    except Exception:
+        message = "the queues of stub tasks were not checked, because this process cannot read the database"
+        advice = "run the doctor on a host with database access, or try one stub task of each queue"
+        yield Finding("queues-unread", "warning", "Dags", message, advice)
         return
     coordinators = {queue: made.get(str(routes.get(queue))) for queue in sorted(used)}
     direct = [queue for queue, one in coordinators.items() if one and not hasattr(one, "use_xcom_backend")]
