@@ -15,6 +15,7 @@ from airflow.utils.session import create_session
 from dev import invoices
 from dev.invoices import PaymentRun
 from sqlalchemy import delete, select, update
+from tests.model.generated.ledger import LOGS_ATTEMPTS
 from tests.model.reviews import INVOICES, Review
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
@@ -122,6 +123,7 @@ def test_rule_that_approves_again_after_a_crash_releases_once(airflow, both):
         assert len(released(sheets)) == 6
 
 
+@pytest.mark.skipif(not LOGS_ATTEMPTS, reason="a documented limit of the export on Airflow 3.1")
 def test_approval_whose_task_failed_releases_nothing(airflow, both):
     run = table(airflow)
     send(run, "ada", **PATCH)

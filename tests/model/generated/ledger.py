@@ -13,6 +13,7 @@ from collections import Counter
 from decimal import Context, Decimal
 from itertools import groupby
 
+from airflow import __version__ as airflow_version
 from airflow.models import Log
 from airflow.utils.session import create_session
 from pydantic import BaseModel, computed_field
@@ -25,6 +26,8 @@ from airflow_handoff.decorators import Question
 SHAPES = ("table", "models", "list", "fixed")
 USERS = ("ada", "bob", "cleo", "dan")
 _EXACT = Context(prec=200)
+#: Airflow 3.1 does not log how an attempt ended, so there the export knows only of crashes that are retried.
+LOGS_ATTEMPTS = not airflow_version.startswith("3.1.")
 
 
 class Line(BaseModel):
@@ -106,8 +109,14 @@ class Ledger:
             if self.run.state("review") == "pending":
                 self._answer(user, may_change=False)
                 self.random.choice((self._resume, self._crash))()
+        # A retry with other rows has discarded the votes before it.
+        for user in USERS:
+            if self.run.state("review") == "pending":
+                self._answer(user, may_change=False)
+                self._resume()
         self.check()
-        assert self.run.call("rita", "DELETE", self.run.path).is_success
+        deleted = self.run.call("rita", "DELETE", self.run.path)
+        assert deleted.is_success, self.report(f"{deleted.text}; the task is {self.run.state('review')}")
         self.check()
 
     def _answer(self, user, *, may_change):
@@ -154,6 +163,8 @@ class Ledger:
         calls = self.random.choice((1, self.random.randrange(2, 16), None, None))
         known = self._outcomes()
         for ti in self.airflow.schedule(self.run.dag_id):
+            if not LOGS_ATTEMPTS and ti.try_number > ti.max_tries:
+                continue
             is_killed = self.airflow.execute(ti, calls, kill_if=lambda: self._outcomes() > known)
             self.steps.append(f"worker killed after {calls or 'the outcome'}: {is_killed}")
             self.reached["crash"] += is_killed
