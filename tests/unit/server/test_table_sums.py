@@ -100,7 +100,7 @@ def test_the_cache_is_bounded_and_does_not_hide_a_missing_file(monkeypatch):
     """Only parsing is saved."""
     tables = [table_of({"amount": [number]}) for number in range(20)]
     stored = {table.proposed.sha256: content for table, content in tables}
-    monkeypatch.setattr(index.files, "read", lambda _record, file: stored.get(file.sha256))
+    monkeypatch.setattr(index.request_files, "read", lambda _record, file: stored.get(file.sha256))
     loaded = [index.load(None, table) for table, _ in tables]
     assert index.load(None, tables[-1][0]) is loaded[-1]
     assert index.load(None, tables[0][0]) is not loaded[0]
