@@ -18,7 +18,7 @@ from unittest import mock
 import pytest
 import time_machine
 from airflow import settings
-from airflow.models import DagModel, DagRun, TaskInstance
+from airflow.models import DagModel, DagRun, TaskInstance, Variable
 from airflow.models.dag_version import DagVersion
 from airflow.models.dagbag import DBDagBag
 from airflow.models.hitl import HITLDetail
@@ -30,7 +30,7 @@ from airflow.sdk.execution_time.supervisor import InProcessTestSupervisor, run_t
 from airflow.triggers.base import TriggerEvent
 from airflow.utils.session import create_session
 from airflow.utils.state import State
-from sqlalchemy import select
+from sqlalchemy import delete, select
 from starlette.testclient import TestClient
 
 from dev.receivers import mail_server, smtp_environment
@@ -125,6 +125,11 @@ class Deployment:
         for name, fields in self._original_users.items():
             self.edit_user(name, **fields)
         self._original_users.clear()
+
+    def delete_delegations(self):
+        """End all delegations, which apply to every Dag."""
+        with create_session(scoped=False) as session:
+            session.execute(delete(Variable).where(Variable.key == "handoff_delegations"))
 
     def token(self, user):
         """Return a valid login token."""
