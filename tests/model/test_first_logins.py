@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from datetime import timedelta
+from unittest import mock
 
 import pytest
 from airflow.api_fastapi.app import get_auth_manager
@@ -14,6 +15,7 @@ from tests.model.run import Forms, Run, post_form
 from tests.model.scenarios import APPROVAL, QUORUM
 
 from airflow_handoff.notifications.smtp import RequestMail
+from airflow_handoff.server.services import first_logins
 
 _NUMBERS = itertools.count()
 
@@ -79,6 +81,18 @@ def test_recreated_account_inherits_no_link(airflow, name, had_account):
     log_in(airflow, name, seconds=3)
     page = airflow.call(None, "GET", link)
     assert (page.status_code, "an earlier account" in page.text) == (403, True)
+
+
+def test_account_from_another_process_is_recorded_when_it_uses_a_link(airflow, name):
+    """``airflow users create`` does not run the API server's listener."""
+    run = ask(airflow, name)
+    (link,) = run.links(name)
+    with mock.patch.object(first_logins, "record"):
+        log_in(airflow, name)
+    assert airflow.call(None, "GET", link).status_code == 200
+    delete_account(airflow, name)
+    log_in(airflow, name)
+    assert airflow.call(None, "GET", link).status_code == 403
 
 
 def test_recreated_account_inherits_no_vote(airflow, name):

@@ -60,13 +60,33 @@ def vote(managed, dag_id, run_id, task_id, user):
     assert response.status_code == 200, response.text
 
 
+def link_of(user, emails):
+    """Return the signed link in the only email to a user."""
+    (email,) = [one for one in emails[1] if f"{user}@" in one["To"]]
+    return re.search(r"http\S+/handoff/link\?\S+", email.get_body("plain").get_content())[0]
+
+
+def test_recreated_account_inherits_no_link(managed, emails):
+    """The first account never opens the link. The second one can still answer by logging in."""
+    managed.wait_dag("recreated")
+    run_id = managed.trigger("recreated")
+    managed.wait_tasks("recreated", run_id, {"ask": "awaiting_input"})
+    managed.client("uma")
+    managed.client().delete("/auth/fab/v1/users/uma").raise_for_status()
+    managed.close_clients()
+    managed.client("uma")
+    page = httpx.get(link_of("uma", emails), timeout=120, trust_env=False)
+    assert (page.status_code, "an earlier account" in page.text) == (403, True)
+    vote(managed, "recreated", run_id, "ask", "uma")
+    assert managed.wait_run("recreated", run_id) == "success"
+
+
 def test_table_with_a_large_attachment_and_a_first_login(managed, emails):
     """nina has no account when the request opens. Every call passes nginx's limit of 1 MB."""
     managed.client("alice")
     run_id = managed.trigger("table")
     managed.wait_tasks("table", run_id, {"review": "awaiting_input"})
-    (email,) = [one for one in emails[1] if "nina@" in one["To"]]
-    link = re.search(r"http\S+/handoff/link\?\S+", email.get_body("plain").get_content())[0]
+    link = link_of("nina", emails)
     with httpx.Client(timeout=120, trust_env=False) as anonymous:
         assert "Log in to Airflow once" in anonymous.get(link).text
         managed.client("nina")

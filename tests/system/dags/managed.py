@@ -33,6 +33,15 @@ with DAG("table"):
 
     pay(review())
 
+with DAG("recreated"):
+    ApprovalOperator(
+        task_id="ask",
+        subject="Publish?",
+        assigned_users=["uma"],
+        signed_links=True,
+        notifiers=[RequestMail(addresses={"uma": "uma@example.org"})],
+    )
+
 with DAG("votes"):
     ask = ApprovalOperator(task_id="ask", subject="Publish?", required_approvals=9)
     ask >> task(task_id="step")(lambda: None)() >> task(task_id="publish")(lambda: "published")()
