@@ -31,7 +31,7 @@ help: ## List the targets
 
 # -- environments
 
-$(ALL) $(FAB) $(MINIMUM) $(MANAGED) $(EXECUTORS): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py
+$(ALL) $(FAB) $(MINIMUM) $(MANAGED) $(EXECUTORS): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py scripts/version.py
 	@$(PYTHON) scripts/environment.py $*
 
 venv: $(call ready,$(AIRFLOW)) ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
@@ -212,6 +212,10 @@ features: environments ## Record feature test results for each Airflow version a
 	@$(BIN)/python $(TESTS) tests/system -m proves --record-features
 	@$(BIN)/handoff capabilities matrix
 
+evidence: $(call ready,$(NEWEST)) ## Record the conformance results of the SDKs and update the tables
+	@HANDOFF_WRITE_EVIDENCE=1 $(BIN)/python $(TESTS) tests/unit/conformance/test_sdks.py -k sdk_conforms
+	@$(BIN)/handoff capabilities matrix
+
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
 	bench-native-dags bench-inbox bench-tables bench-table-page bench-table-release bench-export bench-scale bench-middleware
 $(BENCHMARKS): environments
@@ -223,5 +227,5 @@ bench-answers: environments ## Benchmark answers; see benchmarks/README.md for a
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
 	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model $(FULL_MODEL) docs release check-tag demo features \
+	managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model $(FULL_MODEL) docs release check-tag demo features evidence \
 	$(BENCHMARKS) bench-answers

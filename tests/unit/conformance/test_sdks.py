@@ -18,7 +18,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.report import case_lines, summary_lines
 from airflow_handoff.conformance.runner import make_target
-from airflow_handoff.conformance.session import SUPERVISOR, conform
+from airflow_handoff.conformance.session import SUPERVISOR, conform, write_evidence
 from airflow_handoff.conformance.trial import try_task
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -31,9 +31,12 @@ def assert_conforms(report, manifest):
     """Assert that all claims hold and that the recorded evidence matches this run."""
     red = "\n".join(line for one in report.red for line in case_lines(one))
     assert report.exit_code == 0, red + "\n" + "\n".join(summary_lines(report))
+    if os.environ.get("HANDOFF_WRITE_EVIDENCE"):
+        write_evidence(report, manifest)
+    remedy = "Run `make evidence` and commit the result."
     recorded = read_evidence_beside(manifest)
-    assert recorded is not None, "run the kit with --write-evidence and commit the file"
-    assert evidence_text(report.evidence(SUPERVISOR, recorded.date)) == evidence_text(recorded)
+    assert recorded is not None, remedy
+    assert evidence_text(report.evidence(SUPERVISOR, recorded.date)) == evidence_text(recorded), remedy
 
 
 def assert_airflow_stores_dags(program, **env):
