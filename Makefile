@@ -56,8 +56,8 @@ test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests 
 	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
 
 test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) $(addprefix timed-,system-shared system-separate \
-		model slow fab $(filter-out compat-$(OLDEST),$(COMPAT)))
+	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) $(addprefix timed-,system-shared model-regressions \
+		system-separate slow model-generated fab $(filter-out compat-$(OLDEST),$(COMPAT)))
 
 # Run a target and print its CPU time, as in `make timed-model`. Make would not hold back the output of a recipe
 # that names $(MAKE) itself.
@@ -96,6 +96,7 @@ compat: $(COMPAT) ## Run compatibility unit tests on older Airflow versions
 # A test that skips itself on newer versions must run here.
 $(COMPAT): compat-%: .venv-%/ready
 	@.venv-$*/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat tests/unit/operators/test_standard_*.py \
+		tests/unit/results/test_frames.py \
 		$$(grep -rl --include=*.py --exclude-dir=compat 'skipif(HAS_' tests/unit)
 
 inprocess: $(call ready,$(NEWEST)) ## Run in-process Dag tests
@@ -142,10 +143,16 @@ coverage: $(call ready,$(NEWEST)) ## Measure the coverage of the quick unit and 
 	@for package in hitl _request server; do \
 		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done
 
-# With tools as a prerequisite, a parallel make would start this long target last.
-model: $(call ready,$(NEWEST)-fab) ## Run the short model-based tests and their regression tests on PostgreSQL
+# `make test-system` runs the two parts as separate jobs, so that no core is idle at its end.
+GENERATED := $(wildcard tests/model/test_*generated*.py) tests/model/test_reference.py
+model: ## Run the short model-based tests and their regression tests on PostgreSQL
+model: MODEL = tests/model
+model-generated: MODEL = $(GENERATED)
+model-regressions: MODEL = tests/model $(GENERATED:%=--ignore=%)
+# With tools as a prerequisite, a parallel make would start these long targets last.
+model model-generated model-regressions: $(call ready,$(NEWEST)-fab)
 	@scripts/install-tools.sh
-	@HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql} .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
+	@HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql} .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" $(MODEL)
 
 model-long: $(call ready,$(NEWEST)-fab) tools ## Run generated histories with a new seed for an hour (ARGS="--help")
 	@.venv-$(NEWEST)-fab/bin/python -m tests.model.generated $(ARGS)
@@ -226,6 +233,6 @@ bench-answers: environments ## Benchmark answers; see benchmarks/README.md for a
 		standalone policy batch votes; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
 .PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
-	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-long model-mutations \
-	managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model $(FULL_MODEL) docs release check-tag demo features evidence \
+	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-generated model-regressions \
+	model-long model-mutations managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model $(FULL_MODEL) docs release check-tag demo features evidence \
 	$(BENCHMARKS) bench-answers

@@ -59,7 +59,14 @@ def assert_no_content(run, url, page):
 
 
 @pytest.mark.parametrize(
-    "last_state", ["approved", "rejected", "corrected and reverted", "failed", "cleared"]
+    "last_state",
+    [
+        "approved",
+        "cleared",
+        pytest.param("rejected", marks=pytest.mark.full),
+        pytest.param("corrected and reverted", marks=pytest.mark.full),
+        pytest.param("failed", marks=pytest.mark.full),
+    ],
 )
 def test_an_ended_link_shows_no_content(airflow, monkeypatch, last_state):
     """ada's link is used, bob's is revoked, and dan's expires."""

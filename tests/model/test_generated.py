@@ -33,6 +33,7 @@ def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
         pytest.fail(result(plan.number).report, pytrace=False)
 
 
+@pytest.mark.full
 def test_the_start_check_alone_stops_unapproved_tasks(airflow):
     shapes = ("chain", "branch", "reject_branch", "summary", "mapped_group")
     with search.without_skipping():

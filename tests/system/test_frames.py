@@ -20,7 +20,6 @@ SECOND = {
 }
 
 
-@pytest.mark.compat
 @pytest.mark.run("frames_weather", conf={"folder": str(FOLDER)})
 def test_two_approvers_correct_a_frame_across_a_retry(run):
     """The last task compares the frame with ``assert_frame_equal``."""
