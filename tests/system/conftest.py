@@ -243,13 +243,19 @@ class Campaign:
                 run.trouble = error
 
     def wait(self, timeout: float = 600.0) -> None:
-        """Wait until all runs are ready. A run that is not ready fails only its own test."""
+        """Wait until all runs are ready, or none has become ready for *timeout* seconds.
+
+        A run that is not ready fails only its own test.
+        """
         waiting = [run for runs in self.runs.values() for run in runs if run.trouble is None]
         deadline = time.monotonic() + timeout
         while waiting and time.monotonic() < deadline:
             self.stack.check()
             began = time.monotonic()
-            waiting = [run for run in waiting if not run.stands()]
+            remaining = [run for run in waiting if not run.stands()]
+            if len(remaining) < len(waiting):
+                deadline = time.monotonic() + timeout
+            waiting = remaining
             # Limit polling to a quarter of the API server's time.
             time.sleep(min(10.0, max(0.5, 3 * (time.monotonic() - began))))
         for run in waiting:
