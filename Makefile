@@ -93,7 +93,7 @@ unit: $(call ready,$(NEWEST)) ## Run unit tests on the latest Airflow
 
 COMPAT := $(OLDER:%=compat-%)
 compat: $(COMPAT) ## Run compatibility unit tests on older Airflow versions
-# A test that skips itself on newer versions must run here.
+# A test that skips itself on newer versions must run here. The oldest version also has an older pandas.
 $(COMPAT): compat-%: .venv-%/ready
 	@.venv-$*/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat tests/unit/operators/test_standard_*.py \
 		tests/unit/results/test_frames.py \
@@ -143,7 +143,7 @@ coverage: $(call ready,$(NEWEST)) ## Measure the coverage of the quick unit and 
 	@for package in hitl _request server; do \
 		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done
 
-# `make test-system` runs the two parts as separate jobs, so that no core is idle at its end.
+# `make test-system` runs the generated tests and the regression tests as separate jobs, to use both cores.
 GENERATED := $(wildcard tests/model/test_*generated*.py) tests/model/test_reference.py
 model: ## Run the short model-based tests and their regression tests on PostgreSQL
 model: MODEL = tests/model
