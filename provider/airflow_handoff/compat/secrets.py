@@ -36,7 +36,7 @@ def api_secret() -> str:
 
 def redacted(value: Any) -> Any:
     """Return *value* with secrets masked as in Airflow's logs."""
-    from airflow.sdk.log import redact  # type: ignore[attr-defined]
+    from airflow.sdk._shared.secrets_masker import redact
 
     return redact(value, max_depth=40)
 

@@ -9,7 +9,8 @@ from typing import Any
 
 import structlog
 from airflow.sdk._shared.logging.structlog import reconfigure_logger
-from airflow.sdk.log import mask_logs, redact  # type: ignore[attr-defined]
+from airflow.sdk._shared.secrets_masker import redact
+from airflow.sdk.log import mask_logs
 
 from airflow_handoff._airflow.supervisor.replies import Emit
 

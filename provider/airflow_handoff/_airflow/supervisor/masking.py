@@ -57,7 +57,7 @@ def _mask(secret: Any, name: str | None = None) -> None:
 
 def masked_reason(reason: str) -> str:
     """Return a retry reason without secrets, and without NUL characters, which PostgreSQL cannot store."""
-    from airflow.sdk.log import redact  # type: ignore[attr-defined]
+    from airflow.sdk._shared.secrets_masker import redact
 
     if len(reason) == REASON_LENGTH or 0 <= REASON_LENGTH - len(reason.encode(errors="replace")) <= 3:
         reason = _masked_end(reason)

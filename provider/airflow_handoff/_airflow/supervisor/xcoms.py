@@ -13,7 +13,7 @@ import signal
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from airflow.sdk.log import redact  # type: ignore[attr-defined]
+from airflow.sdk._shared.secrets_masker import redact
 
 from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure
 from airflow_handoff._schema.keys import bypasses_xcom_backend
