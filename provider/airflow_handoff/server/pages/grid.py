@@ -12,7 +12,7 @@ from airflow_handoff.hitl.review import Patch
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.controls import Control
 from airflow_handoff.server.pages.draft import MAX_CELL_BYTES, Draft, cell, is_editable
-from airflow_handoff.server.pages.table import amounts, bulk, change_groups, sums, values
+from airflow_handoff.server.pages.table import bulk, change_groups, sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 from airflow_handoff.server.pages.table.paging import Paging
 from airflow_handoff.server.pages.table.selection import Selection
@@ -122,9 +122,11 @@ class Grid:
         return {name for name, content in self.index.contents.items() if content == "number"}
 
     @functools.cached_property
-    def match_sums(self) -> list[sums.Shown]:
+    def match_sums(self) -> list[sums.FormattedSum]:
         """What an approval releases of the matches."""
-        return sums.shown(self.index, sums.released(self.rows, self.selection.matches), self.formats)
+        return sums.format_sums(
+            self.index, sums.sum_released_rows(self.rows, self.selection.matches), self.formats
+        )
 
     @functools.cached_property
     def excluded(self) -> list[int]:
@@ -134,16 +136,16 @@ class Grid:
         return [position for position in self.selection.matches if keys[position] in excluded]
 
     @functools.cached_property
-    def excluded_sums(self) -> list[sums.Shown]:
+    def excluded_sums(self) -> list[sums.FormattedSum]:
         """The sums of the excluded matches. With ``before``, an exclusion does not remove an amount."""
         if self.review.before is not None or not self.excluded:
             return []
-        return sums.shown(self.index, sums.of(self.rows, self.excluded), self.formats)
+        return sums.format_sums(self.index, sums.sum_rows(self.rows, self.excluded), self.formats)
 
     @property
     def outdated_sums(self) -> list[str]:
         """The labels of the summed columns that only the task can calculate from the user's changes."""
-        return amounts.calculated(self.index) if self.draft.cells else []
+        return sums.list_calculated_sums(self.index) if self.draft.cells else []
 
     @property
     def actions(self) -> Actions | None:
@@ -190,7 +192,7 @@ class Grid:
         name = review.text(self.heading, row.get(self.heading), self.formats) if self.heading else key
         about = [
             change_groups.about(self.index, row, self.formats, 1),
-            sums.amount_of(self.index, row, self.formats),
+            sums.format_row_amounts(self.index, row, self.formats),
         ]
         cells = list(self._cells(number, key))
         reason = self.patch.excluded.get(key)

@@ -7,8 +7,9 @@ from typing import Any
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.review import Patch
+from airflow_handoff.hitl.sums import describe_skipped
 from airflow_handoff.server.pages.entered import Entered
-from airflow_handoff.server.pages.table import amounts, change_groups, selection, sums, typos
+from airflow_handoff.server.pages.table import change_groups, selection, sums, typos
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 
@@ -56,11 +57,11 @@ def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
             group.input = f"why-group-{number}"
             entered.draft.reasons[group.input] = [row.key for row in group.rows]
     return found | {
-        "sums": sums.compared(requested, before, after, formats),
-        "skipped": sums.skipped_note(
-            sum(one.skipped for one in sums.released(after, range(len(table.keys))))
+        "sums": sums.compare_sums(requested, before, after, formats),
+        "skipped": describe_skipped(
+            sum(one.skipped for one in sums.sum_released_rows(after, range(len(table.keys))))
         ),
-        "outdated_sums": amounts.calculated(table) if entered.draft.cells else [],
+        "outdated_sums": sums.list_calculated_sums(table) if entered.draft.cells else [],
         "typos": [(key, table.review.name(key), text) for key, text in typos.warnings(table, patch)],
         "reasons": entered.draft.reasons,
     }

@@ -10,7 +10,7 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.display import Change
 from airflow_handoff.hitl.review import Patch, Row
 from airflow_handoff.hitl.text import cut
-from airflow_handoff.server.pages.table import amounts, bulk, sums, values
+from airflow_handoff.server.pages.table import bulk, sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 
@@ -54,7 +54,7 @@ class Group:
     step: Step
     label: str
     rows: list[ChangedRow]
-    totals: list[sums.Shown]
+    totals: list[sums.FormattedSum]
     undo: str
     input: str = ""
 
@@ -95,16 +95,20 @@ def _group(table: Rows, step: Step, cells: dict[str, Change | None], formats: Fo
     rows = [_row(table, key, formats, cell) for key, cell in cells.items()]
     # With ``before``, excluding a row does not remove its amount.
     has_sums = step.column is None and table.review.before is None
-    totals = sums.of(table, [index.positions[key] for key in cells]) if has_sums else []
+    totals = sums.sum_rows(table, [index.positions[key] for key in cells]) if has_sums else []
     label = table.review.labels[step.column] if step.column else ""
     return Group(
-        step, label, rows, sums.shown(index, totals, formats), bulk.undo_button(index, step.column, cells)
+        step,
+        label,
+        rows,
+        sums.format_sums(index, totals, formats),
+        bulk.undo_button(index, step.column, cells),
     )
 
 
 def _row(table: Rows, key: str, formats: Formats, cell: Change | None = None) -> ChangedRow:
     row = table.review.row(key, table.patch)
-    amount = sums.amount_of(table.index, row, formats)
+    amount = sums.format_row_amounts(table.index, row, formats)
     return ChangedRow(
         key, table.review.name(key), about(table.index, row, formats, 2), amount, [cell] if cell else []
     )
@@ -113,8 +117,7 @@ def _row(table: Rows, key: str, formats: Formats, cell: Change | None = None) ->
 def about(index: TableIndex, row: Row, formats: Formats, most: int) -> str:
     """Return the first cells of a row apart from its key and its amounts, by which users recognize it."""
     review = index.review
-    chosen = amounts.of(index)
-    omitted = {*review.table.key_columns, *chosen.columns, *(chosen.groups if chosen.columns else ())}
+    omitted = {*review.table.key_columns, *sums.list_amount_columns(index)}
     texts: list[str] = []
     for name in review.columns:
         if len(texts) < most and name not in omitted and not values.is_empty(row.get(name)):

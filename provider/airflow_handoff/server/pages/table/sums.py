@@ -1,38 +1,25 @@
-"""Add up the amounts of a table exactly, and separately for each currency."""
+"""Format the sums of ``hitl/sums.py`` for pages, and cache what they need from each row."""
 
 from __future__ import annotations
 
-import decimal
-from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from airflow_handoff.hitl.amounts import SumPlan, plan_sums
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.fields.base import to_json
 from airflow_handoff.hitl.fields.numbers import format_number
 from airflow_handoff.hitl.review import Row
-from airflow_handoff.server.pages.table import amounts, values
+from airflow_handoff.hitl.sums import EXACT, AmountColumn, Group, Sum, add_amounts, describe_skipped
+from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
-#: Addition in this context never rounds.
-_EXACT = decimal.Context(prec=decimal.MAX_PREC, Emax=decimal.MAX_EMAX, Emin=decimal.MIN_EMIN)
 
+class FormattedSum(NamedTuple):
+    """A :class:`Sum` to render.
 
-class Sum(NamedTuple):
-    """The sums of one column.
-
-    :param by_group: The sum for each currency or other group. Without groups, its only key is empty.
-    :param skipped: The number of cells that are neither empty nor a number.
+    :param by_group: For each group, the text that follows its number, and that number.
     """
-
-    column: str
-    by_group: dict[str, Decimal]
-    skipped: int
-
-
-class Shown(NamedTuple):
-    """A :class:`Sum` to render."""
 
     label: str
     by_group: list[tuple[str, str]]
@@ -49,7 +36,12 @@ class Comparison(NamedTuple):
     difference: str
 
 
-def released(rows: Rows, positions: Iterable[int]) -> list[Sum]:
+def get_plan(index: TableIndex) -> SumPlan:
+    """Return the amounts of a table."""
+    return index.fact("sum plan", lambda: plan_sums(index.review))
+
+
+def sum_released_rows(rows: Rows, positions: Iterable[int]) -> list[Sum]:
     """Sum what an approval releases of these rows. An excluded row counts as it is in ``before``."""
     keys = rows.index.keys
     review = rows.review
@@ -63,115 +55,101 @@ def released(rows: Rows, positions: Iterable[int]) -> list[Sum]:
             kept.append(position)
         elif key in excluded and key in before:
             restored.append(before[key])
-    return of(rows, kept, restored)
+    return sum_rows(rows, kept, restored)
 
 
-def of(rows: Rows, positions: Sequence[int], more: Sequence[Row] = ()) -> list[Sum]:
+def sum_rows(rows: Rows, positions: Sequence[int], more: Sequence[Row] = ()) -> list[Sum]:
     """Sum the rows at these positions, and *more*."""
-    chosen = amounts.of(rows.index)
-    if not chosen.is_summed:
-        return []
-    labels: dict[str, str] = {}
-
-    def group_of(row: Row) -> str:
-        identity = to_json([row.get(name) for name in chosen.groups])
-        if identity not in labels:
-            labels[identity] = _group(rows.index, row)
-        return labels[identity]
-
-    groups = rows.derived("group", group_of)
-    found = []
-    for column in chosen.columns:
-        cells = rows.column(column, _addend)
-        pairs = [(groups[position], cells[position]) for position in positions]
-        pairs += [(group_of(row), _addend(row.get(column))) for row in more]
-        by_group = defaultdict[str, Decimal](Decimal)
-        skipped = 0
-        for group, number in pairs:
-            if number is None:
-                skipped += 1
-            else:
-                by_group[group] = _EXACT.add(by_group[group], number)
-        found.append(Sum(column, dict(by_group), skipped))
-    return found
+    sums = []
+    for column in get_plan(rows.index).summed:
+        groups = rows.derived(("groups", column.currency_column, column.group_columns), column.read_group)
+        amounts = rows.derived(("amounts", column.name), column.read_amount)
+        pairs = [(groups[position], amounts[position]) for position in positions]
+        pairs += [(column.read_group(row), column.read_amount(row)) for row in more]
+        sums.append(add_amounts(column, pairs))
+    return sums
 
 
-def _addend(value: Any) -> Decimal | None:
-    if isinstance(value, float):
-        # Further digits are noise from binary arithmetic, as in 0.30000000000000004.
-        value = float(f"{value:.15g}")
-    return Decimal(0) if values.is_empty(value) else values.number(value)
-
-
-def _group(index: TableIndex, row: Row) -> str:
-    """Name the group of a row. The name is the same for all users, because it is cached."""
-    review = index.review
-    return " / ".join(
-        f"No {review.labels[name].lower()}"
-        if values.is_empty(row.get(name))
-        else review.text(name, row[name], Formats())
-        for name in amounts.of(index).groups
-    )
-
-
-def _text(index: TableIndex, column: str, number: Decimal, formats: Formats) -> str:
-    """Format a sum with as many decimal places as the longest value of its column."""
-
-    def longest() -> int:
-        numbers = (one for one in map(_addend, index.filled_cells(column)) if one is not None)
-        return max((-int(one.as_tuple().exponent) for one in numbers), default=0)
-
-    return format_number(number, formats, places=max(index.fact(("places", column), longest), 0))
-
-
-def shown(index: TableIndex, sums: Iterable[Sum], formats: Formats) -> list[Shown]:
+def format_sums(index: TableIndex, sums: Iterable[Sum], formats: Formats) -> list[FormattedSum]:
     """Format sums for reading."""
-    found = []
+    formatted = []
     for column, by_group, skipped in sums:
-        groups = sorted(by_group, key=values.text_rank)
-        texts = [(group, _text(index, column, by_group[group], formats)) for group in groups]
+        texts = [
+            (description, _format_sum(index, column, by_group[group], formats))
+            for group, description in _describe_groups(index, by_group)
+        ]
         if texts or skipped:
-            found.append(Shown(index.review.labels[column], texts, skipped_note(skipped)))
-    return found
+            formatted.append(FormattedSum(index.review.labels[column], texts, describe_skipped(skipped)))
+    return formatted
 
 
-def skipped_note(count: int) -> str:
-    """Return the note for an incomplete sum."""
-    if count == 1:
-        return "without 1 value that is not a number"
-    return f"without {count:,} values that are not numbers" if count else ""
-
-
-def compared(requested: Rows, before: Rows, after: Rows, formats: Formats) -> list[Comparison]:
+def compare_sums(requested: Rows, before: Rows, after: Rows, formats: Formats) -> list[Comparison]:
     """Return the sums of all released rows in three versions of a table."""
     index = after.index
     lines = []
-    versions = [released(rows, range(len(index.keys))) for rows in (requested, before, after)]
+    versions = [sum_released_rows(rows, range(len(index.keys))) for rows in (requested, before, after)]
     for sums in zip(*versions, strict=True):
         column = sums[0].column
-        for group in sorted({name for one in sums for name in one.by_group}, key=values.text_rank):
-            numbers = [one.by_group.get(group, Decimal(0)) for one in sums]
-            change = _EXACT.subtract(numbers[2], numbers[1])
-            difference = _text(index, column, change, formats)
-            label = ", ".join(filter(None, (index.review.labels[column], group)))
-            first, second, third = (_text(index, column, number, formats) for number in numbers)
-            lines.append(
-                Comparison(label, first, second, third, f"+{difference}" if change > 0 else difference)
-            )
+        groups = dict.fromkeys(group for version in sums for group in version.by_group)
+        for group, description in _describe_groups(index, groups):
+            numbers = [version.by_group.get(group, Decimal(0)) for version in sums]
+            change = EXACT.subtract(numbers[2], numbers[1])
+            difference = _format_sum(index, column, change, formats)
+            if change > 0:
+                difference = f"+{difference}"
+            label = ", ".join(filter(None, (index.review.labels[column], description)))
+            first, second, third = (_format_sum(index, column, number, formats) for number in numbers)
+            lines.append(Comparison(label, first, second, third, difference))
     return lines
 
 
-def amount_of(index: TableIndex, row: Row, formats: Formats) -> str:
+def explain_withheld_sums(index: TableIndex) -> list[str]:
+    """Return a sentence for each sum that the Dag asks for, but that could be wrong."""
+    labels = index.review.labels
+    withheld = get_plan(index).withheld
+    return [f"There is no sum for {labels[name]}, because {reason}." for name, reason in withheld.items()]
+
+
+def list_calculated_sums(index: TableIndex) -> list[str]:
+    """Return the labels of the summed columns whose values the task calculates from other columns."""
+    review = index.review
+    names = [column.name for column in get_plan(index).summed]
+    return [review.labels[name] for name in names if review.columns[name].schema.get("readOnly")]
+
+
+def list_amount_columns(index: TableIndex) -> list[str]:
+    """Return the columns that :func:`format_row_amounts` shows."""
+    amounts = get_plan(index).amounts
+    return [name for column in amounts for name in (column.name, column.currency_column) if name is not None]
+
+
+def format_row_amounts(index: TableIndex, row: Row, formats: Formats) -> str:
     """Describe the amounts of one row, such as ``1,250.50 EUR``."""
     review = index.review
-    chosen = amounts.of(index)
-    texts = {
-        name: review.text(name, row[name], formats)
-        for name in chosen.columns
-        if not values.is_empty(row.get(name))
-    }
-    if not texts:
-        return ""
-    if len(chosen.columns) > 1:
-        texts = {name: f"{review.labels[name]} {text}" for name, text in texts.items()}
-    return f"{', '.join(texts.values())} {_group(index, row)}".strip()
+    amounts = get_plan(index).amounts
+    texts = []
+    for column in amounts:
+        if values.is_empty(row.get(column.name)):
+            continue
+        text = review.text(column.name, row[column.name], formats)
+        if len(amounts) > 1:
+            text = f"{review.labels[column.name]} {text}"
+        currency = Group(column.read_group(row).currency).describe(review.labels)
+        texts.append(f"{text} {currency}".strip())
+    return ", ".join(texts)
+
+
+def _describe_groups(index: TableIndex, groups: Iterable[Group]) -> list[tuple[Group, str]]:
+    """Return each group with its description, in alphabetical order."""
+    described = [(group, group.describe(index.review.labels)) for group in groups]
+    return sorted(described, key=lambda pair: values.text_rank(pair[1]))
+
+
+def _format_sum(index: TableIndex, column: str, number: Decimal, formats: Formats) -> str:
+    """Format a sum with as many decimal places as the longest value of its column."""
+
+    def count_places() -> int:
+        amounts = map(AmountColumn(column).read_amount, index.review.proposed.values())
+        return max((-int(amount.as_tuple().exponent) for amount in amounts if amount is not None), default=0)
+
+    return format_number(number, formats, places=max(index.fact(("places", column), count_places), 0))
