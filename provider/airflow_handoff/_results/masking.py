@@ -16,38 +16,23 @@ CHANGED = " (changed)"
 
 def is_sensitive(name: str) -> bool:
     """Return whether Airflow hides the values of a field with this name."""
-    return bool(secrets.redacted({name: "text"})[name] != "text")
+    return secrets.build_task_masker().is_sensitive(name)
 
 
 def masked(value: Any, not_secret: Collection[str] = ()) -> Any:
-    """Mask known secrets, and the values of any type under a sensitive name that is not in *not_secret*."""
-    if isinstance(value, dict):
-        return {
-            key: masked(item, not_secret) if key in not_secret or not is_sensitive(key) else _hidden(item)
-            for key, item in value.items()
-        }
-    if isinstance(value, list):
-        return [masked(item, not_secret) for item in value]
-    return secrets.redacted(value) if isinstance(value, str) else value
-
-
-def _hidden(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _hidden(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_hidden(item) for item in value]
-    return None if value is None else MASK
+    """Apply the rule of ``compat/masking.py``."""
+    return secrets.redacted(value, not_secret)
 
 
 def hidden_names(value: Any, not_secret: Collection[str]) -> list[str]:
-    """Return the names, at any depth, because of which :func:`masked` hides a value."""
+    """Return the names, at any depth, because of which :func:`masked` has hidden a part of *value*."""
     return [name for name in dict.fromkeys(_names(value)) if name not in not_secret and is_sensitive(name)]
 
 
 def _names(value: Any) -> Iterator[str]:
     if isinstance(value, dict):
         for key, item in value.items():
-            if item is not None:
+            if is_masked(item):
                 yield key
                 yield from _names(item)
     elif isinstance(value, list):
@@ -64,14 +49,15 @@ def masked_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Col
     """Mask a table, and put its cells in the order of *columns*. Rows that need neither are not copied."""
     order = list(columns)
     suspects = [name for name in order if _may_have_secrets(name, rows, not_secret)]
-    found: list[Row] = []
+    masker = secrets.build_task_masker(not_secret)
+    shown: list[Row] = []
     for row in rows:
         if list(row) != order:
             row = {name: row[name] for name in order if name in row}
         if suspects:
-            row = {**row, **masked({name: row[name] for name in suspects if name in row}, not_secret)}
-        found.append(row)
-    return found
+            row = {**row, **masker.mask_value({name: row[name] for name in suspects if name in row})}
+        shown.append(row)
+    return shown
 
 
 def _may_have_secrets(name: str, rows: Sequence[Row], not_secret: Collection[str]) -> bool:

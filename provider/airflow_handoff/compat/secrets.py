@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import functools
+from collections.abc import Collection
 from typing import Any
+
+from airflow_handoff.compat.masking import Masker
 
 
 def link_keys() -> str:
@@ -34,11 +37,16 @@ def api_secret() -> str:
     return str(conf.get("api", "secret_key", fallback="") or "")
 
 
-def redacted(value: Any) -> Any:
-    """Return *value* with secrets masked as in Airflow's logs."""
+def build_task_masker(not_secret: Collection[str] = ()) -> Masker:
+    """Return a masker that knows the secrets of this task process."""
     from airflow.sdk._shared.secrets_masker import redact
 
-    return redact(value, max_depth=40)
+    return Masker(redact, not_secret)
+
+
+def redacted(value: Any, not_secret: Collection[str] = ()) -> Any:
+    """Return *value* with secrets masked. *not_secret* has the names that only sound sensitive."""
+    return build_task_masker(not_secret).mask_value(value)
 
 
 def mask(text: str) -> None:
@@ -48,8 +56,8 @@ def mask(text: str) -> None:
     mask_secret(text)
 
 
-def redacted_on_server(value: Any) -> Any:
+def redacted_on_server(value: Any, not_secret: Collection[str] = ()) -> Any:
     """Like :func:`redacted`, with the API server's masker, which is separate from the task SDK's."""
     from airflow._shared.secrets_masker import redact
 
-    return redact(value, max_depth=40)
+    return Masker(redact, not_secret).mask_value(value)

@@ -1,0 +1,63 @@
+"""The rule by which tasks and the API server mask secrets. Each has its own instance of Airflow's masker.
+
+Known secret values are masked everywhere. Under a name that Airflow considers sensitive, text is masked, and
+so are numbers, unless the name says that they count or identify something. Booleans and nulls are shown.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Callable, Collection, Mapping
+from typing import Any
+
+MASK = "***"
+#: Deeper values are masked as a whole.
+_MAX_DEPTH = 100
+#: Names such as ``token_count`` and ``secret_id``, and those in the usage report of a language model.
+_QUANTITY = re.compile(r"_(count|id)s?\Z|token_(usage|details|limit)\Z|(?<!access_)(?<!api_)tokens")
+
+
+class Masker:
+    """Masks values. It caches which names are sensitive, so do not keep it for long.
+
+    :param redact: Airflow's function of that name.
+    :param not_secret: The names that the Dag exempts.
+    """
+
+    def __init__(self, redact: Callable[[Any], Any], not_secret: Collection[str] = ()) -> None:
+        self._redact = redact
+        self._not_secret = not_secret
+        #: Returns whether text under a name is masked.
+        self.is_sensitive = functools.cache(self._is_sensitive)
+
+    def mask_value(self, value: Any) -> Any:
+        """Return a copy of *value* with its secrets masked."""
+        return self._mask_part(value, (), 0)
+
+    def _is_sensitive(self, name: Any) -> bool:
+        return name not in self._not_secret and self._redact({name: "x"})[name] != "x"
+
+    def _mask_part(self, value: Any, sensitive_names: tuple[str, ...], depth: int) -> Any:
+        if value is None or isinstance(value, bool):
+            return value
+        if depth > _MAX_DEPTH:
+            return MASK
+        if isinstance(value, int | float):
+            return value if all(map(_is_quantity, sensitive_names)) else MASK
+        if isinstance(value, Mapping):
+            masked = {}
+            for name, item in value.items():
+                names = (*sensitive_names, name) if self.is_sensitive(name) else sensitive_names
+                masked[name] = self._mask_part(item, names, depth + 1)
+            return masked
+        if isinstance(value, list | tuple):
+            items = [self._mask_part(item, sensitive_names, depth + 1) for item in value]
+            return items if isinstance(value, list) else tuple(items)
+        return MASK if sensitive_names else self._redact(value)
+
+
+@functools.lru_cache(maxsize=256)
+def _is_quantity(name: str) -> bool:
+    snake_case = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|\W+", "_", name).lower()
+    return _QUANTITY.search(snake_case) is not None
