@@ -18,11 +18,15 @@ MISSING: Any = object()
 
 
 class Difference(NamedTuple):
-    """A position whose JSON values differ. Either can be :data:`MISSING`."""
+    """A position whose JSON values differ. Either can be :data:`MISSING`.
+
+    :param value: The Python value that is shown.
+    """
 
     path: Path
     shown: Any
     read: Any
+    value: Any
 
 
 class _Side(NamedTuple):
@@ -53,7 +57,7 @@ def _differences(shown: _Side, read: _Side, path: Path) -> Iterator[Difference]:
     elif isinstance(shown.json, list) and isinstance(read.json, list) and len(shown.json) == len(read.json):
         steps = list(range(len(shown.json)))
     else:
-        yield Difference(path, shown.json, read.json)
+        yield Difference(path, shown.json, read.json, shown.python)
         return
     for step in steps:
         for difference in _differences(shown.child(step), read.child(step), (*path, step)):

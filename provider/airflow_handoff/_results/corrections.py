@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from airflow.sdk import Param
-from pydantic import BaseModel
+from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._results import display, keys, modelform, models
 from airflow_handoff._results.display import VALUE_FIELD
@@ -18,6 +19,8 @@ from airflow_handoff.hitl.fields import FieldType
 from airflow_handoff.hitl.fields.base import to_json
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.text import titled
+
+_NANOSECONDS = re.compile(r"(\d{4}-\d\d-\d\d.)?\d\d:\d\d:\d\d\.\d{6,20}[1-9]")
 
 
 def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Any]:
@@ -125,6 +128,8 @@ def corrected_record(
         return {**record, **updates}
     try:
         return dataclasses.replace(record, **updates)
+    except ValidationError as error:
+        raise ValueError(modelform.describe_errors(error)) from None
     except TypeError as error:
         raise ValueError(f"invalid {type(record).__name__}: {error}.") from None
 
@@ -142,6 +147,24 @@ def form_values(value: Any, fields: Sequence[str], table_field: str | None) -> d
 def is_lost(kind: FieldType, old: Any, new: Any, released: Any) -> bool:
     """Return whether a correction from *old* to *new* has had no effect. All three are JSON values."""
     return kind.same(released, old) and not kind.same(new, old) and _unordered(new) != _unordered(old)
+
+
+def is_rounded(new: Any, released: Any) -> bool:
+    """Return whether a correction has more digits than a float or a time can hold. Both are JSON values."""
+    if isinstance(new, int) and isinstance(released, float):
+        return float(new) != new
+    return isinstance(new, str) and bool(_NANOSECONDS.match(new)) and new != released
+
+
+def list_opaque_keys(value: Any) -> list[str]:
+    """Return the fields of a mapping or a dataclass that no form can edit, such as a DataFrame."""
+    opaque = []
+    for key, item in members_of(value).items():
+        try:
+            to_json_value(item)
+        except InvalidQuestion:
+            opaque.append(key)
+    return opaque
 
 
 def _unordered(value: Any) -> Any:

@@ -11,14 +11,14 @@ from typing import Any
 from pydantic import BaseModel, RootModel
 
 from airflow_handoff._results import keys, masking
-from airflow_handoff._results.values import to_json
+from airflow_handoff._results.values import is_frame, to_builtin_class, to_json
 from airflow_handoff.hitl.fields.registry import column_type
 from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.fields.temporal import ZONED
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import field_name
 from airflow_handoff.hitl.result import ENGLISH, rendered
-from airflow_handoff.hitl.state import ShownResult, ShownTable
+from airflow_handoff.hitl.state import AttachedFields, ShownResult, ShownTable
 
 #: The name of the single field that edits a result as a whole.
 VALUE_FIELD = "value"
@@ -33,13 +33,15 @@ def shown(
     markdown: bool,
     table: ShownTable | None = None,
     not_secret: Collection[str] = (),
+    attached: AttachedFields | None = None,
 ) -> ShownResult:
     """Return the result as approvers see it, with secrets masked.
 
     :param fields: The form fields that correct it.
     :param table: Its table, whose rows are stored separately.
+    :param attached: The fields that are in a file instead.
     """
-    found = ShownResult(is_private=is_private, table=table, not_secret=tuple(not_secret))
+    found = ShownResult(is_private=is_private, table=table, not_secret=tuple(not_secret), attached=attached)
     if table is not None and table.field is None:
         return found.model_copy(update={"value": "{}"})
     if markdown and isinstance(result, str):
@@ -49,6 +51,8 @@ def shown(
         result = {VALUE_FIELD: result}
     omitted = table.field if table else None
     full = json_without(result, omitted)
+    if attached:
+        full |= attached.placeholders
     editable = json_without(result, omitted, round_trip=True) if fields else {}
     edited = tuple(key for key in editable if field_name(key) in fields)
     in_form = tuple(key for key in edited if editable[key] == full[key] and fits_control(full[key]))
@@ -109,6 +113,10 @@ def schema(values: Sequence[Any]) -> dict[str, Any]:
     if any(issubclass(cls, RootModel) for cls in classes):
         return schema([one.root if isinstance(one, RootModel) else one for one in values])
     present = [one for one in values if one is not None]
+    if all(map(is_frame, present)):
+        from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
+
+        return schema([list_shown_rows(frame) for frame in present])
     if all(issubclass(cls, _COLLECTIONS) for cls in classes):
         return {"type": "array", "items": schema([item for one in present for item in one])}
     if all(issubclass(cls, BaseModel | Mapping) or dataclasses.is_dataclass(cls) for cls in classes):
@@ -134,7 +142,7 @@ def column_schema(cells: Sequence[Any]) -> dict[str, Any]:
     """Like :func:`schema`, but also name the types that JSON keeps, by which a table is filtered."""
     if formatted := schema(cells):
         return formatted
-    types = {column_type(cls) for cls in set(map(type, cells)) - {type(None)}}
+    types = {column_type(to_builtin_class(cls)) for cls in set(map(type, cells)) - {type(None)}}
     if types == {column_type(int), column_type(float)}:
         types = {column_type(float)}
     only = types.pop() if len(types) == 1 else None

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
-from dataclasses import dataclass
+import json
+import math
+from dataclasses import dataclass, replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any, NoReturn
@@ -22,6 +25,8 @@ except ImportError as error:
         'Airflow needs pyarrow to pass a DataFrame. Install "airflow-provider-handoff[pandas]".'
     ) from error
 
+#: The column that shows an unnamed index.
+INDEX = "index"
 #: The Python class of the values, for each test of an Arrow type.
 _PYTHON_TYPES = (
     (pa.types.is_boolean, bool),
@@ -44,18 +49,20 @@ class Column:
 
     :param position: Its position among the columns, or ``None`` for an index level.
     :param array: Its values in Arrow, without a dictionary encoding.
+    :param is_described: Whether approvers see text that only describes the values, and cannot correct them.
     """
 
     name: str
     position: int | None
     dtype: Any
     array: Any
+    is_described: bool
 
     @classmethod
     def of(cls, name: str, position: int | None, values: Any) -> Column:
         """Convert a Series or an Index.
 
-        :raises InvalidQuestion: If Airflow cannot pass its values, or approvers cannot read them.
+        :raises InvalidQuestion: If Airflow cannot pass its values.
         """
         if isinstance(values.dtype, pd.CategoricalDtype) and _has_intervals(values.dtype.categories):
             raise InvalidQuestion(
@@ -72,43 +79,39 @@ class Column:
             array = array.dictionary_decode()
         if isinstance(values.dtype, pd.PeriodDtype) or _has_intervals(values):
             array = pa.array([None if pd.isna(one) else str(one) for one in values], pa.string())
-            position = None  # Such text only describes the value, so it cannot be corrected.
-        return cls(name, position, values.dtype, array)
+            return cls(name, position, values.dtype, array, is_described=True)
+        is_described = _has_bytes(array) or _has_nanoseconds(array)
+        return cls(name, position, values.dtype, array, is_described)
 
+    @property
+    def is_editable(self) -> bool:
+        """Whether approvers can correct its values."""
+        return self.position is not None and not self.is_described and bool(self.schema())
+
+    @functools.cached_property
     def values(self) -> list[Any]:
-        """Return Python values. A missing one is ``None``."""
-        kind = self.array.type
-        if pa.types.is_binary(kind) or pa.types.is_large_binary(kind):
-            raise InvalidQuestion(
-                f"The column {self.name!r} has bytes, which approvers cannot read. Convert it with "
-                ".map(bytes.hex, na_action='ignore')."
-            )
-        if pa.types.is_float32(kind):  # As a double, 0.1 would read 0.10000000149011612.
+        """Its Python values. A missing one is ``None``, and a time with nanoseconds is text."""
+        if pa.types.is_float32(self.array.type):  # As a double, 0.1 would read 0.10000000149011612.
             texts = self.array.cast(pa.string()).to_pylist()
             return [None if text is None else float(text) for text in texts]
-        values: list[Any] = self._in_microseconds().to_pylist()
+        values: list[Any] = _drop_nanoseconds(self.array).to_pylist()
+        if _has_nanoseconds(self.array):
+            for position, exact in enumerate(self.array.to_pylist()):
+                if exact is not None and exact.value % 1000:
+                    values[position] = exact.isoformat()
         return values
 
-    def _in_microseconds(self) -> Any:
-        kind = self.array.type
-        if pa.types.is_timestamp(kind):
-            target = pa.timestamp("us", kind.tz)
-        elif pa.types.is_duration(kind):
-            target = pa.duration("us")
-        else:
-            return self.array
-        rounded = self.array.cast(target, safe=False)
-        if kind.unit == "ns" and not rounded.cast(kind).equals(self.array):
-            counts = self.array.cast(pa.int64()).to_pylist()
-            row = next(row for row, count in enumerate(counts) if count and count % 1000)
-            raise InvalidQuestion(
-                f"Row {row + 1}, column {self.name!r} has nanoseconds, which approvers cannot see. Round "
-                "the column with .dt.round('us')."
-            )
-        return rounded
+    @property
+    def shown_values(self) -> list[Any]:
+        """Its values, with text for those that JSON cannot hold."""
+        if self.is_described or pa.types.is_floating(self.array.type) or not self.schema():
+            return [_describe_value(value) for value in self.values]
+        return self.values
 
     def schema(self) -> dict[str, Any]:
         """Return the JSON Schema of its values. It is empty for lists and dictionaries."""
+        if self.is_described:
+            return {"type": "string"}
         cls = next((cls for test, cls in _PYTHON_TYPES if test(self.array.type)), object)
         found = column_type(cls)
         if found is None:
@@ -118,17 +121,51 @@ class Column:
         return found.schema
 
 
-def columns_of(frame: Any) -> list[Column]:
-    """Return the index levels that have a meaning, followed by the columns.
+def _has_bytes(array: Any) -> bool:
+    return bool(pa.types.is_binary(array.type) or pa.types.is_large_binary(array.type))
 
-    :raises InvalidQuestion: If two have the same name, or one cannot be shown.
+
+def _has_nanoseconds(array: Any) -> bool:
+    if getattr(array.type, "unit", None) != "ns":
+        return False
+    return not _drop_nanoseconds(array).cast(array.type).equals(array)
+
+
+def _drop_nanoseconds(array: Any) -> Any:
+    if pa.types.is_timestamp(array.type):
+        return array.cast(pa.timestamp("us", array.type.tz), safe=False)
+    if pa.types.is_duration(array.type):
+        return array.cast(pa.duration("us"), safe=False)
+    return array
+
+
+def _describe_value(value: Any) -> Any:
+    if isinstance(value, float):
+        return value if math.isfinite(value) else json.dumps(value)
+    if isinstance(value, bytes):
+        return f"0x{value.hex()}"
+    if isinstance(value, pd.Timestamp | pd.Timedelta):
+        return value.isoformat()
+    if isinstance(value, dict):
+        return {key: _describe_value(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_describe_value(item) for item in value]
+    return value
+
+
+def list_columns(frame: Any, *, with_row_numbers: bool) -> list[Column]:
+    """Return the index levels, followed by the columns.
+
+    :param with_row_numbers: Whether to include an unnamed integer index.
+    :raises InvalidQuestion: If two have the same name, or Airflow cannot pass one.
     """
     own = [
         Column.of(_name(label), position, frame.iloc[:, position])
         for position, label in enumerate(frame.columns)
     ]
-    levels = [level for level in _index_levels(frame) if not any(_repeats(level, one) for one in own)]
-    columns = [*levels, *own]
+    columns = own
+    if with_row_numbers or not has_row_numbers(frame):
+        columns = [*_list_index_levels(frame, own), *own]
     names = [column.name for column in columns]
     if repeated := [name for name in names if names.count(name) > 1]:
         raise InvalidQuestion(
@@ -137,10 +174,16 @@ def columns_of(frame: Any) -> list[Column]:
     return columns
 
 
-def rows_of(frame: Any) -> list[dict[str, Any]]:
-    """Return each row as a dictionary of Python values."""
-    values = {column.name: column.values() for column in columns_of(frame)}
-    return rows_from(values, len(frame))
+def list_records(frame: Any) -> list[dict[str, Any]]:
+    """Return each row as a dictionary of Python values, without its row number."""
+    columns = list_columns(frame, with_row_numbers=False)
+    return rows_from({column.name: column.values for column in columns}, len(frame))
+
+
+def list_shown_rows(frame: Any) -> list[dict[str, Any]]:
+    """Return each row as approvers see it, before its conversion to JSON."""
+    columns = list_columns(frame, with_row_numbers=not has_default_index(frame))
+    return rows_from({column.name: column.shown_values for column in columns}, len(frame))
 
 
 def rows_from(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]:
@@ -152,33 +195,38 @@ def rows_from(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]
 
 def fingerprint(frame: Any) -> str:
     """Return a hash of a frame's content. Its Parquet file also depends on the versions of libraries."""
-    columns = {column.name: column.values() for column in columns_of(frame)}
+    columns = {column.name: column.values for column in list_columns(frame, with_row_numbers=False)}
     numbers = frame.index.tolist() if has_row_numbers(frame) else None
-    return hashlib.sha256(to_json([columns, numbers], serialize_unknown=True)).hexdigest()
+    return hashlib.sha256(to_json([columns, numbers], serialize_unknown=True, bytes_mode="hex")).hexdigest()
 
 
 def has_row_numbers(frame: Any) -> bool:
-    """Return whether the index only numbers the rows, as it does after reading, filtering or sorting."""
+    """Return whether the index is unnamed and has integers, which may be positions or IDs."""
     index = frame.index
     if index.nlevels > 1 or index.name is not None:
         return False
     return len(index) == 0 or bool(pd.api.types.is_integer_dtype(index.dtype))
 
 
-def _index_levels(frame: Any) -> list[Column]:
-    if has_row_numbers(frame):
-        return []
+def has_default_index(frame: Any) -> bool:
+    """Return whether the index counts the rows from 0, and so has no information."""
+    return has_row_numbers(frame) and frame.index.tolist() == list(range(len(frame)))
+
+
+def _list_index_levels(frame: Any, columns: list[Column]) -> list[Column]:
+    by_name = {column.name: column for column in columns}
     levels = []
     for number, name in enumerate(frame.index.names):
         if name is None:
-            name = "index" if frame.index.nlevels == 1 else f"level_{number}"
-        levels.append(Column.of(_name(name), None, frame.index.get_level_values(number)))
+            name = INDEX if frame.index.nlevels == 1 else f"level_{number}"
+        level = Column.of(_name(name), None, frame.index.get_level_values(number))
+        namesake = by_name.get(level.name)
+        if namesake is None:
+            levels.append(level)
+        # After set_index(drop=False), a level only repeats its column.
+        elif has_row_numbers(frame) or not level.array.equals(namesake.array):
+            levels.append(replace(level, name=f"{level.name} (index)"))
     return levels
-
-
-def _repeats(level: Column, column: Column) -> bool:
-    """Return whether an index level is a copy of a column, as after ``set_index(drop=False)``."""
-    return level.name == column.name and bool(level.array.equals(column.array))
 
 
 def _name(label: Any) -> str:

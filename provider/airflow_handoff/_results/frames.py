@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import warnings
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
 import numpy as np
 import pandas as pd  # type: ignore[import-untyped]
 
-from airflow_handoff._results import frame_columns, modelform
+from airflow_handoff._results import frame_columns, keys, modelform
 from airflow_handoff._results.frame_columns import Column
 from airflow_handoff._results.rows import Schemas, Selected
 from airflow_handoff._results.values import is_frame, to_json
@@ -28,26 +29,47 @@ _CONVERSION_ERRORS = (TypeError, ValueError, ArithmeticError, NotImplementedErro
 
 @dataclass(frozen=True, eq=False)
 class Frame:
-    """A DataFrame. See :class:`airflow_handoff._results.rows.Rows`."""
+    """A DataFrame. See :class:`airflow_handoff._results.rows.Rows`.
+
+    :param shows_row_numbers: Whether an unnamed integer index is a column.
+    """
 
     value: Any
+    key_columns: tuple[str, ...]
+    shows_row_numbers: bool
+
+    @classmethod
+    def wrap(cls, value: Any, key_columns: tuple[str, ...]) -> Frame:
+        """Show the index unless it only counts the rows."""
+        is_key = frame_columns.INDEX in key_columns and frame_columns.INDEX not in value.columns
+        return cls(value, key_columns, is_key or not frame_columns.has_default_index(value))
 
     def __len__(self) -> int:
         return len(self.value)
 
     @functools.cached_property
     def _columns(self) -> dict[str, Column]:
-        return {column.name: column for column in frame_columns.columns_of(self.value)}
+        columns = frame_columns.list_columns(self.value, with_row_numbers=self.shows_row_numbers)
+        return {column.name: column for column in columns}
+
+    @property
+    def row_number_column(self) -> str | None:
+        """The column of an unnamed integer index, unless it is part of the key."""
+        if not (self.shows_row_numbers and frame_columns.has_row_numbers(self.value)):
+            return None
+        name = next(iter(self._columns))
+        return None if name in self.key_columns else name
 
     @functools.cached_property
     def columns(self) -> dict[str, list[Any]]:
         """The Python values of each column, and of an index that has a meaning."""
-        return {name: column.values() for name, column in self._columns.items()}
+        return {name: column.values for name, column in self._columns.items()}
 
     @functools.cached_property
     def json(self) -> Sequence[Row]:
         """The rows as JSON values."""
-        return frame_columns.rows_from(to_json(self.columns), len(self))
+        shown = {name: column.shown_values for name, column in self._columns.items()}
+        return frame_columns.rows_from(to_json(shown), len(self))
 
     def key_of(self, name: str) -> str:
         """Return *name*, because a column has only one."""
@@ -59,42 +81,50 @@ class Frame:
 
     def input_schemas(self) -> Schemas:
         """Allow only what each column's dtype can hold. The index cannot be corrected."""
-        editable = [one for one in self._columns.values() if one.position is not None and one.schema()]
-        return {column.name: _input_schema(column) for column in editable}
+        return {name: _input_schema(column) for name, column in self._columns.items() if column.is_editable}
 
-    def similar(self, other: Any) -> Any:
+    def wrap_released(self, value: Any) -> Frame:
+        """Show the same columns, whatever exclusions have left of the index."""
+        return replace(self, value=value)
+
+    def wrap_before(self, value: Any) -> Frame:
         """Convert records to a DataFrame with the same index levels."""
-        if is_frame(other):
-            return other
-        if not other:
-            return self.value.iloc[:0]
-        # With the object dtype, pandas does not turn integers with missing values into floats.
-        frame = pd.DataFrame(list(other), dtype=object).convert_dtypes()
-        levels = list(self.value.index.names)
-        return frame.set_index(levels) if set(levels) <= set(frame.columns) else frame
+        if len(value) == 0:
+            return replace(self, value=self.value.iloc[:0])
+        if not is_frame(value):
+            # With the object dtype, pandas does not turn integers with missing values into floats.
+            value = pd.DataFrame([keys.fields_of(row) for row in value], dtype=object).convert_dtypes()
+            levels = list(self.value.index.names)
+            if set(levels) <= set(value.columns):
+                value = value.set_index(levels, drop=set(levels).isdisjoint(self.value.columns))
+        old = Frame.wrap(value, self.key_columns)
+        if old.row_number_column and not self.row_number_column:
+            return replace(old, shows_row_numbers=False)
+        return old
 
     def check_restorable(self, old: Frame) -> None:
         """Require the old rows to fit these columns without changing a value."""
-        if old._columns.keys() != self._columns.keys() or set(old.value.columns) != set(self.value.columns):
+        if len(old) == 0 or not self._columns:
+            return
+        names = [name for name in self._columns if name != self.row_number_column]
+        old_names = [name for name in old._columns if name != old.row_number_column]
+        if set(old_names) != set(names) or set(old.value.columns) != set(self.value.columns):
             raise InvalidQuestion(
-                f'"before" has the columns {list(old._columns)!r}, but the result has '
-                f"{list(self._columns)!r}. Excluding a change releases the old row, so give both the same "
-                "columns and index levels."
+                f'"before" has the columns {old_names!r}, but the result has {names!r}. Excluding a change '
+                "releases the old row, so give both the same columns and index levels."
             )
-        converted = Frame(self._with_these_types(old))
+        converted = replace(old, value=self._convert_columns(old.value))
         for name, cells in old.columns.items():
             if converted.columns[name] != cells:
                 raise InvalidQuestion(self._does_not_fit(name))
 
-    def _with_these_types(self, old: Frame) -> Any:
-        converted = old.value[self.value.columns].copy()
+    def _convert_columns(self, old: Any) -> Any:
+        converted = old[self.value.columns].copy()
         for column in self._columns.values():
             if column.position is None:
                 continue
             try:
-                with warnings.catch_warnings():  # An unknown category is reported by the comparison.
-                    warnings.simplefilter("ignore")
-                    values = converted.iloc[:, column.position].astype(column.dtype)
+                values = _convert_values(converted.iloc[:, column.position], column.dtype)
             except _CONVERSION_ERRORS as error:
                 raise InvalidQuestion(self._does_not_fit(column.name)) from error
             converted.isetitem(column.position, values)
@@ -109,54 +139,109 @@ class Frame:
 
     def select(self, selection: Sequence[Selected], old: Frame) -> Any:
         """Return a new frame. Each row keeps its index label, as after ``DataFrame.drop``."""
-        frame = self._corrected([one for one in selection if one.cells])
-        positions = [
-            one.position if one.old_position is None else len(self) + one.old_position for one in selection
-        ]
-        if any(one.old_position is not None for one in selection):
-            frame = self._followed_by(frame, old, selection)
+        frame = self._apply_corrections([row for row in selection if row.cells])
+        restored: list[Selected] = []
+        positions = []
+        for row in selection:
+            if row.old_position is None:
+                positions.append(row.position)
+            else:
+                positions.append(len(self) + len(restored))
+                restored.append(row)
+        if restored:
+            old_rows = self._restore_rows(restored, old)
+            frame = pd.concat([frame, old_rows]) if len(frame) else old_rows
         return frame if positions == list(range(len(frame))) else frame.iloc[positions]
 
-    def _followed_by(self, frame: Any, old: Frame, selection: Sequence[Selected]) -> Any:
-        """Append the old rows. If rows are numbered, a restored one takes the number of its new version."""
-        restored = self._with_these_types(old)
-        if frame_columns.has_row_numbers(frame):
-            labels = [0] * len(old)
-            unused = int(frame.index.max()) + 1 if len(frame) else 0
-            for one in selection:
-                if one.old_position is not None and one.position is not None:
-                    labels[one.old_position] = frame.index[one.position]
-                elif one.old_position is not None:
-                    labels[one.old_position] = unused
-                    unused += 1
-            restored.index = pd.Index(labels)
-        return pd.concat([frame, restored]) if len(frame) else restored
+    def _restore_rows(self, restored: Sequence[Selected], old: Frame) -> Any:
+        """Return rows of ``before`` with these dtypes, so that appending them changes no other row."""
+        rows = old.value.iloc[[row.old_position for row in restored]]
+        if not self._columns:
+            return rows
+        rows = self._convert_columns(rows)
+        is_numbered = self.row_number_column or not self.shows_row_numbers
+        if is_numbered and frame_columns.has_row_numbers(self.value):
+            return rows.set_axis(pd.Index(self._number_rows(restored, old)))
+        try:
+            return rows.set_axis(self._convert_index(rows.index))
+        except _CONVERSION_ERRORS:
+            names = ", ".join(repr(row.key) for row in restored[:5])
+            raise ValueError(
+                f"the old index of an excluded row ({names}) has another type than that of the proposed "
+                "rows. Correct the row instead, or reject the request."
+            ) from None
 
-    def _corrected(self, selection: Sequence[Selected]) -> Any:
+    def _number_rows(self, restored: Sequence[Selected], old: Frame) -> list[int]:
+        """Give a changed row the number of its new version. A removed row keeps a number that was shown."""
+        numbers = self.value.index.tolist()
+        old_numbers = old.value.index.tolist() if old.row_number_column else []
+        unused = itertools.count(max([*numbers, *old_numbers], default=-1) + 1)
+        taken = set(numbers)
+        labels = []
+        for row in restored:
+            if row.position is not None:
+                labels.append(numbers[row.position])
+            elif old_numbers and old.value.index[row.old_position] not in taken:
+                labels.append(int(old.value.index[row.old_position]))
+            else:
+                labels.append(next(unused))
+        return labels
+
+    def _convert_index(self, old: Any) -> Any:
+        index = self.value.index
+        if len(index) == 0:
+            return old
+        if set(old.names) != set(index.names):
+            raise ValueError("The levels differ.")
+        if old.names != index.names:
+            old = old.reorder_levels(index.names)
+        levels = []
+        for number in range(index.nlevels):
+            labels = old.get_level_values(number)
+            converted = _convert_values(labels, index.get_level_values(number).dtype)
+            if Column.of("", None, converted).values != Column.of("", None, labels).values:
+                raise ValueError("A label would change.")
+            levels.append(converted)
+        return pd.MultiIndex.from_arrays(levels) if isinstance(index, pd.MultiIndex) else levels[0]
+
+    def _apply_corrections(self, selection: Sequence[Selected]) -> Any:
         frame = self.value.copy()
-        for name in dict.fromkeys(name for one in selection for name in one.cells):
+        for name in dict.fromkeys(name for row in selection for name in row.cells):
             column = self._columns[name]
             values = frame.iloc[:, column.position].array.copy()
-            for one in selection:
-                if name in one.cells:
-                    _set_cell(values, column, one)
+            for row in selection:
+                if name in row.cells:
+                    _set_cell(values, column, row)
             frame.isetitem(column.position, pd.Series(values, index=frame.index, dtype=column.dtype))
         return frame
 
 
+def _convert_values(values: Any, dtype: Any) -> Any:
+    with warnings.catch_warnings():  # Callers find an unknown category by comparing the values.
+        warnings.simplefilter("ignore")
+        return values.astype(dtype)
+
+
 def _set_cell(values: Any, column: Column, selected: Selected) -> None:
+    """Store a correction, unless the dtype cannot hold it exactly."""
     entered = selected.cells[column.name]
+    kind = type_of(column.schema())
     try:
-        value = type_of(column.schema()).to_python(entered)
+        value = kind.to_python(entered)
         if isinstance(value, datetime) and value.tzinfo is not None:
             value = pd.Timestamp(value).tz_convert(column.array.type.tz)
             value = value.to_pydatetime() if column.dtype == object else value
         with np.errstate(over="raise"):
             values[selected.position] = value
+        stored = Column.of(column.name, None, pd.Series(values[[selected.position]], dtype=column.dtype))
+        fits = kind.same(to_json(stored.values[0]), entered)
     except _CONVERSION_ERRORS:
+        fits = False
+    if not fits:
         raise ValueError(
-            f"row {selected.key!r}: column {column.name!r}: {entered!r} does not fit {column.dtype}."
-        ) from None
+            f"row {selected.key!r}: column {column.name!r} cannot hold {entered!r} exactly, because its type "
+            f"is {column.dtype}."
+        )
 
 
 def _input_schema(column: Column) -> dict[str, Any]:
@@ -164,7 +249,7 @@ def _input_schema(column: Column) -> dict[str, Any]:
     dtype = column.dtype
     if isinstance(dtype, pd.CategoricalDtype):
         if len(dtype.categories) <= _MAX_CHOICES:
-            schema["enum"] = to_json(Column.of(column.name, None, dtype.categories).values())
+            schema["enum"] = to_json(Column.of(column.name, None, dtype.categories).shown_values)
     elif schema["type"] == "integer":
         schema |= _integer_limits(column)
     elif schema.get("format") == "decimal":

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._request import uploads
-from airflow_handoff._results import display, earlier, transport
+from airflow_handoff._results import caveats, display, earlier, overflow, transport
 from airflow_handoff._results.encoding import encodable
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
@@ -59,6 +59,10 @@ class StoredProposal:
     def bound(self, state: RequestState) -> RequestState:
         """Return *state* as a request about this result."""
         attachments = state.attachments
+        if state.result and state.result.attached:  # It belongs to the result that a revision replaces.
+            attachments = tuple(file for file in attachments if file != state.result.attached.file)
+        if self.shown and self.shown.attached:
+            attachments = (self.shown.attached.file, *attachments)
         if self.text_diff:
             attachments = (*self.text_diff, *(file for file in attachments if file.name != _TEXT_DIFF))
         state = state.model_copy(update={"result": self.shown, "attachments": attachments})
@@ -112,10 +116,12 @@ class HeldResult:
             before_digest = None if read_before is None else _digest(read_before, computed=False)
             table = proposal.table.shown.model_copy(update={"before_digest": before_digest})
             shown = shown.model_copy(update={"table": table})
+        if proposal.attached_content is not None:
+            self._push_files({overflow.FILE_NAME: proposal.attached_content})
         text = proposal.text_difference()
         text_diff = () if text is None else uploads.attach(self._ti, {_TEXT_DIFF: text})
 
-        self._log_omissions(proposal)
+        self._log_warnings(proposal)
         if self.options.edit or proposal.table:
             self.run.extra_kwargs = {"edited": list(proposal.fields)} if proposal.fields else {}
         return StoredProposal(proposal, shown, held, text_diff)
@@ -143,7 +149,9 @@ class HeldResult:
         for name, content in contents.items():
             uploads.push(self._ti, name, content, is_table=True)
 
-    def _log_omissions(self, proposal: Proposal) -> None:
+    def _log_warnings(self, proposal: Proposal) -> None:
+        for warning in caveats.list_warnings(proposal.result):
+            self.run.log.warning("%s", warning)
         if hidden := proposal.hidden:
             self.run.log.warning(
                 "Approvers cannot see the values of %s, which are masked as secrets. List a name in "
@@ -152,7 +160,7 @@ class HeldResult:
             )
         if proposal.read_only:
             self.run.log.warning(
-                "Approvers cannot correct %s, because an answer would be too large.",
+                "Approvers cannot correct %s, because an answer cannot hold values of that size or type.",
                 ", ".join(map(repr, proposal.read_only)),
             )
 
@@ -167,12 +175,17 @@ class HeldResult:
         if not (self.fields or state.table):
             return []
         try:
-            self._release(state, values)
+            release = self._release(state, values)
         except ResultChanged:
             return []  # The request is asked again instead of releasing anything.
         except ValueError as error:
             return [str(error)]
-        return []
+        if state.result is None or state.result.attached is None:
+            return []
+        changed = [key for key in state.result.attached.placeholders if key in release.diff]
+        return [
+            f"the corrections would change {key!r}, which is too large to be shown again." for key in changed
+        ]
 
     def store_corrections(self, state: RequestState, values: Mapping[str, Any]) -> RequestState:
         """Store the rows that these form values release, and return the state that shows them."""
@@ -195,6 +208,7 @@ class HeldResult:
             markdown=known.markdown,
             table=table,
             not_secret=known.not_secret,
+            attached=known.attached,
         )
         retained = {"notice": known.notice, "stored_digest": known.stored_digest}
         return state.model_copy(
@@ -211,7 +225,9 @@ class HeldResult:
     def publish(self, state: RequestState, answer: Answer, release: Release) -> Any:
         """Push the corrections and the excluded rows, and return the task's return value."""
         if self.fields or state.table:
-            self.run.log.info("The reviewer corrected %s.", _few(list(release.diff)) or "nothing")
+            self.run.log.info(
+                "The reviewer corrected %s.", _abbreviate_names(list(release.diff)) or "nothing"
+            )
             self._push_output(DIFF_KEY, dict(release.diff), release.result)
         if release.table is not None:
             corrections = authors.released(state, release.table.review, answer)
@@ -291,6 +307,6 @@ def _has_computed_fields(value: Any) -> bool:
     return not is_frame(value) and bool(to_json(value) != to_json(value, round_trip=True))
 
 
-def _few(names: Sequence[str], most: int = 20) -> str:
+def _abbreviate_names(names: Sequence[str], most: int = 20) -> str:
     listed = ", ".join(names[:most])
     return listed if len(names) <= most else f"{listed} and {len(names) - most:,} more"

@@ -15,6 +15,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._results import keys
+from airflow_handoff._results.values import is_numpy_scalar
 from airflow_handoff.compat.taskflow import allow_deserialization
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.schema import json_types
@@ -170,8 +171,13 @@ def validated(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> 
         # Lax mode, because a strict model would not accept a date or a decimal as a string.
         return TypeAdapter(annotation).validate_python(value, strict=False)
     except ValidationError as error:
-        found = error.errors(include_url=False, include_context=False)
-        raise ValueError(" ".join(_sentence((*path, *item["loc"]), item["msg"]) for item in found)) from None
+        raise ValueError(describe_errors(error, path)) from None
+
+
+def describe_errors(error: ValidationError, path: tuple[str | int, ...] = ()) -> str:
+    """Return one sentence for approvers about each of Pydantic's errors."""
+    items = error.errors(include_url=False, include_context=False)
+    return " ".join(_sentence((*path, *item["loc"]), item["msg"]) for item in items)
 
 
 def _sentence(path: tuple[str | int, ...], message: str) -> str:
@@ -209,8 +215,14 @@ def to_json_value(value: Any, what: str = "the result") -> Any:
     :raises InvalidQuestion: If that is not possible.
     """
     try:
-        return to_jsonable_python(value, by_alias=True, round_trip=True)
+        return to_jsonable_python(value, by_alias=True, round_trip=True, fallback=_convert_numpy_scalar)
     except ValueError as error:
         raise InvalidQuestion(
             f"{what} cannot be edited because it is not JSON serializable: {error}"
         ) from None
+
+
+def _convert_numpy_scalar(value: Any) -> Any:
+    if not is_numpy_scalar(value):
+        raise ValueError(f'it has a {type(value).__name__}. Convert that to a dictionary, or remove "edit".')
+    return value.item()

@@ -63,6 +63,8 @@ class PendingResult:
         new_values = self._form_values(read)
         for key, value in corrections.entered(self.result, values, self.fields).items():
             kind = field_type(form[field_name(key)])
+            if corrections.is_rounded(value, new_values.get(key)):
+                raise ValueError(f"field {key!r} cannot hold {value!r} exactly.")
             if corrections.is_lost(kind, old_values.get(key), value, new_values.get(key)):
                 raise ValueError(
                     f"field {key!r}: the correction would be lost, because the old value is put back."

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import functools
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,14 +11,15 @@ from typing import Any
 
 from airflow.sdk import Param
 
-from airflow_handoff._results import corrections, display, keys, masking, queries, table, transport
+from airflow_handoff._results import corrections, display, keys, masking, overflow, queries, table, transport
 from airflow_handoff._results.options import ResultOptions, listed
 from airflow_handoff._results.table import BEFORE, RESULT, Table
 from airflow_handoff._results.table_proposal import TableProposal
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
-from airflow_handoff.hitl.state import ShownResult
+from airflow_handoff.hitl.state import AttachedFields, ShownResult
 
 
 @dataclass(frozen=True, eq=False)
@@ -26,8 +28,9 @@ class Proposal:
 
     :param result: The function's result, with the rows of a query as dictionaries.
     :param fields: The form fields that correct it, apart from the patch of its table.
-    :param read_only: The fields that ``edit`` names, but that are too large for an answer.
+    :param read_only: The fields that ``edit`` names, but that an answer cannot hold.
     :param shown: It is ``None`` if the result is.
+    :param attached_content: The file of the fields that are too large to be shown.
     """
 
     result: Any
@@ -36,6 +39,7 @@ class Proposal:
     fields: Mapping[str, Param]
     read_only: tuple[str, ...]
     shown: ShownResult | None
+    attached_content: bytes | None = None
 
     @classmethod
     def of(cls, result: Any, before: Any, body: str | None, options: ResultOptions) -> Proposal:
@@ -119,7 +123,8 @@ class _Builder:
         not_secret = {*self._not_secret(found.result), *map(found.column, names)}
         proposed = TableProposal.of(found, self.options, not_secret)
         fields, read_only = self._form(found.result, proposed.other_fields)
-        shown = display.shown(
+        show = functools.partial(
+            display.shown,
             found.result,
             list(fields),
             is_private=self.body is not None,
@@ -127,7 +132,15 @@ class _Builder:
             table=proposed.shown,
             not_secret=sorted(not_secret),
         )
-        return Proposal(found.result, found.before, proposed, fields, read_only, shown)
+        shown = show()
+        content = None
+        if shown.value is None and (
+            large := overflow.extract_large_fields(found.result, found.field, fields, not_secret)
+        ):
+            content = large.content
+            file = File.of(overflow.FILE_NAME, content)
+            shown = show(attached=AttachedFields(file=file, placeholders=large.placeholders))
+        return Proposal(found.result, found.before, proposed, fields, read_only, shown, content)
 
     def _without_table(self, result: Any, before: Any) -> Proposal:
         fields, read_only = self._form(result, self.options.edit)
@@ -147,10 +160,14 @@ class _Builder:
         return {keys.key_of(result, table.split(name, result)[1]) for name in listed(self.options.not_secret)}
 
     def _form(self, result: Any, edit: Any) -> tuple[dict[str, Param], tuple[str, ...]]:
-        """Return the editable fields, and the largest ones, which an answer could not hold as well."""
+        """Return the editable fields, and those that an answer could not hold."""
+        read_only = []
+        if edit and (opaque := corrections.list_opaque_keys(result)):
+            names = corrections.editable_keys(result) if edit is True else listed(edit)
+            read_only = [name for name in names if name in opaque]
+            edit = [name for name in names if name not in opaque]
         fields = corrections.correction_params(result, edit, self.options.hint) if edit else {}
         values = {name: param.value for name, param in fields.items()}
-        read_only = []
         while _size(values) > MAX_INPUT_BYTES:
             largest = max(values, key=lambda name: _size(values[name]))
             read_only.append(largest)

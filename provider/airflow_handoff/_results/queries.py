@@ -6,6 +6,8 @@ import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff._results.values import is_frame
+from airflow_handoff.compat import comms, envelopes
 from airflow_handoff.exceptions import InvalidQuestion
 
 
@@ -21,6 +23,8 @@ def with_plain_rows(result: Any, what: str) -> Any:
 def _plain(value: Any, what: str) -> Any:
     if isinstance(value, Iterator):
         value = _consumed(value, what)
+    if is_frame(value) and len(value.columns) == 0:
+        return comms.as_pulled(envelopes.for_frame(value))  # Parquet may drop rows that have no cells.
     if _is_driver_row(value):
         return _as_dict(value, what)
     if isinstance(value, list | tuple) and any(map(_is_driver_row, value)):

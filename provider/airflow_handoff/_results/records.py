@@ -6,6 +6,7 @@ import contextlib
 import functools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any
 
 from pydantic import BaseModel
@@ -13,8 +14,9 @@ from pydantic import BaseModel
 from airflow_handoff._results import corrections, display, keys, models
 from airflow_handoff._results.rows import Schemas, Selected
 from airflow_handoff._results.shapes import Shape
-from airflow_handoff._results.values import is_frame, to_json
+from airflow_handoff._results.values import is_frame, to_builtin_class, to_json
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.fields.registry import column_type
 from airflow_handoff.hitl.review import Row
 
 
@@ -27,6 +29,7 @@ class Records:
 
     value: Sequence[Any]
     hint: Any = None
+    row_number_column = None
 
     def __len__(self) -> int:
         return len(self.value)
@@ -69,15 +72,19 @@ class Records:
             name: schema | display.zone_of(self.columns.get(name, ())) for name, schema in schemas.items()
         }
 
-    def similar(self, other: Any) -> Any:
-        """Convert mappings to the model or dataclass of these rows, if they are valid as one."""
-        if is_frame(other):
-            from airflow_handoff._results.frame_columns import rows_of  # It imports pandas.
+    def wrap_released(self, value: Any) -> Records:
+        """Keep the annotation."""
+        return Records(value, self.hint)
 
-            other = rows_of(other)
+    def wrap_before(self, value: Any) -> Records:
+        """Convert mappings to the model or dataclass of these rows, if they are valid as one."""
+        if is_frame(value):
+            from airflow_handoff._results.frame_columns import list_records  # It imports pandas.
+
+            value = list_records(value)
         if not self.value or isinstance(self.value[0], Mapping):
-            return other
-        return [_converted(row, type(self.value[0])) for row in other]
+            return Records(value)
+        return Records([_converted(row, type(self.value[0])) for row in value])
 
     def check_restorable(self, old: Records) -> None:
         """Require the old rows to have the class of a proposed row."""
@@ -94,10 +101,38 @@ class Records:
         rows = []
         for one in selection:
             if one.old_position is not None:
+                self._check_old_row(old.value[one.old_position], one.key)
                 rows.append(old.value[one.old_position])
             elif one.position is not None:
                 rows.append(self._corrected(self.value[one.position], one))
         return tuple(rows) if isinstance(self.value, tuple) else rows
+
+    @functools.cached_property
+    def _column_classes(self) -> dict[str, set[type]]:
+        return {
+            name: set(map(_generalize_class, set(map(type, column.present))))
+            for name, column in self._shape.members.items()
+        }
+
+    def _check_old_row(self, row: Any, key: str) -> None:
+        """Refuse to release a row of ``before`` that has another shape. A model has validated its own."""
+        cells = keys.fields_of(row)
+        for name, column in self._shape.members.items():
+            classes = self._column_classes[name]
+            if name not in cells and len(column.values) == len(self) > 0:
+                problem = f"has no {name!r}"
+            elif (
+                classes
+                and cells.get(name) is not None
+                and _generalize_class(type(cells[name])) not in classes
+            ):
+                problem = f"has another type of value in {name!r} than the proposed rows"
+            else:
+                continue
+            raise ValueError(
+                f"row {key!r}: excluding it would release its old version, which {problem}. Correct the row "
+                "instead, or reject the request."
+            )
 
     def _corrected(self, row: Any, selected: Selected) -> Any:
         if not selected.cells:
@@ -106,6 +141,14 @@ class Records:
             return corrections.corrected_record(self._shape, row, selected.cells)
         except ValueError as error:
             raise ValueError(f"row {selected.key!r}: {error}") from None
+
+
+def _generalize_class(cls: type) -> type:
+    """Return one class for all numbers, one for all nested values, and the base class of other cells."""
+    column = column_type(to_builtin_class(cls))
+    if column is None:
+        return object
+    return float if column.python_type in (int, Decimal) else column.python_type
 
 
 def _class_of(row: Any) -> type:

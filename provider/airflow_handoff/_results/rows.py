@@ -43,6 +43,10 @@ class Rows(Protocol):
     def columns(self) -> Mapping[str, Sequence[Any]]:
         """The Python values of each column. A missing value is ``None``."""
 
+    @property
+    def row_number_column(self) -> str | None:
+        """A column that is shown, but not compared with ``before``, because sorting alone changes it."""
+
     def key_of(self, name: str) -> str:
         """Return the column that a Dag means by *name*."""
 
@@ -52,7 +56,10 @@ class Rows(Protocol):
     def input_schemas(self) -> Schemas:
         """Return the JSON Schema for a correction, for each column that can have one."""
 
-    def similar(self, other: Any) -> Any:
+    def wrap_released(self, value: Any) -> Rows:
+        """Return the adapter for a corrected version of :attr:`value`."""
+
+    def wrap_before(self, value: Any) -> Rows:
         """Convert the rows of ``before`` to this kind."""
 
     def check_restorable(self, old: Any) -> None:
@@ -62,5 +69,5 @@ class Rows(Protocol):
         """Return a new :attr:`value`.
 
         :param old: The rows of ``before``, of the same kind, or ``None``.
-        :raises ValueError: If a correction is invalid.
+        :raises ValueError: If a correction is invalid, or an old row does not fit the others.
         """

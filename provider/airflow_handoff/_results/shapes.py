@@ -18,11 +18,12 @@ from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
 from airflow.sdk import timezone
-from pydantic import BaseModel
+from pydantic import BaseModel, ValidationError
 from typing_extensions import NotRequired, Required, is_typeddict
 
 from airflow_handoff._results import display, keys, modelform, models
 from airflow_handoff._results.modelform import to_json_value
+from airflow_handoff._results.values import is_numpy_scalar, to_builtin_class
 from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import Path, to_json
 from airflow_handoff.hitl.fields.registry import column_type
@@ -63,6 +64,8 @@ class Shape:
         widened = {int} if bare in (float, Decimal) else set()
         if get_origin(bare) is Literal or (bare and _leaf_type(bare) is bare and types <= {bare, *widened}):
             return self.hint
+        if types == {int} and all(map(is_numpy_scalar, self.present)):
+            return int
         if types in ({int, Decimal}, {int, float}, {int}):
             return Decimal if Decimal in types else float
         return types.pop() if len(types) == 1 else None
@@ -175,6 +178,8 @@ class Shape:
             return restored
         try:
             return cls(**{name: value for name, value in restored.items() if name in members})
+        except ValidationError as error:
+            raise ValueError(modelform.describe_errors(error, path)) from None
         except TypeError as error:
             raise ValueError(f"invalid {cls.__name__}: {error}.") from None
 
@@ -200,7 +205,7 @@ def _leaf_type(cls: Any) -> Any:
         return None
     if issubclass(cls, Enum | BaseModel):
         return cls
-    found = column_type(cls)
+    found = column_type(to_builtin_class(cls))
     return found.python_type if found else None
 
 

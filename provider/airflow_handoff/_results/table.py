@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from pydantic import RootModel
+
 from airflow_handoff._results import corrections, keys, queries, transport
 from airflow_handoff._results.display import VALUE_FIELD
 from airflow_handoff._results.options import ResultOptions, listed
@@ -45,18 +47,29 @@ class Table:
     @functools.cached_property
     def rows(self) -> Rows:
         """The proposed rows."""
+        rows = _rows_in(self.result, self.field)
+        if is_frame(rows):
+            from airflow_handoff._results.frames import Frame  # It imports pandas.
+
+            return Frame.wrap(rows, self.key_columns)
         shape: Shape | None = Shape([self.result], self.hint)
         if shape and self.field is not None:
             shape = shape.members.get(self.field)
         row_hint = shape.item.hint if shape and shape.item else None
-        return adapted(_rows_in(self.result, self.field), row_hint)
+        return Records(rows, row_hint)
 
     @functools.cached_property
     def old_rows(self) -> Rows | None:
         """The rows of ``before``, as the same kind as the proposed ones."""
         if self.before is None:
             return None
-        return adapted(self.rows.similar(_rows_in(self.before, self.field)))
+        return self.rows.wrap_before(_rows_in(self.before, self.field))
+
+    def find_released_rows(self, result: Any) -> Rows:
+        """Return the rows of a corrected result."""
+        if result is self.result:
+            return self.rows
+        return self.rows.wrap_released(_rows_in(result, self.field))
 
     @functools.cached_property
     def input_schemas(self) -> Schemas:
@@ -101,20 +114,16 @@ class Table:
         return keys.key_of(self.result, name) == self.field
 
 
-def adapted(rows: Any, hint: Any = None) -> Rows:
-    """Return the adapter for a DataFrame or a list of records."""
-    if is_frame(rows):
-        from airflow_handoff._results.frames import Frame  # It imports pandas.
-
-        return Frame(rows)
-    return Records(rows, hint)
-
-
 def named_table(result: Any, before: Any, options: ResultOptions) -> Table | None:
     """Return the table that ``row_key`` or a column in ``edit`` refers to, if they refer to one.
 
     :raises InvalidQuestion: If the result has no rows where ``row_key`` says.
     """
+    if options.row_key is not None and isinstance(result, RootModel):
+        raise InvalidQuestion(
+            'The result is a RootModel, but "row_key" needs rows. Return its .root, and annotate the '
+            "function with that type, as in `-> list[Invoice]`."
+        )
     if options.row_key is not None:
         return _keyed_table(result, before, options)
     for name in listed(options.edit):
@@ -144,7 +153,7 @@ def largest_table(result: Any, hint: Any) -> Table | None:
     if _is_rows(result):
         return Table(result, None, hint=hint) if is_frame(result) or result else None
     fields = keys.fields_of(result) if keys.is_record(result) else {}
-    candidates = [key for key in corrections.editable_keys(result) if _is_rows(fields[key])]
+    candidates = [key for key in corrections.editable_keys(result) if _is_rows(fields.get(key))]
     sizes = {key: (is_frame(fields[key]), len(fields[key])) for key in candidates}
     field = max(sizes, key=sizes.__getitem__, default=None)
     return None if field is None or not any(sizes[field]) else Table(result, field, hint=hint)

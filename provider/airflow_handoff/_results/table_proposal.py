@@ -57,7 +57,7 @@ class TableProposal:
                 table.rows.check_restorable(table.old_rows)
         other_fields, editable = table.split_edit(options.edit)
         columns = _display_schemas(table) | {name: table.input_schemas[name] for name in editable}
-        if len(columns) > MAX_COLUMNS:
+        if len(columns.keys() - {table.rows.row_number_column}) > MAX_COLUMNS:
             raise InvalidQuestion(f"The table has {len(columns)} columns. The limit is {MAX_COLUMNS}.")
 
         proposed = masking.masked_rows(table.rows.json, columns, not_secret)
@@ -70,6 +70,7 @@ class TableProposal:
             _check_keys(table, table.old_rows.json, before, BEFORE)
             hidden |= _hidden_columns(table.old_rows.json, before)
             before = _with_keys_of_proposal(table, table.old_rows, before)
+            before = _copy_row_numbers(table, proposed, before)
             proposed = _with_hidden_changes(table, table.old_rows, proposed, before, hidden)
             contents[table_files.BEFORE] = _encoded(before, BEFORE)
         contents[table_files.PROPOSED] = _encoded(proposed, RESULT)
@@ -117,11 +118,13 @@ def _with_summary(shown: ShownTable, proposed: Sequence[Row], before: Sequence[R
 def _check_rows(rows: Rows, what: str) -> None:
     if len(rows) > MAX_ROWS:
         raise InvalidQuestion(f"{what} has {len(rows):,} rows. The limit is {MAX_ROWS:,}. {_TOO_LARGE}")
-    if is_frame(rows.value) and (count := len(rows.value.columns)) > MAX_COLUMNS:
-        raise InvalidQuestion(f"{what} has {count} columns. The limit is {MAX_COLUMNS}.")
+    if is_frame(rows.value):
+        if (count := len(rows.value.columns)) > MAX_COLUMNS:
+            raise InvalidQuestion(f"{what} has {count} columns. The limit is {MAX_COLUMNS}.")
+        return  # Unlike JSON, Parquet can hold infinity.
     for name, cells in rows.columns.items():
         for number, cell in enumerate(cells, 1):
-            if isinstance(cell, float | Decimal) and not _is_finite(cell):
+            if isinstance(cell, (float, Decimal)) and not _is_finite(cell):
                 raise InvalidQuestion(
                     f"{what} has NaN or infinity in row {number}, column {name!r}. Replace it with None."
                 )
@@ -203,6 +206,18 @@ def _with_keys_of_proposal(table: Table, old_rows: Rows, before: Sequence[Row]) 
             row = {**row, **spelling}
         rows.append(row)
     return rows
+
+
+def _copy_row_numbers(table: Table, proposed: Sequence[Row], before: list[Row]) -> list[Row]:
+    """Give each old row the number of its new version, with which an exclusion would release it."""
+    column = table.rows.row_number_column
+    if column is None:
+        return before
+    rows = keyed(before, table.key_columns)
+    for key, new in keyed(proposed, table.key_columns).items():
+        if key in rows:
+            rows[key] = {**rows[key], column: new[column]}
+    return list(rows.values())
 
 
 def _python_keys(rows: Rows, table: Table) -> list[tuple[Any, ...]]:

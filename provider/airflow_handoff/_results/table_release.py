@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from airflow_handoff._results import corrections, masking, table_files, transport
-from airflow_handoff._results.rows import Rows, Selected
-from airflow_handoff._results.table import Table, adapted
+from airflow_handoff._results.rows import Selected
+from airflow_handoff._results.table import Table
 from airflow_handoff.hitl.fields.base import to_json
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.review import Patch, Review, Row, keyed
@@ -68,7 +68,7 @@ class PatchedTable:
         :param final: The whole result with these rows. A downstream task receives it as *read*.
         :raises ValueError: If it has other rows or columns, or has lost a correction.
         """
-        released = self._rows_of(read).json
+        released = self.table.find_released_rows(read).json
         if len(released) != len(self._selection):
             raise ValueError(
                 f"the result's model would change the number of rows from {len(self._selection):,} to "
@@ -78,16 +78,13 @@ class PatchedTable:
         if self.table.field is None or isinstance(final, Mapping):
             by_key = self._by_key(released, released)
         elif self.table.key_columns:
-            by_key = self._by_key(adapted(rows).json, released)
+            by_key = self._by_key(self.table.rows.wrap_released(rows).json, released)
         else:
-            by_key = self._by_number(rows, self._rows_of(final).value, released)
+            by_key = self._by_number(rows, self.table.find_released_rows(final).value, released)
         for one in self._selection:
             if one.cells:
                 self._check_correction(one, by_key[one.key])
         return by_key
-
-    def _rows_of(self, result: Any) -> Rows:
-        return self.table.rows if result is self.table.result else replace(self.table, result=result).rows
 
     def _by_key(self, expected: Sequence[Row], released: Sequence[Row]) -> dict[str, Row]:
         """Match rows by their current key. A model may sort its rows, or compute their key."""
@@ -107,7 +104,7 @@ class PatchedTable:
             by_content = {to_json(row): row for row in released}
             found = [
                 by_identity.get(id(row)) or by_content.get(to_json(plain))
-                for row, plain in zip(rows, adapted(rows).json, strict=True)
+                for row, plain in zip(rows, self.table.rows.wrap_released(rows).json, strict=True)
             ]
             if None not in found:
                 released = [row for row in found if row is not None]
@@ -116,12 +113,14 @@ class PatchedTable:
     def _check_correction(self, selected: Selected, released: Row) -> None:
         stored = self._stored(selected)
         for name, value in selected.cells.items():
+            if corrections.is_rounded(value, released.get(name)):
+                raise ValueError(f"row {selected.key!r}: column {name!r} cannot hold {value!r} exactly.")
             if corrections.is_lost(self.review.columns[name], stored.get(name), value, released.get(name)):
                 raise ValueError(
                     f"row {selected.key!r}: column {name!r}: the correction would be lost, because the old "
                     "value is put back."
                 )
-        if unseen := [name for name in released if name not in self.review.columns]:
+        if unseen := [name for name in released if name not in self.review.columns and name not in stored]:
             raise ValueError(f"row {selected.key!r}: the correction would add the column {unseen[0]!r}.")
 
     def _stored(self, selected: Selected) -> Row:
@@ -152,8 +151,10 @@ class PatchedTable:
 
     def _as_shown(self, selected: Selected, released: Row, not_secret: Collection[str]) -> Row:
         """Show unchanged cells as before. This process does not know the secrets that the function read."""
-        is_old = selected.old_position is not None
-        shown = (self.review.before or {} if is_old else self.review.proposed)[selected.key]
+        if selected.old_position is not None and self.review.before is not None:
+            shown = self.review.before[selected.key]
+        else:
+            shown = self.review.proposed[selected.key]
         if released == shown:
             return shown
         stored = self._stored(selected)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import logging
 from collections.abc import Iterator
-from datetime import date, time
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from typing import Any
@@ -15,7 +16,7 @@ from pydantic import ValidationError
 from airflow_handoff._results import keys, masking
 from airflow_handoff._results.comparison import MISSING, Difference, first_difference
 from airflow_handoff._results.encoding import encodable
-from airflow_handoff._results.values import at, is_frame, place, to_json
+from airflow_handoff._results.values import at, is_frame, place, to_builtin_class, to_json
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.base import Path
@@ -23,6 +24,7 @@ from airflow_handoff.hitl.files import MB
 from airflow_handoff.hitl.question import SERIALIZATION_KEYS, json_problems
 from airflow_handoff.hitl.values import shortened
 
+log = logging.getLogger(__name__)
 #: How to convert what Airflow cannot store, by the top-level package and the name of its class.
 _CONVERSIONS = {
     ("builtins", "bytes"): "Convert it to text with .hex() or .decode().",
@@ -69,14 +71,30 @@ def pull(ti: Any, key: str) -> Any:
 
 
 def check_round_trip(value: Any, what: str) -> Any:
-    """Like :func:`store`, without writing anything."""
+    """Like :func:`store`, for a corrected value. It writes nothing.
+
+    :raises ValueError: With a reason for the approver.
+    """
     try:
         read = comms.as_pulled(encodable(value))
-    except Exception:
-        check_storable(value, what)
-        raise
-    check_same(value, read, what)
+        difference = first_difference(value, read)
+    except Exception as error:
+        log.warning("Airflow cannot serialize %s.", what, exc_info=True)
+        path = next((path for path, part in _parts(value, ()) if not _can_pass(part)), ())
+        raise ValueError(
+            f"{what} has a value{at(path)} that cannot be passed to the next task. Enter another value."
+        ) from error
+    if difference is not None:
+        raise ValueError(_describe_difference(difference, what))
     return read
+
+
+def _can_pass(value: Any) -> bool:
+    try:
+        comms.as_pulled(encodable(value))
+    except Exception:
+        return False
+    return True
 
 
 def check_same(shown: Any, read: Any, what: str, path: Path = ()) -> None:
@@ -87,7 +105,10 @@ def check_same(shown: Any, read: Any, what: str, path: Path = ()) -> None:
         check_storable(shown, what)
         raise
     if difference is not None:
-        raise InvalidQuestion(_changed(difference, what, _is_in_frame(shown, difference.path)))
+        if isinstance(difference.shown, float):  # NaN differs from itself.
+            check_storable(shown, what)
+        advice = _suggest_fix(difference, _is_in_frame(shown, difference.path))
+        raise InvalidQuestion(f"{_describe_difference(difference, what)} {advice}")
 
 
 def _is_in_frame(value: Any, path: Path) -> bool:
@@ -95,22 +116,26 @@ def _is_in_frame(value: Any, path: Path) -> bool:
     return is_frame(value) or is_frame(field)
 
 
-def _changed(difference: Difference, what: str, is_in_frame: bool) -> str:
+def _describe_difference(difference: Difference, what: str) -> str:
     path = difference.path
     if difference.read is MISSING:
-        return (
-            f"{what} has a value{at(path)} that a downstream task would not receive. If it belongs to a "
-            "subclass, name that class in the annotation of the field that holds it."
-        )
+        return f"{what} has a value{at(path)} that a downstream task would not receive."
     shown = _quoted(difference.shown, path)
     read = _quoted(difference.read, path)
-    problem = f"{what} shows {shown}{at(path)}, but a downstream task would read {read}."
+    return f"{what} shows {shown}{at(path)}, but a downstream task would read {read}."
+
+
+def _suggest_fix(difference: Difference, is_in_frame: bool) -> str:
+    value = difference.value
     if is_in_frame:
-        return f"{problem} Airflow passes a DataFrame as Parquet. Give the column a dtype, such as Int64."
+        return "Airflow passes a DataFrame as Parquet. Give the column a dtype, such as Int64."
+    if difference.read is MISSING:
+        return "If it belongs to a subclass, name that class in the annotation of the field that holds it."
+    if isinstance(value, datetime | timedelta) and comms.as_pulled(encodable(value)) != value:
+        return f"Airflow stores it as a floating-point number of seconds. {conversion(value)}"
     return (
-        f"{problem} Airflow rebuilds a result each time it is read, so a validator, serializer or "
-        "__post_init__ must not change a value again. Calculate it before you create the object, or in a "
-        "computed field."
+        "Airflow rebuilds a result each time it is read, so a validator, serializer or __post_init__ must "
+        "not change a value again. Calculate it before you create the object, or in a computed field."
     )
 
 
@@ -156,6 +181,8 @@ def _problem(part: Any, path: Path) -> str | None:
         return (
             f"has the key {reserved[0]!r}{at(path)}, which Airflow reserves. Rename it." if reserved else None
         )
+    if to_builtin_class(type(part)) is float or (isinstance(part, Decimal) and not part.is_finite()):
+        part = float(part)
     if part is None or type(part) in (str, int, float, bool):
         problems = json_problems(part)
         return f"{problems[0]}{at(path)}. Replace it with None or with text." if problems else None
@@ -178,6 +205,13 @@ def _explained(part: Any, path: Path, error: Exception) -> str:
             "module level, and name it in the function's annotation, as in `-> list[Invoice]` or "
             "`-> list[Invoice] | Question`, or in [core] allowed_deserialization_classes."
         )
+    if isinstance(error, ImportError) and "allowed_deserialization_classes" in str(error):
+        return (
+            f"has a {cls.__name__}{at(path)}, which downstream tasks may not import. Add "
+            f"{cls.__module__}.{cls.__qualname__} to [core] allowed_deserialization_classes."
+        )
+    if is_frame(part):
+        return _explain_frame(part, path)
     if isinstance(error, ValidationError):
         first = error.errors()[0]
         return (
@@ -185,9 +219,24 @@ def _explained(part: Any, path: Path, error: Exception) -> str:
             f"writes for {place((*path, *first['loc'])) or 'itself'}: {first['msg']}. An excluded field "
             "needs a default, and a field with an AliasPath needs populate_by_name=True."
         )
-    if keys.is_record(part) or is_frame(part):
+    if keys.is_record(part):
         return f"has a {cls.__name__}{at(path)} that Airflow cannot pass to another task: {error}"
     return f"has a value of type {cls.__name__}{at(path)}, which Airflow cannot store. {conversion(part)}"
+
+
+def _explain_frame(frame: Any, path: Path) -> str:
+    for position, name in enumerate(frame.columns):
+        cells = frame.iloc[:, position].reset_index(drop=True)
+        if not _can_pass(cells.to_frame("cells")):
+            dtype = "object" if _can_pass(cells.astype(object).to_frame("cells")) else "'string'"
+            return (
+                f"has a DataFrame{at(path)} whose column {name!r} Airflow cannot pass to another task. "
+                f"Convert the column with .astype({dtype})."
+            )
+    return (
+        f"has a DataFrame{at(path)} whose index or column labels Airflow cannot pass to another task. "
+        "Convert it with .rename(columns=str).reset_index()."
+    )
 
 
 def conversion(value: Any) -> str:
@@ -197,6 +246,6 @@ def conversion(value: Any) -> str:
         return known
     if isinstance(value, Enum):
         return "Use its .value."
-    if isinstance(value, time):
+    if isinstance(value, time | datetime):
         return "Convert it to text with .isoformat()."
     return "Convert it to text, a number, a date, a list or a dictionary."

@@ -21,9 +21,9 @@ def to_json(value: Any, *, round_trip: bool = False) -> Any:
 def _content(value: Any) -> Any:
     """Return the data of a data frame, an array or a custom class. Their ``str()`` is abbreviated."""
     if is_frame(value):
-        from airflow_handoff._results.frame_columns import rows_of  # It imports pandas.
+        from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
 
-        return rows_of(value)
+        return list_shown_rows(value)
     for method in ("to_dict", "tolist"):
         if hasattr(value, method):
             return getattr(value, method)()
@@ -38,6 +38,20 @@ def is_frame(value: Any) -> bool:
     """Return whether *value* is a pandas DataFrame, without importing pandas."""
     pandas = sys.modules.get("pandas")
     return pandas is not None and isinstance(value, pandas.DataFrame)
+
+
+def is_numpy_scalar(value: Any) -> bool:
+    """Return whether *value* is a single NumPy value, without importing NumPy."""
+    numpy = sys.modules.get("numpy")
+    return numpy is not None and isinstance(value, numpy.generic)
+
+
+def to_builtin_class(cls: type) -> type:
+    """Return ``int``, ``float`` or ``bool`` for NumPy's equivalents, and any other class as it is."""
+    numpy = sys.modules.get("numpy")
+    if numpy is None or not issubclass(cls, numpy.generic):
+        return cls
+    return {"i": int, "u": int, "f": float, "b": bool}.get(numpy.dtype(cls).kind, cls)
 
 
 def place(path: Path) -> str:

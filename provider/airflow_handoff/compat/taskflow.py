@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from pathlib import Path
 from typing import Any
 
 from airflow.sdk.bases.decorator import DecoratedOperator, TaskDecorator, task_decorator_factory
@@ -26,6 +27,7 @@ def allow_deserialization(cls: type) -> None:
 
     Airflow otherwise requires ``[core] allowed_deserialization_classes``. A class from a Dag file is
     registered without the path hash, so its XComs remain readable if the file moves or its bundle changes.
+    If a process loads several files of one name, the later ones keep their hash.
     """
     serde: Any
     try:
@@ -35,7 +37,15 @@ def allow_deserialization(cls: type) -> None:
     # Version 0.1 stored the name with the hash.
     serde._extra_allowed.add(f"{cls.__module__}.{cls.__qualname__}")
     name, found = _OF_A_PATH.subn("handoff_dag_file_", cls.__module__)
-    if found and cls.__module__ in sys.modules:
+    if found and cls.__module__ in sys.modules and not _is_taken(name, cls.__module__):
         sys.modules[name] = sys.modules[cls.__module__]
         cls.__module__ = name
         serde._extra_allowed.add(f"{name}.{cls.__qualname__}")
+
+
+def _is_taken(alias: str, module_name: str) -> bool:
+    """Return whether *alias* stands for another Dag file that still exists."""
+    owner = sys.modules.get(alias)
+    if owner is None or owner.__name__ == module_name:
+        return False
+    return Path(getattr(owner, "__file__", "")).is_file()

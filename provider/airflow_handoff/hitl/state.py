@@ -194,6 +194,17 @@ class ShownTable(_Part):
         return tuple(filter(None, (self.proposed, self.before, self.released, self.patch)))
 
 
+class AttachedFields(_Part):
+    """The fields beside a table that are too large for a page.
+
+    :param file: The attachment that has their ``values`` and ``types``.
+    :param placeholders: The text that is shown instead of each.
+    """
+
+    file: File
+    placeholders: dict[str, str]
+
+
 class ShownResult(_Part):
     """The result that an approval releases, as approvers see it.
 
@@ -223,6 +234,7 @@ class ShownResult(_Part):
     table: ShownTable | None = None
     not_secret: tuple[str, ...] = ()
     stored_digest: str | None = None
+    attached: AttachedFields | None = None
 
     @property
     def is_correctable(self) -> bool:

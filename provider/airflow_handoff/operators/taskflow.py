@@ -9,6 +9,7 @@ import asyncio
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_args, get_type_hints
 
 from airflow.sdk import Param
@@ -567,8 +568,10 @@ def headline(function: Callable[..., Any]) -> str:
 def return_annotation(function: Callable[..., Any]) -> Any:
     """Return a function's resolved return annotation without ``| Question``, or ``None``."""
     try:
-        hint = get_type_hints(function).get("return")
-    except Exception:  # The annotation may use a name imported only under TYPE_CHECKING.
+        # The annotations of the parameters are left out, because they may not be resolvable.
+        returned = SimpleNamespace(__annotations__={"return": function.__annotations__["return"]})
+        hint = get_type_hints(returned, getattr(inspect.unwrap(function), "__globals__", {}))["return"]
+    except Exception:  # The annotation may be missing, or use a name imported only under TYPE_CHECKING.
         return None
     others = [one for one in get_args(hint) if one is not Question]
     return others[0] if len(others) == 1 and Question in get_args(hint) else hint

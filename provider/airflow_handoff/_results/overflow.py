@@ -1,0 +1,45 @@
+"""Attach the fields beside a table that are too large for a page, so that they are seen and recorded."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+from airflow_handoff._results import display, keys, masking
+from airflow_handoff.hitl.files import MAX_TABLE_BYTES
+from airflow_handoff.hitl.question import field_name
+
+FILE_NAME = "other-fields.json"
+#: Shorter fields stay on the page.
+_MIN_CHARS = 2_000
+
+
+class Overflow(NamedTuple):
+    """The content of the file, and the text that is shown instead of each field in it."""
+
+    content: bytes
+    placeholders: dict[str, str]
+
+
+def extract_large_fields(
+    result: Any, table_field: str | None, form_fields: Collection[str], not_secret: Collection[str]
+) -> Overflow | None:
+    """Return the large read-only fields, or ``None`` if there are none or they exceed the limit of a file."""
+    values = {
+        key: value
+        for key, value in display.json_without(result, table_field).items()
+        if field_name(key) not in form_fields and len(json.dumps(value)) >= _MIN_CHARS
+    }
+    if not values or len(json.dumps(values)) > MAX_TABLE_BYTES:
+        return None
+    fields = keys.fields_of(result)
+    types = {key: display.schema([fields.get(key)]) for key in values}
+    stored = {"values": masking.masked(values, not_secret), "types": types}
+    content = json.dumps(stored, ensure_ascii=False, indent=0).encode(errors="backslashreplace")
+    return Overflow(content, {key: _build_placeholder(value) for key, value in values.items()})
+
+
+def _build_placeholder(value: Any) -> str:
+    what = f"{len(value):,} more rows" if isinstance(value, list) else "a long value"
+    return f"Also released: {what}. See the attached file {FILE_NAME}."
