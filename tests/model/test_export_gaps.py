@@ -7,7 +7,6 @@ import io
 import json
 import zipfile
 from datetime import datetime, timedelta, timezone
-from decimal import Decimal
 
 import pytest
 from airflow.models import Log
@@ -154,17 +153,6 @@ def test_exclusions_of_an_unread_answer_are_cancelled_by_a_clear(airflow):
     assert len(released(sheets)) == 3
 
 
-def test_control_total_has_numbers_that_a_cell_cannot_hold(airflow):
-    third = Decimal(100) / 3
-    run = Review(
-        airflow, [{"id": "a", "amount": Decimal("10.00")}, {"id": "b", "amount": third}], row_key="id"
-    )
-    run.approve("ada")
-    about = dict(exported(run)["About"])
-    assert Decimal(about["Released rows: sum of amount"]) == Decimal("43.33333333333333333333333333")
-    assert Decimal(about["Released rows: sum of amount, in text cells only"]) == third
-
-
 def test_date_as_until_includes_that_day(airflow):
     run = Run(airflow, APPROVAL)
     run.approve()
@@ -278,7 +266,7 @@ def test_backup_has_everything_that_cleaning_the_log_deletes(airflow, cli, tmp_p
     assert (result.exit_code, "'statement.pdf'" in result.stderr) == (0, True)
 
 
-def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airflow):
+def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airflow, cli, tmp_path):  # noqa: F811
     run = Run(airflow, QUORUM)
     run.approve()
     run.delegate("ada", "bob")
@@ -297,6 +285,10 @@ def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airfl
         cursor = page["next_cursor"]
     assert (found.count(("handoff_answer", run.dag_id)), found.count(("handoff_delegation", None))) == (2, 1)
     assert run.dag_id in dict(exported(run)["About"])["Incomplete"]
+    result = cli("backup", tmp_path / "deleted.zip", "--dag-id", run.dag_id)
+    assert (result.exit_code, "deleted Dags" in result.stderr) == (0, True)
+    query = {"dag_id": run.dag_id, "full": True}
+    assert airflow.call("ada", "GET", "/handoff/v1/audit", params=query).status_code == 403
 
 
 def test_secrets_are_masked_in_the_changes_unless_the_dag_exempts_them(airflow):

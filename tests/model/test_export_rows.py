@@ -30,6 +30,8 @@ from tests.model.test_history import text
 from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff.cli import handoff
+from airflow_handoff.client import backup, download
+from airflow_handoff.client import cli as client_cli
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.slack import RequestSlackMessage
@@ -54,8 +56,8 @@ def cli(airflow, monkeypatch):
     def client_of(_):
         return HandoffClient("http://airflow.example", transport=httpx.MockTransport(forward))
 
-    for module in ("cli", "download"):
-        monkeypatch.setattr(f"airflow_handoff.client.{module}.client_of", client_of)
+    for module in (client_cli, download, backup):
+        monkeypatch.setattr(module, "client_of", client_of)
     return lambda *args: CliRunner().invoke(
         handoff, [*map(str, args), "--url=http://airflow.example", "--token=t"]
     )
@@ -107,7 +109,7 @@ def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, c
             "no",
         )
         assert about["Released rows: rows"] == decision["Released rows"] == 149
-        assert about["Released rows: sum of amount"] == float(sum(one.amount for one in paid.invoices))
+        assert [line["Rows"] for line in records(sheets["Releases"])] == [149]
     assert "INV-4249" in record_page(run)
     assert len(listed(run, text="INV-4249")) == 1
 
@@ -142,7 +144,7 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
         "=Paid",
     ) in found
     difference = sum((after or 0) - before for column, before, after, *_ in found if column == "amount")
-    total = dict(sheets["About"])["Released rows: sum of amount"]
+    total = sum(line["Sum"] for line in records(sheets["Releases"]) if line["Column"] == "amount")
     assert total == pytest.approx(float(sum(one.amount for one in proposed.invoices)) + difference, abs=0.001)
     assert hashlib.sha256(LARGE).hexdigest() in records(sheets["Decisions"])[-1]["Files"]
     assert len(released(exported(run, "bob"))) == 399

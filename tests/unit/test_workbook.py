@@ -8,16 +8,16 @@ import os
 import shutil
 import subprocess
 import tempfile
-from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 import pytest
 from dev import invoices
-from tests.unit.spreadsheets import read_sheets
+from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff import workbook
-from airflow_handoff.hitl.export import COLUMNS
+from airflow_handoff.hitl.export import COLUMNS, AuditSum
+from airflow_handoff.hitl.sums import AmountColumn, Group, sum_column
 from airflow_handoff.workbook import sheets
 
 TEXTS = [
@@ -84,32 +84,26 @@ def test_failure_leaves_no_output_and_no_files(tmp_path: Path, monkeypatch: pyte
     assert (file.getvalue(), list(tmp_path.iterdir())) == (b"", [])
 
 
-def released(columns: dict[str, str | None], rows: list[dict[str, Any]]) -> io.BytesIO:
+def released(columns: dict[str, str | None], rows: list[dict[str, Any]], sums: dict[str, str]) -> io.BytesIO:
     """Return a workbook with one decision that released *rows*."""
-    table = {"field": "invoices", "columns": columns, "rows": rows}
+    totals = [AuditSum(column=name, sum=total).model_dump() for name, total in sums.items()]
+    table = {"field": "invoices", "columns": columns, "rows": rows, "sums": totals}
     with workbook.writing(file := io.BytesIO()) as book:
         book.add([{"id": 1, "subject": "Pay?", "outcome": "approved", "tables": [table]}])
         book.describe({}, [])
     return file
 
 
-@pytest.mark.parametrize(
-    ("text_format", "values", "expected"),
-    [
-        ("decimal", ["0.10", "0.20", None], {"sum of n": 0.3}),
-        (None, [0.1, 0.2, 7], {"sum of n": 7.3}),
-        (None, [0.1 * 3, 0.1 * 7, 2210], {"sum of n": 2211}),
-        (None, [10**15, 1], {"sum of n": "1000000000000001", "sum of n, in text cells only": 10**15}),
-        ("decimal", ["1E+20", "1E-20"], {"sum of n": "100000000000000000000.00000000000000000001"}),
-        ("decimal", ["5", "***", "NaN"], {"sum of n": 5, "cells of n that are not numbers": 2}),
-        (None, [True, "12", [1]], {}),
-    ],
-)
-def test_control_total_accounts_for_every_cell(text_format: Any, values: list[Any], expected: Any) -> None:
-    """A number counts even if it is stored as text, and other cells of a summed column are reported."""
-    about = read_sheets(released({"n": text_format}, [{"n": value} for value in values]))["About"]
-    found = {label.partition(": ")[2]: value for label, value in about if " of n" in label}
-    assert found == expected
+@pytest.mark.parametrize(("total", "cell"), [("0.30", 0.3), ("1000000000000001", "1000000000000001")])
+def test_control_total_keeps_its_digits(total: str, cell: Any) -> None:
+    """The About sheet repeats it, because the sheet has only this release."""
+    book = read_sheets(released({"n": "decimal"}, [{"n": total}], {"n": total}))
+    assert records(book["Releases"])[0]["Sum"] == dict(book["About"])["Released rows: sum of n"] == cell
+
+
+def test_a_signed_number_is_not_a_formula_in_csv() -> None:
+    """An apostrophe would keep it out of a spreadsheet's sum."""
+    assert [workbook.csv_text(text) for text in ("-12.50", "+5", "-1+1")] == ["-12.50", "+5", "'-1+1"]
 
 
 def test_rows_keep_their_types_in_a_plain_workbook() -> None:
@@ -128,9 +122,9 @@ def test_rows_keep_their_types_in_a_plain_workbook() -> None:
 def test_sums_of_libreoffice_equal_the_control_totals(tmp_path: Path) -> None:
     """LibreOffice converts the export to its own format, in which formulas are easy to add."""
     rows = invoices.payment_run(2_000).model_dump(mode="json")["invoices"]
-    rows[0]["amount"] = str(Decimal(100) / 3)
+    sums = {name: str(sum_column(AmountColumn(name), rows).by_group[Group()]) for name in ("amount", "vat")}
     formats = {"amount": "decimal", "vat": "decimal", "due": "date"}
-    file = released({name: formats.get(name) for name in rows[0]}, rows)
+    file = released({name: formats.get(name) for name in rows[0]}, rows, sums)
     (tmp_path / "export.xlsx").write_bytes(file.getvalue())
 
     def convert(name: str, target: str) -> None:
@@ -154,5 +148,4 @@ def test_sums_of_libreoffice_equal_the_control_totals(tmp_path: Path) -> None:
     convert("check.fods", "csv")
     amount, vat, count = map(float, (tmp_path / "check.csv").read_text().split(","))
     about = {label.removeprefix("Released rows: "): value for label, value in sheets["About"]}
-    in_numbers = Decimal(about["sum of amount"]) - Decimal(about["sum of amount, in text cells only"])
-    assert (amount, vat, count) == (float(in_numbers), about["sum of vat"], about["rows"])
+    assert (amount, vat, count) == (about["sum of amount"], about["sum of vat"], about["rows"])

@@ -30,7 +30,7 @@ def push(ti: Any, name: str, content: bytes, *, is_table: bool = False) -> File:
     file = File.of(name, content)
     data = packed(content)
     parts = [data[start : start + _PART_CHARS] for start in range(0, len(data), _PART_CHARS)]
-    first = {"version": 1, "data": parts[0], "is_table": is_table}
+    first = {"version": 1, "data": parts[0], "is_table": is_table, "name": name}
     if len(parts) > 1:
         first |= {"version": formats.FILE.version, "parts": len(parts)}
     for number, part in enumerate(parts[1:], 1):

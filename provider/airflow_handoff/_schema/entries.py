@@ -94,6 +94,7 @@ class Snapshot(_Model, extra="allow"):
 
     :param values: The result and the form values, or the beginning of their JSON if that is too long.
     :param file: Has all *values* and *types* if they are too large for the entry.
+    :param attached_values: The attachment with the *values* and *types* that were too large to be shown.
     :param types: The JSON Schema of each value.
     :param body_is_result: Whether the body only repeats the result. ``None`` if there is no result.
     :param cells: Values of the rows that only files have, for the history's search.
@@ -105,6 +106,7 @@ class Snapshot(_Model, extra="allow"):
     attachments: list[StoredFile] = Field(default_factory=list)
     table: StoredTable | None = None
     file: StoredFile | None = None
+    attached_values: StoredFile | None = None
     truncated: bool = False
     types: dict[str, Any] | None = None
     body_is_result: bool | None = None
@@ -396,11 +398,12 @@ class Once(Details):
 
 
 class FilePart(Details):
-    """A part of a compressed file in Base64."""
+    """A part of a compressed file in Base64. The part -1 has only the *name* of an attachment."""
 
     event = Event.FILE
 
     sha256: str
+    name: str | None = None
     part: int = 0
     data: str
 
@@ -430,7 +433,7 @@ KINDS = {kind.event: kind for kind in _subclasses(Details) if kind.event}
 def parse(event: str, text: str | None) -> Details:
     """Read the column ``extra`` of an entry, as any release wrote it. Never raises."""
     try:
-        stored = _loaded(text or "")
+        stored = load_json(text or "")
     except (ValueError, RecursionError):
         found = _ATTEMPT.search(text or "")
         return Unreadable(ti_id=found[1] if found else None, problem="Its details are not valid JSON.")
@@ -447,11 +450,16 @@ def parse(event: str, text: str | None) -> Details:
         return Unreadable(ti_id=ti_id, problem=f"It has an invalid value for {names}.")
 
 
-def _loaded(text: str) -> Any:
+def load_json(text: str | bytes) -> Any:
+    """Parse stored JSON into values that any export can write.
+
+    Earlier releases wrote Infinity and NaN without quotes. These become text, and a lone surrogate a ``?``.
+    """
     try:
-        return from_json(text)
-    except (TypeError, ValueError):  # Only the slower parser accepts lone surrogates and deep nesting.
-        return json.loads(text)
+        return from_json(text, allow_inf_nan=False)
+    except (TypeError, ValueError):  # Only the slower parser accepts these, and deep nesting.
+        value = json.loads(text, parse_constant=str)
+        return json.loads(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
 
 
 def encode(details: Details, max_bytes: int | None = None) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 import sys
 import tempfile
@@ -15,12 +14,12 @@ from typing import IO, Any
 import click
 
 from airflow_handoff import workbook
-from airflow_handoff.client import audit, calls, present, profile
+from airflow_handoff.client import audit, present, profile
+from airflow_handoff.client.backup_files import FileCollector
 from airflow_handoff.client.calls import Call, ask, part
 from airflow_handoff.client.cli import WRITE_ERRORS, client_of, epilog, with_connection
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.errors import InvalidUse, RequestNotFound, ServerUnreachable
-from airflow_handoff.client.reference import RequestRef
+from airflow_handoff.client.errors import InvalidUse, RequestNotFound
 
 #: An entry with a part of a file has 60 KB.
 _PAGE = 500
@@ -79,8 +78,7 @@ class _Backup:
         self._dag_id = dag_id
         self._counts = dict.fromkeys(("entries", "decisions", "released_rows", "files"), 0)
         self._warnings: list[str] = []
-        #: By SHA-256, the name of each file and the requests that list it.
-        self._files: dict[str, tuple[str, dict[RequestRef, None]]] = {}
+        self._truncated: list[int] = []
 
     def write(self, folder: Path) -> dict[str, Any]:
         """Write everything, and return the summary.
@@ -88,9 +86,11 @@ class _Backup:
         :param folder: For temporary files.
         """
         began = datetime.now(timezone.utc).replace(microsecond=0)
+        files = FileCollector(self._client, folder)
         with self._archive.open("audit-log.jsonl", "w", force_zip64=True) as member:
             for entry in self._stored_entries():
                 member.write(json.dumps(entry).encode() + b"\n")
+                files.read_entry(entry)
         sheets = folder / "decisions.xlsx"
         with (
             self._archive.open("decisions.jsonl", "w", force_zip64=True) as member,
@@ -98,7 +98,13 @@ class _Backup:
         ):
             self._write_decisions(member, file)
         self._archive.write(sheets, sheets.name)
-        self._write_files()
+        for _ in files.write_files(self._archive):
+            self._counts["files"] += 1
+            self._report()
+        self._warnings += files.warnings
+        if self._truncated:
+            ids = ", ".join(map(str, self._truncated))
+            self._warnings.append(f"Part of the text, values or rows is missing in these entries: {ids}.")
         self._report(is_done=True)
         summary = {
             "version": 1,
@@ -136,44 +142,15 @@ class _Backup:
                 book.add(page)
                 for decision in page:
                     lines.write(json.dumps(decision).encode() + b"\n")
-                    self._note(decision)
+                    self._count_decision(decision)
                 self._report()
             book.describe(about, self._warnings)
 
-    def _note(self, decision: Mapping[str, Any]) -> None:
+    def _count_decision(self, decision: Mapping[str, Any]) -> None:
         self._counts["decisions"] += 1
         self._counts["released_rows"] += sum(len(table["rows"]) for table in decision["tables"])
-        ref = RequestRef(
-            decision["dag_id"],
-            decision["run_id"],
-            decision["task_id"],
-            decision["map_index"],
-            decision.get("iteration"),
-        )
-        for file in decision["files"]:
-            _, requests = self._files.setdefault(file["sha256"], (file["name"], {}))
-            requests[ref] = None
-
-    def _write_files(self) -> None:
-        for sha256, (name, requests) in self._files.items():
-            # A large attachment is stored only with the runs that still exist, which are the latest.
-            contents = (self._download(ref, sha256) for ref in reversed(requests))
-            content = next((one for one in contents if one is not None), None)
-            if content is None:
-                self._warnings.append(f"{name!r} of {next(iter(requests))} is no longer stored.")
-                continue
-            self._archive.writestr(f"files/{sha256}", content)
-            self._counts["files"] += 1
-            self._report()
-
-    def _download(self, ref: RequestRef, sha256: str) -> bytes | None:
-        try:
-            content = self._client.run(calls.file(ref, sha256))
-        except RequestNotFound:
-            return None
-        if hashlib.sha256(content).hexdigest() != sha256:
-            raise ServerUnreachable(f"The download of a file of {ref} does not match its SHA-256.")
-        return content
+        if decision["truncated"]:
+            self._truncated.append(decision["id"])
 
     def _report(self, *, is_done: bool = False) -> None:
         """Show a running count in the terminal."""

@@ -105,8 +105,10 @@ class _Planner:
             return words <= _CURRENCIES | {"id", "code"} or not self._has_only_numbers(name)
         texts = self._list_texts(name)
         codes = texts & _list_currency_codes()
-        if codes and 2 * len(codes) >= len(texts):
-            return True
+        if codes:
+            cells = self._list_cells(name)
+            if 2 * sum(to_text(cell).strip() in codes for cell in cells) > len(cells):
+                return True
         # A single word in lower case, such as "bob" or "all", is no evidence.
         codes |= {text for text in texts if text.islower() and text.upper() in _list_currency_codes()}
         return len(codes) > 1 and 2 * len(codes) >= len(texts)
@@ -196,7 +198,9 @@ class _Planner:
         return next((key for key in candidates if total and math.isclose(2 * amounts[key], total)), None)
 
     def _read_name(self, row: Row) -> str:
-        value = row.get(next(iter(self._table.key_columns or self._review.columns)))
+        """Return the first part of a row's key, or else its first cell that is not a number."""
+        labels = (name for name, kind in self._review.columns.items() if not isinstance(kind, Number))
+        value = row.get(next(iter(self._table.key_columns or labels), ""), 0)
         return "" if value is None else str(value)
 
 

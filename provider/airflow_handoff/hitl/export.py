@@ -23,12 +23,23 @@ class AuditChange(entries.ChangedValue):
     """A value that an answer changed. An added, removed or excluded row has one for each column."""
 
 
+class AuditSum(BaseModel):
+    """A sum of released rows, as the request's page calculates it."""
+
+    column: str
+    currency: str | None = Field(default=None, description="The unit of the sum, if it is known.")
+    group: dict[str, str] = Field(default_factory=dict, description="Other values that the rows share.")
+    sum: str | None = Field(default=None, description="An exact decimal, or null if it is withheld.")
+    note: str | None = Field(default=None, description="What the sum omits, or why it is withheld.")
+
+
 class AuditTable(BaseModel):
     """A list of rows that a request released."""
 
     field: str
     columns: dict[str, Any] = Field(description="Each column's JSON Schema format, or null.")
     rows: list[dict[str, Any]]
+    sums: list[AuditSum] = Field(default_factory=list)
 
 
 class Column(NamedTuple):
@@ -189,4 +200,17 @@ ROW_COLUMNS = _by_name(
     *_DECISION,
     Column("field", "Field", 12, "The list that has the row."),
     Column("row", "Row", 8, "The position in that list."),
+)
+#: The sheet Releases.
+RELEASE_COLUMNS = _by_name(
+    *_DECISION,
+    COLUMNS["map_index"],
+    Column("field", "Field", 12, "The list that was released."),
+    Column("sheet", "Sheet", 18, "The sheet that has its rows."),
+    Column("rows", "Rows", 9, "The number of its rows. Only its first line has it."),
+    Column("column", "Column", 16, "The column that is summed."),
+    Column("sum", "Sum", 18, "The exact sum."),
+    Column("currency", "Currency", 11, "The unit of the sum, if it is known."),
+    Column("group", "Group", 28, "Other values that the summed rows share."),
+    Column("note", "Note", 48, "What the sum omits, or why it is withheld."),
 )

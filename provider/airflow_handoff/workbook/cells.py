@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import json
+import math
 import re
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime, timezone
@@ -22,6 +23,7 @@ _TYPES = {name: type_of(column.schema) for name, column in BY_FORMAT.items()}
 #: Where a spreadsheet program may see a formula. In many locales, it splits CSV at semicolons and
 #: ignores the quotes of the commas' fields.
 _FORMULA = re.compile(r"\A(?=[\t\r])|(?:\A|(?<=[;\t\r\n]))(?=[ \"]{0,20}[-=+@])")
+_SIGNED_NUMBER = re.compile(r"[-+][0-9]+([.,][0-9]+)*")
 
 
 def to_python(value: Any, text_format: Any) -> Any:
@@ -40,8 +42,11 @@ def to_cell(value: Any, text_format: Any = None) -> Cell:
 
 def from_python(value: Any, original: Any) -> Cell:
     """Like :func:`to_cell`, for a value that :func:`to_python` has made of *original*."""
-    if isinstance(value, str | bool | float):
+    if isinstance(value, (str, bool)):
         return value
+    if isinstance(value, float):
+        # XlsxWriter rounds to 16 digits, which would make the largest floats infinite.
+        return value if math.isfinite(value) and abs(value) < 1e308 else json.dumps(value)
     if value is None:
         return ""
     if isinstance(value, int):
@@ -87,4 +92,6 @@ def as_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> byt
 
 def csv_text(text: str) -> str:
     """Put an apostrophe before anything that a spreadsheet program could run as a formula."""
+    if _SIGNED_NUMBER.fullmatch(text):
+        return text
     return _FORMULA.sub("'", text)

@@ -4,24 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime, timezone
-from decimal import Context, Decimal
 from typing import IO, Any
 
 from airflow_handoff.hitl import channels
-from airflow_handoff.hitl.export import CHANGE_COLUMNS, COLUMNS, ROW_COLUMNS, Column
+from airflow_handoff.hitl.export import CHANGE_COLUMNS, COLUMNS, RELEASE_COLUMNS, ROW_COLUMNS, Column
 from airflow_handoff.workbook import sheets
-from airflow_handoff.workbook.cells import Cell, from_python, in_utc, to_cell, to_python
+from airflow_handoff.workbook.cells import Cell, in_utc, to_cell, to_python
 
 #: Each sheet keeps a file open. Rows of further kinds are written as JSON.
 MAX_TABLES = 100
 #: Wider rows are written as JSON.
 _MAX_COLUMNS = 1_000
-#: The default precision of 28 digits would round a sum. This is enough for any two floats.
-_EXACT = Context(prec=1_000, traps=[])
 _ABOUT = {
     "now": "Exported at",
     "user": "Exported by",
@@ -39,38 +35,6 @@ _ABOUT = {
 _NO_AUTHOR: dict[str, Cell] = {"who": "", "for_whom": "", "comment": ""}
 
 
-@dataclass
-class _Total:
-    """The control total of a column.
-
-    :param in_text: The part of *exact* in cells that are text, which a spreadsheet's own sum omits.
-    :param others: The number of cells that are neither numbers nor empty.
-    """
-
-    exact: Decimal | None = None
-    in_text: Decimal | None = None
-    others: int = 0
-
-    def add(self, value: Any, cell: Cell) -> None:
-        if isinstance(value, bool) or not isinstance(value, Decimal | int | float):
-            self.others += cell != ""
-            return
-        # A float's digits after the 15th are noise from binary arithmetic, as in 0.30000000000000004.
-        number = Decimal(f"{value:.15g}") if isinstance(value, float) else value
-        self.exact = _EXACT.add(self.exact or 0, number)
-        if isinstance(cell, str):
-            self.in_text = _EXACT.add(self.in_text or 0, number)
-
-    def lines(self, name: str) -> Iterator[tuple[str, Cell]]:
-        if self.exact is None:
-            return
-        yield f"sum of {name}", from_python(self.exact, None)
-        if self.in_text is not None:
-            yield f"sum of {name}, in text cells only", from_python(self.in_text, None)
-        if self.others:
-            yield f"cells of {name} that are not numbers", self.others
-
-
 class Export:
     """The workbook for auditors. Create it with :func:`writing`."""
 
@@ -79,9 +43,9 @@ class Export:
         self._decisions = sheets.Table(book, "Decisions", _headings(COLUMNS))
         self._changes = sheets.Table(book, "Changes", _headings(CHANGE_COLUMNS))
         self._released: dict[tuple[str, ...], sheets.Table] = {}
-        self._totals: defaultdict[sheets.Table, defaultdict[str, _Total]] = defaultdict(
-            lambda: defaultdict(_Total)
-        )
+        self._releases: sheets.Table | None = None
+        #: The sums of each sheet that has the rows of only one release.
+        self._sheet_sums: dict[sheets.Table, Sequence[Mapping[str, Any]]] = {}
         self._gaps = Counter[str]()
 
     def add(self, entries: Iterable[Mapping[str, Any]]) -> None:
@@ -93,8 +57,8 @@ class Export:
             for change in entry.get("changes") or ():
                 self._add_change(change, cells)
             for table in entry.get("tables") or ():
-                if table["rows"]:
-                    self._add_rows(table, cells)
+                sheet = self._add_rows(table, cells) if table["rows"] else ""
+                self._add_release(table, cells, sheet)
 
     def describe(self, about: Mapping[str, Any], warnings: Sequence[str]) -> None:
         """Add a last sheet with the filters and control totals, which show whether anything is missing."""
@@ -111,8 +75,13 @@ class Export:
             lines.append(("Truncated cells", self._book.truncated_cells))
         for table in (self._decisions, self._changes, *self._released.values()):
             lines.append((f"{table.title}: rows", table.rows))
-            for name, total in self._totals[table].items():
-                lines += [(f"{table.title}: {label}", value) for label, value in total.lines(name)]
+            sums = self._sheet_sums.get(table, ())
+            groups = Counter(total["column"] for total in sums)
+            for total in sums:
+                if groups[total["column"]] == 1 and not total["note"]:
+                    lines.append(
+                        (f"{table.title}: sum of {total['column']}", to_cell(total["sum"], "decimal"))
+                    )
         self._book.add_list("About", lines)
 
     def _add_change(self, change: Mapping[str, Any], decision: Mapping[str, Cell]) -> None:
@@ -123,7 +92,20 @@ class Export:
             cells |= _NO_AUTHOR
         self._changes.append(cells.get(name, "") for name in CHANGE_COLUMNS)
 
-    def _add_rows(self, released: Mapping[str, Any], decision: Mapping[str, Cell]) -> None:
+    def _add_release(self, released: Mapping[str, Any], decision: Mapping[str, Cell], sheet: str) -> None:
+        """Write one line for each sum of a released list, or a single line if it has none."""
+        if self._releases is None:
+            self._releases = sheets.Table(self._book, "Releases", _headings(RELEASE_COLUMNS))
+        cells = {**decision, "field": released["field"], "sheet": sheet, "rows": len(released["rows"])}
+        for total in released.get("sums") or [{}]:
+            cells |= {name: total.get(name) or "" for name in ("column", "currency", "note")}
+            cells["sum"] = to_cell(total.get("sum"), "decimal")
+            cells["group"] = ", ".join(f"{name}: {value}" for name, value in total.get("group", {}).items())
+            self._releases.append(cells[name] for name in RELEASE_COLUMNS)
+            cells["rows"] = ""
+
+    def _add_rows(self, released: Mapping[str, Any], decision: Mapping[str, Cell]) -> str:
+        """Write the rows of a released list, and return the name of their sheet."""
         columns = released["columns"]
         rows = released["rows"]
         is_new = tuple(columns) not in self._released
@@ -134,17 +116,14 @@ class Export:
             headings = [*_headings(ROW_COLUMNS), *((name, sheets.WIDTH) for name in names)]
             self._released[names] = sheets.Table(self._book, "Released rows", headings)
         table = self._released[names]
-        totals = self._totals[table]
+        self._sheet_sums[table] = () if table.rows else released.get("sums", ())
         place = {**decision, "field": released["field"]}
         for number, row in enumerate(rows, 1):
             place["row"] = number
             cells = [place[name] for name in ROW_COLUMNS]
-            for name, text_format in columns.items():
-                value = to_python(row.get(name), text_format)
-                cell = from_python(value, row.get(name))
-                totals[name].add(value, cell)
-                cells.append(cell)
+            cells += [to_cell(row.get(name), text_format) for name, text_format in columns.items()]
             table.append(cells)
+        return table.title
 
 
 @contextlib.contextmanager

@@ -6,6 +6,7 @@ no code with the provider.
 
 from __future__ import annotations
 
+import functools
 import io
 import json
 import random
@@ -215,7 +216,7 @@ class Ledger:
                 f"rows in {where}"
             )
         self._check_authors(decisions, sheets)
-        self._check_totals(dict(sheets["About"]))
+        self._check_totals(sheets)
         self.reached["release"] += len(in_api)
 
     def _from_api(self):
@@ -251,17 +252,19 @@ class Ledger:
         calculated = [row for row in records(sheets["Changes"]) if row["Column"] == "twice"]
         assert not any("Approver" in row for row in calculated if row["Change"] in ("changed", "calculated"))
 
-    def _check_totals(self, about):
+    def _check_totals(self, sheets):
+        about = dict(sheets["About"])
         rows = [row for rows in self.received() for row in rows]
         assert about.get("Released rows: rows", 0) == len(rows), self.report("row count")
         assert not {"Incomplete", "Truncated decisions"} & set(about), self.report(str(about))
-        for name in rows[0].keys() - {"id"} if rows else ():
-            total = Decimal(0)
-            for row in rows:
-                total = _EXACT.add(total, row[name])
-            assert Decimal(str(about[f"Released rows: sum of {name}"])) == total, self.report(
-                f"sum of {name}"
-            )
+        expected = Counter()
+        for release in self.received():
+            total = functools.reduce(_EXACT.add, (row["amount"] for row in release))
+            expected[len(release), total if self.shape in ("table", "models") else None] += 1
+        exported = Counter()
+        for line in records(sheets.get("Releases", [])):
+            exported[line["Rows"], Decimal(str(line["Sum"])) if "Sum" in line else None] += 1
+        assert exported == expected, self.report("control totals")
 
 
 def _exact(row):

@@ -27,15 +27,22 @@ def table_of(columns, schemas=None, **arguments):
 
 
 def summed(columns, schemas=None, patch=None, **arguments):
-    """Return the sums of all rows as the page prints them."""
+    """Return the sums of all rows as the page prints them. By default, rows have their number as a key."""
+    if "key" not in arguments:
+        count = len(next(iter(columns.values())))
+        columns = {"row": range(1, count + 1), **columns}
+        arguments["key"] = "row"
     table, content = table_of(columns, schemas, **arguments)
     loaded = index.TableIndex(Review.load(table, lambda _file: content))
-    found = sums.released(index.Rows(loaded, patch or Patch()), range(table.rows))
-    return {
-        one.label: [f"{text} {group}".strip() for group, text in one.by_group]
-        + ([one.note] if one.note else [])
-        for one in sums.shown(loaded, found, Formats("en"))
-    }
+    totals = sums.sum_released_rows(index.Rows(loaded, patch or Patch()), range(table.rows))
+    printed = {}
+    for total in sums.format_sums(loaded, totals, Formats("en")):
+        printed[total.label] = [f"{text} {group}".strip() for group, text in total.by_group]
+        if total.note:
+            printed[total.label].append(total.note)
+    if withheld := sums.explain_withheld_sums(loaded):
+        printed["withheld"] = " ".join(withheld)
+    return printed
 
 
 @pytest.mark.parametrize(
@@ -60,9 +67,12 @@ def test_amounts_are_found_by_name_or_by_their_cents():
     ("name", "cells", "expected"),
     [
         ("Währung", ["Euro", "Franken", "Euro"], ["5 Euro", "2 Franken"]),
-        ("c", ["EUR", "CHF", None], ["2 CHF", "1 EUR", "4 No c"]),
-        ("currency_id", [1, 2, 1], ["5 1", "2 2"]),
-        ("unit", ["kg", "t", "kg"], ["5 kg", "2 t"]),
+        ("c", ["EUR", "CHF", None], ["2 CHF", "1 EUR", "4 where C is empty"]),
+        ("currency_id", [1, 2, 1], ["5 where Currency id is 1", "2 where Currency id is 2"]),
+        ("unit", ["kg", "t", "kg"], ["5 where Unit is kg", "2 where Unit is t"]),
+        ("c", ["eur", "usd", "eur"], ["5 eur", "2 usd"]),
+        ("owner", ["Bob", "Bob", "Ron"], ["7"]),
+        ("owner", ["bob", "bob", "ada"], ["7"]),
         ("country", ["DEU", "CHE", "DEU"], ["7"]),
     ],
 )
@@ -77,6 +87,67 @@ def test_two_currency_columns_need_the_authors_choice():
     assert summed(columns) == {}
     assert summed(columns, sum_by="sold_in") == {"Amount": ["3 EUR"]}
     assert summed({"amount_usd": [1, 2], "currency": ["EUR", "CHF"]}) == {}
+
+
+def test_automatic_sums_need_a_row_key():
+    """The rows of other tables may be statistics."""
+    assert summed({"amount": [1, 2]}, key=None) == {}
+    assert summed({"amount": [1, 2]}, key=None, sum_columns=("amount",)) == {"Amount": ["3"]}
+
+
+def test_sum_by_does_not_merge_currencies():
+    """The supplier does not read as a unit."""
+    columns = {"amount": [100, 100], "supplier": ["Holm", "Holm"], "currency": ["EUR", "JPY"]}
+    assert summed(columns, sum_by="supplier") == {
+        "Amount": ["100 EUR where Supplier is Holm", "100 JPY where Supplier is Holm"]
+    }
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("amount", "6 JPY"),
+        ("amount_eur", "6"),
+        ("base_amount", "6 where Currency is JPY"),
+        ("units", "6 where Currency is JPY"),
+    ],
+)
+def test_a_currency_follows_only_an_amount_that_is_in_it(name, expected):
+    """The others may be in euros or in pieces."""
+    assert list(summed({name: [6], "currency": ["JPY"]}, sum_columns=(name,)).values()) == [[expected]]
+
+
+@pytest.mark.parametrize(
+    ("names", "amounts", "reason"),
+    [
+        (["a", "b", "All"], [100, 200, 300], "All appears to be a total"),
+        (["a", "b", "All"], [100, 200, 150], "All appears to be a total"),
+        (["Total", "a", "b"], [300, 200, 100], "Total appears to be a total"),
+        (["a", "b", "Gesamt"], [0.1, 0.2, 0.1 + 0.2], "Gesamt appears to be a total"),
+        (["a", "b"], ["1.250", "900"], '"1.250" can mean'),
+        (["a", "b"], ["1,250", "900"], '"1,250" can mean'),
+        (["a", "b"], ["Infinity", 1.5], "infinite"),
+    ],
+)
+def test_a_sum_that_could_be_wrong_is_withheld(names, amounts, reason):
+    """If the author has asked for it, the page says why."""
+    columns = {"name": names, "amount": amounts}
+    assert summed(columns, key="name") == {}
+    (explanation,) = summed(columns, key="name", sum_columns=("amount",)).values()
+    assert reason in explanation
+
+
+def test_a_masked_currency_or_an_unknown_amount_withholds_the_sum():
+    """Masked values may differ."""
+    assert "masked" in summed({"amount": [1], "c": ["***"]}, sum_by="c", hidden=("c",))["withheld"]
+    assert "sum_columns" in summed({"kwh": [1], "site": ["Bern"]}, sum_by="site")["withheld"]
+
+
+def test_one_coincidence_does_not_withhold_a_sum():
+    """Total is also the name of a company."""
+    assert summed({"amount": [100, 200, 300]}) == {"Amount": ["600"]}
+    assert summed({"name": ["Total", "Shell"], "amount": [1, 2]}, key="name") == {"Amount": ["3"]}
+    assert summed({"amount": ["1.250", "0.125"]}) == {"Amount": ["1.375"]}
 
 
 def test_sums_are_exact():

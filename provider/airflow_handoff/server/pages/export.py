@@ -14,8 +14,7 @@ from fastapi.routing import APIRouter
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import workbook
-from airflow_handoff._schema.entries import Unreadable
-from airflow_handoff._store.audit_log import Line, Task, only
+from airflow_handoff._store.audit_log import Line, Task
 from airflow_handoff._store.history import oldest_entry
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff.server.caller import User
@@ -99,8 +98,9 @@ class _Progress:
             if row is not None:
                 self._book.add([row])
                 written.add(line.id)
+                if row["decision"] == "unreadable":
+                    self._unreadable.append(line)
         self._repeatable |= {line.id for line in new if line.id in written and line.task in repeated}
-        self._unreadable += only(new, Unreadable)
         self._requests += len(batch.requests)
         self._undecided += sum(written.isdisjoint(line.id for line in own) for _, own in batch.requests)
 

@@ -13,7 +13,7 @@ from pydantic import BaseModel, Field, field_validator
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._store import audit_log, history
+from airflow_handoff._store import audit_log, dags, history
 from airflow_handoff._store.audit_log import D, Line, LogEntry
 from airflow_handoff._store.inbox import Filters
 from airflow_handoff._store.records import TaskKey
@@ -153,7 +153,7 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Li
     else:
         named = audit_log.read_audited_dags(events) if query.dag_id is None else {query.dag_id}
         dag_ids, others = readable(user, named)
-        if query.dag_id is not None and not dag_ids | others:
+        if query.dag_id is not None and not dag_ids | others and not _may_back_up_deleted_dag(user, query):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
         lines = read_lines(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
     page = lines[: query.limit]
@@ -165,6 +165,15 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Li
         next_cursor=cursor_after(page[-1]) if has_more else None,
         withheld=withheld(others),
     )
+
+
+def _may_back_up_deleted_dag(user: Any, query: AuditQuery) -> bool:
+    """Return whether to answer with no decisions and a note about the deleted Dag, instead of a denial."""
+    if not query.full or query.dag_id is None or dags.read_teams([query.dag_id]):
+        return False
+    if not apiserver.may_access(user, "GET", "AUDIT_LOG", query.dag_id):
+        return False
+    return bool(audit_log.read_stored(query.dag_id, 0, 1))
 
 
 def visible(lines: Iterable[Line], name: str, audited: Container[str], others: Container[str]) -> list[Line]:

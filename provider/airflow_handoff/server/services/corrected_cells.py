@@ -11,7 +11,6 @@ from typing import Any
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.entries import ChangedValue
 from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.correction import Correction, between
 from airflow_handoff.hitl.fields import FieldType, display, type_of
 from airflow_handoff.hitl.fields.containers import Record
@@ -55,15 +54,14 @@ def recorded(line: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
     if line.details.changes_file is None:
         return line.details.changes
     content = request_files.read(line.task_key, snapshots.as_file(line.details.changes_file))
-    return None if content is None else [ChangedValue(**one) for one in json.loads(content)]
+    return None if content is None else [ChangedValue(**one) for one in entries.load_json(content)]
 
 
-def calculated(task_key: TaskKey, snapshot: entries.Snapshot) -> list[ChangedValue] | None:
-    """Return the released cells that the task has calculated, or ``None`` if a file is missing."""
-    if snapshot.table is None or snapshot.table.patch is None:
+def list_calculated(review: Review) -> list[ChangedValue]:
+    """Return the released cells that the task has calculated from corrections."""
+    if review.table.patch is None:
         return []
-    review = request_files.read_table(task_key, snapshots.shown_table(snapshot.table))
-    return None if review is None else [_cell(one) for one in review.calculated()]
+    return [_cell(correction) for correction in review.calculated()]
 
 
 def corrections(line: LogEntry[entries.Answer]) -> Iterator[Correction]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import functools
+import logging
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -13,12 +15,18 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import dags, history
 from airflow_handoff._store.audit_log import Line, only
 from airflow_handoff._store.inbox import Filters
-from airflow_handoff.hitl.export import RECORDED
+from airflow_handoff.hitl.amounts import plan_sums
+from airflow_handoff.hitl.export import RECORDED, AuditSum
 from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.review import Review
+from airflow_handoff.hitl.sums import describe_skipped, sum_column
 from airflow_handoff.server.models import Audit, AuditDecision
-from airflow_handoff.server.services import audit, corrected_cells, effects, masking, snapshots
+from airflow_handoff.server.services import audit, corrected_cells, effects, masking, request_files, snapshots
 from airflow_handoff.server.services.effects import Effect
 
+log = logging.getLogger(__name__)
+#: What unexpected content of an entry can raise. A failure of the database must still end the export.
+_CONTENT_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, RecursionError)
 #: A page with released rows ends once it has this many.
 _MAX_PAGE_ROWS = 5_000
 #: The fields of an :class:`AuditDecision`, as dictionaries, lists and scalars.
@@ -32,16 +40,17 @@ def read(user: Any, query: audit.AuditQuery) -> Audit:
     page.oldest = history.oldest_entry()
     others = audit.readable(user, {line.dag_id or "" for line in lines})[1] if query.rows else ()
     rows = 0
+    listed = []
     for number, (line, row) in enumerate(described(lines, effects.read(lines), others, rows=query.rows), 1):
+        listed.append(line)
         if row is not None:
             page.entries.append(AuditDecision(**row))
             rows += sum(len(table["rows"]) for table in row["tables"]) + len(row["changes"])
         if query.rows and rows >= _MAX_PAGE_ROWS and number < len(lines):
             page.next_cursor = audit.cursor_after(line)
             page.next_offset = None if query.cursor else query.offset + number
-            lines = lines[:number]
             break
-    page.incomplete = audit.unreadable_among(lines)
+    page.incomplete = audit.unreadable_among(listed)
     if query.cursor is None and not query.offset:
         page.incomplete += gaps(user, query.filters)
     return page
@@ -75,7 +84,7 @@ def gaps(user: Any, filters: Filters) -> list[str]:
 def described(
     lines: Iterable[Line], known: Mapping[int, Effect], only_own: Container[str], *, rows: bool
 ) -> Iterator[tuple[Line, Row | None]]:
-    """Yield each entry with its decision, if it is one.
+    """Yield each entry with its decision, if it is one. A damaged entry is yielded as unreadable.
 
     :param known: The effects of the decisions.
     :param only_own: The Dags whose other answers the caller cannot see.
@@ -88,9 +97,22 @@ def described(
         if kind is None:
             yield line, None
             continue
-        row = _row(line, effect, plain, has_rows=rows and (effect.is_last or line.dag_id in only_own))
+        try:
+            row = _row(line, effect, plain, has_rows=rows and (effect.is_last or line.dag_id in only_own))
+        except _CONTENT_ERRORS:
+            log.exception("Could not export the audit log entry %s", line.id)
+            line = _mark_unreadable(line)
+            row = _row(line, Effect(effect.counted, effect.outcome), plain, has_rows=False)
+            kind = "unreadable"
         row["decision"] = kind
         yield line, row
+
+
+def _mark_unreadable(line: Line) -> Line:
+    marked = copy.copy(line)
+    details = entries.Unreadable(ti_id=line.details.ti_id, problem="Its values or rows are damaged.")
+    object.__setattr__(marked, "details", details)
+    return marked
 
 
 def _row(line: Line, effect: Effect, plain: Callable[[str], str], *, has_rows: bool) -> Row:
@@ -154,8 +176,32 @@ def _add_rows_and_changes(row: Row, line: Line, released: entries.Snapshot | Non
     """Return whether all their files are still stored."""
     parts = [corrected_cells.recorded(answer) for answer in only([line], entries.Answer)]
     tables = snapshots.released(line.task_key, released) if released else []
-    if released:
-        parts.append(corrected_cells.calculated(line.task_key, released))
-    row["changes"] = [vars(change) for part in parts for change in part or ()]
     row["tables"] = [vars(table) for table in tables or ()]
+    if released and released.table and tables:
+        review = request_files.read_table(line.task_key, snapshots.shown_table(released.table))
+        if review is None:
+            parts.append(None)
+        else:
+            parts.append(corrected_cells.list_calculated(review))
+            row["tables"][0]["sums"] = [vars(total) for total in _sum_release(review)]
+    row["changes"] = [vars(change) for part in parts for change in part or ()]
     return tables is not None and None not in parts
+
+
+def _sum_release(review: Review) -> Iterator[AuditSum]:
+    plan = plan_sums(review)
+    for column in plan.summed:
+        total = sum_column(column, review.released.values())
+        note = describe_skipped(total.skipped) or None
+        if note and not total.by_group:
+            yield AuditSum(column=column.name, note=note)
+        for group, amount in sorted(total.by_group.items()):
+            yield AuditSum(
+                column=column.name,
+                currency=group.currency or None,
+                group=dict(group.cells),
+                sum=f"{amount:f}",
+                note=note,
+            )
+    for name, reason in plan.withheld.items():
+        yield AuditSum(column=name, note=f"There is no sum, because {reason}.")

@@ -12,7 +12,8 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
-from airflow_handoff._store import file_contents
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log, file_contents
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.files import File, packed, unpacked
@@ -21,6 +22,7 @@ from airflow_handoff.hitl.state import ShownTable
 
 #: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
 _MAX_KEPT_CHARS = 256 * 1024 * 4 // 3
+_MAX_NAME_CHARS = 200
 
 
 def read(source: RequestRecord | TaskKey, file: File) -> bytes | None:
@@ -53,6 +55,10 @@ def keep_pushed(record: RequestRecord, sha256: str, pushed: Any) -> None:
         return
     if "is_table" not in pushed:  # The task pushes the first part, which has this key, after the others.
         return
+    if not pushed["is_table"] and "name" in pushed:
+        # Without this entry, a backup could not tell that it lacks the attachment of an unanswered request.
+        name = str(pushed["name"])[:_MAX_NAME_CHARS]
+        audit_log.append(entries.FilePart(sha256=sha256, name=name, part=-1, data=""), record, "handoff")
     data = file_contents.from_xcom(record, sha256) if "parts" in pushed else str(pushed.get("data"))
     if (pushed["is_table"] or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
         _copy_once(record, sha256, data)

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable
+from airflow_handoff._schema.entries import AboutRequest, Answer, Snapshot, StoredFile, StoredTable, load_json
 from airflow_handoff._store import dags
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl import callback
@@ -47,6 +47,8 @@ def of(
     snapshot.subject = shortened(shown["subject"], MAX_SUBJECT_CHARS)
     snapshot.body = shortened(shown["body"], MAX_BODY_CHARS)
     snapshot.values = _fitted(shown["values"])
+    if result is not None and result.attached:
+        snapshot.attached_values = stored_file(result.attached.file)
     if result is not None and result.value is None:
         snapshot.truncated = True
         return snapshot
@@ -203,7 +205,7 @@ def complete(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
 
 
 def _with_values(snapshot: Snapshot, content: bytes) -> Snapshot:
-    kept = json.loads(content)
+    kept = load_json(content)
     whole = snapshot.model_copy()
     whole.values = kept["values"]
     whole.types = kept["types"]
@@ -235,29 +237,31 @@ def files_in(snapshot: Snapshot | None, *, is_released: bool = True) -> list[Fil
 
 
 def released(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditTable] | None:
-    """Return every list of rows in a snapshot and its files, or ``None`` if a file is missing."""
-    whole = complete(source, snapshot)
-    if snapshot.file and whole is snapshot:
-        return None
+    """Return every list of rows in a snapshot, its table first, or ``None`` if a file is missing."""
+    tables = tables_in(snapshot) if snapshot.file is None else []
+    for file in filter(None, (snapshot.file, snapshot.attached_values)):
+        if (content := request_files.read(source, as_file(file))) is None:
+            return None
+        tables += tables_in(_with_values(snapshot, content))
     if snapshot.table is None:
-        return tables_in(whole)
+        return tables
     content = request_files.read(source, as_file(snapshot.table.released))
-    return None if content is None else [_as_table(snapshot.table, content), *tables_in(whole)]
+    return None if content is None else [_as_table(snapshot.table, content), *tables]
 
 
 def tables_of_file(snapshot: Snapshot, file: File, content: bytes) -> list[AuditTable]:
     """Return the lists of rows in one of a snapshot's files."""
     if snapshot.table and file in row_files(snapshot).values():
         return [_as_table(snapshot.table, content)]
-    return tables_in(_with_values(snapshot, content)) if snapshot.file == stored_file(file) else []
+    if stored_file(file) in (snapshot.file, snapshot.attached_values):
+        return tables_in(_with_values(snapshot, content))
+    return []
 
 
 def _as_table(table: StoredTable, content: bytes) -> AuditTable:
     columns = {name: type_of(one).schema.get("format") for name, one in json.loads(table.columns).items()}
     # Validation would copy every row.
-    return AuditTable.model_construct(
-        field=table.field or "result", columns=columns, rows=json.loads(content)
-    )
+    return AuditTable.model_construct(field=table.field or "result", columns=columns, rows=load_json(content))
 
 
 def tables_in(snapshot: Snapshot) -> list[AuditTable]:
