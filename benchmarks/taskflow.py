@@ -20,7 +20,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from scripts.environment import SEVERAL  # noqa: E402
+from scripts.environment import VERSIONS  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "taskflow.json"
 PARSE_LIMIT, TESTS_LIMIT = 1.05, 60.0
@@ -89,7 +89,7 @@ def main() -> int:
     options = parser.parse_args()
     found: dict[str, object] = {"parsing": {}, "tests": {}}
     good = True
-    for version in SEVERAL["all"]:
+    for version in VERSIONS:
         python = ROOT / f".venv-{version}" / "bin" / "python"
         ratio = parsing(python, options.rounds)
         seconds, start = thirty_tests(python)

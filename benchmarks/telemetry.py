@@ -25,7 +25,7 @@ from unittest import mock
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from scripts.environment import SEVERAL  # noqa: E402
+from scripts.environment import VERSIONS  # noqa: E402
 
 RESULT = ROOT / "benchmarks" / "results" / "telemetry.json"
 LIMIT = 1.02
@@ -110,7 +110,7 @@ def main() -> int:
         print(json.dumps(pairs(options.rounds)))
         return 0
     result = {}
-    for version in SEVERAL["all"]:
+    for version in VERSIONS:
         python = ROOT / f".venv-{version}" / "bin" / "python"
         kept = {k: v for k, v in os.environ.items() if not k.startswith(("AIRFLOW__", "OTEL_"))}
         command = [str(python), __file__, "--here", "--rounds", str(options.rounds)]

@@ -21,8 +21,9 @@ def kept(venv: Path, kind: str) -> Path:
 
     :param kind: Any other setting that affects the schema.
     """
-    stamp = venv / "handoff-stamp"
-    digest = hashlib.sha256(f"{stamp.read_text() if stamp.exists() else ''}\0{kind}".encode()).hexdigest()
+    # These names include the versions of Airflow and its providers, which determine the schema.
+    packages = sorted(path.name for path in venv.glob("lib/*/site-packages/apache_airflow*.dist-info"))
+    digest = hashlib.sha256(repr((packages, kind)).encode()).hexdigest()
     return KEPT / f"{venv.name.lstrip('.')}-{digest[:16]}"
 
 

@@ -24,17 +24,16 @@ from types import TracebackType
 from typing import Any
 
 import httpx
-from scripts.environment import SEVERAL
+from scripts.environment import NEWEST, VERSIONS
 
 from dev import dagfiles, fab, migrated
 from dev.processes import MARK, Component, end, free_port, undisturbed
 from dev.rest import RUN_FINISHED, TASK_MOVING, AirflowApi, Expected, StackError, TaskKey
 from dev.services import Postgres, Redis
 
+__all__ = ["NEWEST", "ROOT", "USERS", "VERSIONS", "Stack"]
+
 ROOT = Path(__file__).resolve().parents[1]
-#: All supported Airflow versions, the newest last.
-VERSIONS = tuple(SEVERAL["all"])
-NEWEST = VERSIONS[-1]
 USERS: Mapping[str, str] = {
     "admin": "admin",
     "alice": "user",
@@ -92,7 +91,7 @@ class Stack(AirflowApi):
         self.plugins_folder = plugins_folder
         self.dag_files = tuple(dag_files)
         self.path = path
-        self.suspended_state = "deferred" if version in ("3.1.0", "3.1", "3.2") else "awaiting_input"
+        self.suspended_state = "deferred" if version.startswith(("3.1", "3.2")) else "awaiting_input"
         self.auth_manager = auth_manager
         self._fab = auth_manager.partition(":")[0] == "fab"
         self.venv = ROOT / f".venv-{version}"

@@ -1,10 +1,10 @@
-"""Create ``.venv-<version>`` with one Airflow version, Handoff and the test tools.
+"""Create ``.venv-<name>`` with one Airflow version, Handoff and the test tools.
 
-    python scripts/environment.py 3.4          # or several versions, or `all`
-    python scripts/environment.py fab          # the same versions with the FAB auth manager, for system tests
-    python scripts/environment.py --compile    # regenerate constraints/airflow-*.txt
+    python scripts/environment.py 3.4              # or several names, `all` or `fab`
+    python scripts/environment.py 3.4 --only demo  # only what `make demo` needs
+    python scripts/environment.py --compile        # regenerate constraints/airflow-*.txt
 
-It requires only Python with pip and network access, and installs uv in ``.tools``.
+It requires only Python with pip and network access.
 """
 
 from __future__ import annotations
@@ -14,87 +14,129 @@ import fcntl
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
-TOOLS = ROOT / ".tools"
-UV_VERSION = "0.13.9"
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from scripts.airflow_releases import RELEASE_DAYS, get_resolver_options, resolve_airflow
+from scripts.installer import ROOT, TOOLS, InstallError, find_python, run_uv
 
-#: The Airflow pins, oldest first. The constraint files pin all other packages.
-PINS = {
-    # Airflow 3.1 cannot load a Fernet key with later cryptography versions. It also tests pandas 2.
-    "3.1": ["apache-airflow==3.1.8", "cryptography<51", "pandas<3"],
-    # Airflow 3.2.2's API server and Dag processor fail to start with later FastAPI versions.
-    "3.2": ["apache-airflow==3.2.2", "fastapi<0.137"],
-    "3.3": ["apache-airflow==3.3.2"],
-    "3.4": ["apache-airflow-core==3.4.0", "apache-airflow-task-sdk==1.4.0"],
+CURRENT_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+
+
+@dataclass(frozen=True)
+class Environment:
+    """The definition of a virtual environment.
+
+    :param airflow: The Airflow release.
+    :param expected: The major or minor versions that this environment is meant to cover, by package.
+    :param groups: Dependency groups of ``pyproject.toml``.
+    :param python: The Python version. By default, that of this process.
+    :param packages: Further requirements of the Airflow installation.
+    :param is_release_day: Whether Airflow has the packages of its release day instead of today's.
+    """
+
+    airflow: str
+    expected: Mapping[str, str]
+    groups: Sequence[str] = ("test",)
+    python: str | None = None
+    packages: Sequence[str] = ()
+    is_release_day: bool = True
+
+    @property
+    def requirements(self) -> list[str]:
+        """What is installed besides Handoff and the groups."""
+        return [f"apache-airflow-core=={self.airflow}", *self.packages]
+
+    def add_fab(self, version: str, *groups: str) -> Environment:
+        """Return a variant with the FAB auth manager, whose pins conflict with some test tools."""
+        expected = {**self.expected, "apache-airflow-providers-fab": version}
+        return replace(self, expected=expected, groups=("fab", *groups))
+
+
+ENVIRONMENTS = {
+    "3.1": Environment("3.1.3", {"sqlalchemy": "1.4", "pandas": "2.1"}, python="3.10"),
+    "3.2": Environment("3.2.2", {"sqlalchemy": "2.0"}),
+    "3.3": Environment("3.3.2", {"sqlalchemy": "2.0"}, groups=("test", "git")),
+    "3.4": Environment(
+        "3.4.0",
+        {"sqlalchemy": "2.1", "pandas": "3"},
+        groups=("test", "lint", "docs", "node", "git", "ai", "coverage", "tables", "browser"),
+        is_release_day=False,
+    ),
 }
-NEWEST = list(PINS)[-1]
-#: The minor versions of Python 3 that each Airflow version and the pinned standard provider support.
-PYTHONS = {"3.1": range(11, 14), "3.2": range(11, 15), "3.3": range(11, 15), "3.4": range(11, 15)}
-#: The ``apache-airflow`` metapackage, which is omitted if the index does not have this version.
-METAPACKAGE = {"3.4": "apache-airflow==3.4.0"}
-EXTRAS = ["airflow", "client", "server"]
-#: Only the newest environment checks style and builds the documentation.
-GROUPS = {"3.1": ["test"], "3.2": ["test"], "3.3": ["test", "git"]}
-GROUPS[NEWEST] = ["test", "lint", "docs", "node", "git", "ai", "coverage", "tables"]
-#: Groups of environments. FAB needs separate ones because its pins conflict with the test tools.
-SEVERAL = {"all": list(PINS), "fab": [f"{version}-fab" for version in PINS]}
-for _version in SEVERAL["all"]:
-    _name = f"{_version}-fab"
-    PINS[_name], PYTHONS[_name], GROUPS[_name] = PINS[_version], PYTHONS[_version], ["fab"]
-#: The oldest supported release, which lacks some APIs of later 3.1 releases.
-PINS["3.1.0"], PYTHONS["3.1.0"], GROUPS["3.1.0"] = ["apache-airflow==3.1.0"], PYTHONS["3.1"], ["test"]
-# It has no upper bounds for these dependencies, so use the same versions as Airflow 3.1.8.
-PINS["3.1.0"] += ["fastapi<0.118", "cadwyn<6", "aiosqlite<0.22", "universal-pathlib<0.3", "httpx<0.29"]
-PINS["3.1.0"] += ["structlog<25.5", "pyjwt<2.11", "cryptography<51"]  # It fails with later versions.
-PINS["3.1.0"] += ["pandas<3"]
-SEVERAL["minimum"] = ["3.1.0"]
-GROUPS[f"{NEWEST}-fab"].append("sso")
-#: KubernetesExecutor and EdgeExecutor have their own environment, because they slow down Airflow's start.
-_name = f"{NEWEST}-executors"
-PINS[_name] = [
-    *PINS[NEWEST],
-    "apache-airflow-providers-cncf-kubernetes>=12",
-    "apache-airflow-providers-edge3>=5",
-]
-PYTHONS[_name], GROUPS[_name], SEVERAL["executors"] = PYTHONS[NEWEST], ["test"], [_name]
-#: The packages of Amazon MWAA's image for Airflow 3.3.1, for dev/managed.py.
-PINS["3.3.1-fab"] = [
-    "apache-airflow==3.3.1",
-    "apache-airflow-providers-fab==3.8.0",
-    "apache-airflow-providers-celery==3.23.1",
-    "celery[redis]==5.6.3",
-    "fastapi==0.136.3",
-    "gunicorn==26.0.0",
-]
-PYTHONS["3.3.1-fab"] = PYTHONS["3.3"]
-GROUPS["3.3.1-fab"] = ["fab"]
-SEVERAL["managed"] = ["3.3.1-fab"]
+VERSIONS = tuple(ENVIRONMENTS)
+OLDEST = VERSIONS[0]
+NEWEST = VERSIONS[-1]
+ENVIRONMENTS |= {
+    "3.1-fab": ENVIRONMENTS["3.1"].add_fab("3.0"),
+    "3.2-fab": ENVIRONMENTS["3.2"].add_fab("3"),
+    "3.3-fab": ENVIRONMENTS["3.3"].add_fab("3"),
+    "3.4-fab": ENVIRONMENTS["3.4"].add_fab("3.12", "sso", "browser"),
+    # The oldest supported release, which lacks some APIs of later 3.1 releases.
+    "3.1.0": replace(ENVIRONMENTS["3.1"], airflow="3.1.0"),
+    # The release on which the upgrade fixtures for Airflow 3.1 were recorded.
+    "3.1.8": Environment("3.1.8", {"sqlalchemy": "2.0"}, python="3.10"),
+    # These executors have their own environment, because they slow down Airflow's start.
+    "3.4-executors": replace(
+        ENVIRONMENTS["3.4"],
+        groups=("test",),
+        packages=("apache-airflow-providers-cncf-kubernetes>=12", "apache-airflow-providers-edge3>=5"),
+    ),
+    # The packages of Amazon MWAA's image, for dev/managed.py.
+    "3.3.1-fab": Environment(
+        "3.3.1",
+        {"sqlalchemy": "2.0"},
+        packages=(
+            "apache-airflow-providers-fab==3.8.0",
+            "apache-airflow-providers-celery==3.23.1",
+            "celery[redis]==5.6.3",
+            "fastapi==0.136.3",
+            "gunicorn==26.0.0",
+        ),
+    ).add_fab("3.8"),
+}
+ALIASES = {
+    "all": VERSIONS,
+    "fab": tuple(f"{version}-fab" for version in VERSIONS),
+    "minimum": ("3.1.0",),
+    "executors": ("3.4-executors",),
+    "managed": ("3.3.1-fab",),
+}
+EXTRAS = ("airflow", "client", "server")
+#: The dependency groups of ``make demo`` and ``make test``.
+PARTS = {"demo": ("node",), "test": ("node", "test")}
 
 
 def main() -> int:
     """Create the environments given on the command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument(
-        "versions", nargs="*", default=[NEWEST], help="3.1, 3.4, 3.4-fab, all, fab or executors"
-    )
+    parser.add_argument("names", nargs="*", help=", ".join([*ENVIRONMENTS, *ALIASES]))
+    parser.add_argument("--only", choices=PARTS, help="install only what this Make target needs")
     parser.add_argument("--compile", action="store_true", help="regenerate the constraint files")
+    parser.add_argument("--keep-pins", action="store_true", help="with --compile, upgrade only if necessary")
     options = parser.parse_args()
-    named = list(SEVERAL) if options.compile else options.versions
-    versions = [version for name in named for version in SEVERAL.get(name, [name])]
-    if unknown := [version for version in versions if version not in PINS]:
-        parser.error(f"unknown Airflow version {', '.join(unknown)}; choose from {', '.join(PINS)}")
-    with alone():
-        for version in versions:
-            (compile_constraints if options.compile else make)(version)
+    names = [name for alias in options.names for name in ALIASES.get(alias, [alias])]
+    if unknown := [name for name in names if name not in ENVIRONMENTS]:
+        parser.error(f"unknown environment {', '.join(unknown)}; choose from {', '.join(ENVIRONMENTS)}")
+    try:
+        with lock_environments():
+            if options.compile:
+                for name in names or ENVIRONMENTS:
+                    compile_constraints(name, upgrade=not options.keep_pins)
+            else:
+                for name in names or [NEWEST]:
+                    create_environment(name, options.only)
+    except InstallError as error:
+        print(error, file=sys.stderr)
+        return 1
     return 0
 
 
 @contextmanager
-def alone() -> Iterator[None]:
+def lock_environments() -> Iterator[None]:
     """Hold a lock so that concurrent ``make`` commands do not modify the same environment."""
     TOOLS.mkdir(exist_ok=True)
     with (TOOLS / "lock").open("w") as lock:
@@ -106,108 +148,82 @@ def alone() -> Iterator[None]:
         yield
 
 
-def compile_constraints(version: str) -> None:
-    """Resolve the constraints of an environment for all supported Python versions."""
-    extras = [part for extra in EXTRAS for part in ("--extra", extra)]
-    run(
-        *("pip", "compile", "pyproject.toml", "-", *extras, *groups(version), "--universal", "--upgrade"),
-        *without_missing(version),
-        *("--python-version", "3.11", "--no-annotate", "--custom-compile-command", "make constraints"),
-        *("--output-file", constraints(version).relative_to(ROOT)),
-        typed="\n".join(PINS[version]),
+def compile_constraints(name: str, *, upgrade: bool) -> None:
+    """Resolve Airflow first, and then Handoff and the test tools under its pins, as a user would."""
+    environment = ENVIRONMENTS[name]
+    python = environment.python or "3.11"
+    options = [f"--extra={extra}" for extra in EXTRAS] + [f"--group={group}" for group in environment.groups]
+    if upgrade:
+        options.append("--upgrade")
+    if environment.is_release_day:
+        day = RELEASE_DAYS[environment.airflow]
+        pins = TOOLS / "release-day.txt"
+        pins.write_text(resolve_airflow(environment.airflow, python, day, environment.packages))
+        options.append(f"--constraint={pins.relative_to(ROOT)}")
+    run_uv(
+        *("pip", "compile", "pyproject.toml", "-", *options, *get_resolver_options(environment.airflow)),
+        *("--universal", "--python-version", python, "--output-file", get_constraints_path(name)),
+        *("--no-annotate", "--custom-compile-command", "make constraints"),
+        stdin="\n".join(environment.requirements),
     )
-    print(f"wrote {constraints(version).relative_to(ROOT)}")
+    print(f"Wrote {get_constraints_path(name)}", flush=True)
 
 
-def make(version: str) -> None:
-    """Create or update an environment."""
-    venv = ROOT / f".venv-{version}"
-    if not (venv / "bin" / "python").exists():
-        print(f"Creating {venv.name} with {PINS[version][0]}", flush=True)
-        run("venv", "--seed", "--clear", "--python", interpreter(version), venv)
-    run(
-        *("pip", "install", "--compile-bytecode", "--python", venv, "--constraint", constraints(version)),
-        *("--editable", f".[{','.join(EXTRAS)}]", *groups(version), *PINS[version]),
-        *without_missing(version),
+def create_environment(name: str, part: str | None) -> None:
+    """Create or update an environment, or only one of its :data:`PARTS`."""
+    environment = ENVIRONMENTS[name]
+    venv = ROOT / f".venv-{name}"
+    python = environment.python or CURRENT_PYTHON
+    print(f"Installing Airflow {environment.airflow} on Python {python} in {venv.name}", flush=True)
+    if read_python_version(venv) != python:
+        run_uv("venv", "--seed", "--clear", "--python", find_python(python), venv)
+    groups = PARTS[part] if part else environment.groups
+    run_uv(
+        *("pip", "install", "--python", venv, "--constraint", get_constraints_path(name)),
+        *("--editable", f".[{','.join(EXTRAS)}]", *(f"--group={group}" for group in groups)),
+        *environment.requirements,
+        *get_resolver_options(environment.airflow),
     )
-    # Precompile, because with PYTHONDONTWRITEBYTECODE every process would compile the package again.
-    subprocess.run([venv / "bin" / "python", "-m", "compileall", "-q", "provider"], cwd=ROOT, check=True)
-    (venv / "ready").touch()
-    usual = ROOT / ".venv"
-    if version == NEWEST and (usual.is_symlink() or not usual.exists()):
-        usual.unlink(missing_ok=True)
-        usual.symlink_to(venv.name)
+    if os.environ.get("PYTHONDONTWRITEBYTECODE"):
+        # Every process would compile Airflow again. Some packages contain files that do not compile.
+        command = [venv / "bin" / "python", "-m", "compileall", "-qq", "provider", venv / "lib"]
+        subprocess.run(command, cwd=ROOT, check=False)
+    if part != "demo":
+        check_versions(venv, {"apache-airflow-core": environment.airflow, **environment.expected})
+    (venv / (f"ready-{part}" if part else "ready")).touch()
+    default = ROOT / ".venv"
+    if name == NEWEST and not default.resolve().exists():
+        default.unlink(missing_ok=True)
+        default.symlink_to(venv.name)
 
 
-def interpreter(version: str) -> str:
-    """Return ``$PYTHON`` if the Airflow version supports it, or else a range for uv to choose from."""
-    minors = PYTHONS[version]
-    supported = f">=3.{minors.start},<3.{minors.stop}"
-    requested = os.environ.get("PYTHON")
-    if not requested:
-        return supported
-    minor = int(subprocess.check_output([requested, "-c", "import sys; print(sys.version_info.minor)"]))
-    if minor in minors:
-        return requested
-    print(f"Airflow {version} cannot be tested on Python 3.{minor}; using Python {supported}.", flush=True)
-    return supported
+def check_versions(venv: Path, expected: Mapping[str, str]) -> None:
+    """Raise :class:`InstallError` unless each package has the expected version, or one that extends it."""
+    installed = read_package_versions(venv)
+    for package, version in expected.items():
+        actual = installed.get(package, "none")
+        if not f"{actual}.".startswith(f"{version}."):
+            raise InstallError(f"Expected {package} {version} in {venv.name}, got {actual}.")
 
 
-def without_missing(version: str) -> list[str | Path]:
-    """Return uv options that omit ``apache-airflow`` if the index does not have the required version."""
-    wanted = METAPACKAGE.get(version.partition("-")[0])
-    if wanted is None or ask_uv("pip", "compile", "-", "--no-deps", typed=wanted).returncode == 0:
-        return []
-    nowhere = TOOLS / "without-apache-airflow.txt"
-    # Use an impossible Python marker. With an impossible platform, uv would resolve to Airflow 1.
-    nowhere.write_text("apache-airflow; python_full_version < '3'\n")
-    return ["--override", nowhere]
+def read_package_versions(venv: Path) -> dict[str, str]:
+    """Return the version of each installed package."""
+    lines = run_uv("pip", "list", "--python", venv, "--format", "freeze").splitlines()
+    return dict(line.split("==") for line in lines)
 
 
-def groups(version: str) -> list[str]:
-    """Return the options that name the version's dependency groups."""
-    return [part for group in GROUPS[version] for part in ("--group", group)]
+def read_python_version(venv: Path) -> str | None:
+    """Return the minor version of an environment's interpreter, or ``None`` if it has none."""
+    python = venv / "bin" / "python"
+    if not python.exists():
+        return None
+    program = "import sysconfig; print(sysconfig.get_python_version())"
+    return subprocess.check_output([python, "-c", program], text=True).strip()
 
 
-def constraints(version: str) -> Path:
-    """Return the constraint file of the version."""
-    return ROOT / "constraints" / f"airflow-{version}.txt"
-
-
-def run(*arguments: str | Path, typed: str = "") -> None:
-    """Run uv in the project root, and exit if it fails."""
-    done = ask_uv(*arguments, typed=typed)
-    if done.returncode != 0:
-        sys.exit(f"{done.stderr}`uv {' '.join(map(str, arguments))}` exited {done.returncode}")
-
-
-def ask_uv(*arguments: str | Path, typed: str = "") -> subprocess.CompletedProcess[str]:
-    """Run uv in the project's root.
-
-    Prefer the distribution's Python, because locally compiled interpreters are often unoptimized and run the
-    tests about 10% slower.
-    """
-    path = f"/usr/bin{os.pathsep}{os.environ['PATH']}"
-    environment = {**os.environ, "PATH": path, "UV_PYTHON_PREFERENCE": "system"}
-    environment.pop("VIRTUAL_ENV", None)
-    command = [str(part) for part in (uv(), "--quiet", *arguments)]
-    return subprocess.run(
-        command, cwd=ROOT, env=environment, input=typed, text=True, check=False, capture_output=True
-    )
-
-
-def uv() -> Path:
-    """Return the path of uv, installing it in ``.tools`` if necessary."""
-    home = TOOLS / f"uv-{UV_VERSION}"
-    program = home / "bin" / "uv"
-    if not program.exists():
-        print("Installing uv", flush=True)
-        # Use --target, because Debian's Python might not include the venv module.
-        pip = [sys.executable, "-m", "pip", "install", "--quiet", "--upgrade", "--target", str(home)]
-        subprocess.run(
-            [*pip, f"uv=={UV_VERSION}"], check=True, env={**os.environ, "PIP_ROOT_USER_ACTION": "ignore"}
-        )
-    return program
+def get_constraints_path(name: str) -> Path:
+    """Return the constraint file of an environment, relative to the project root."""
+    return Path("constraints", f"airflow-{name}.txt")
 
 
 if __name__ == "__main__":

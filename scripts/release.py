@@ -22,11 +22,13 @@ import zipfile
 from datetime import datetime, timezone
 from pathlib import Path
 
-import environment
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from scripts import environment
+from scripts.airflow_releases import get_resolver_options
+from scripts.installer import ROOT, find_python, find_uv, run_uv
 
 from airflow_handoff._scaffold.starter import write_starter
 
-ROOT = environment.ROOT
 DIST = ROOT / "dist"
 #: The module path of the Go SDK when it is copied into a project.
 GO_NAME = "airflowhandoff"
@@ -54,7 +56,7 @@ def build() -> list[Path]:
     """Build the packages, and return the paths of the Python distributions."""
     shutil.rmtree(DIST, ignore_errors=True)
     for folder in (ROOT, ROOT / "sdks" / "python"):
-        run(environment.uv(), "build", "--quiet", "--out-dir", DIST, folder)
+        run(find_uv(), "build", "--quiet", "--out-dir", DIST, folder)
     crate = Path(tempfile.mkdtemp(prefix="handoff-crate-"))
     run("cargo", "package", "--quiet", folder=ROOT / "sdks" / "rust", CARGO_TARGET_DIR=str(crate))
     for packed in (crate / "package").glob("*.crate"):
@@ -88,7 +90,7 @@ def build_go(module: str, target: Path) -> str:
 
 def check(built: list[Path]) -> None:
     """Check the distributions with twine and check-wheel-contents."""
-    tool = (environment.uv(), "tool", "run", "--quiet")
+    tool = (find_uv(), "tool", "run", "--quiet")
     run(*tool, "twine", "check", "--strict", *built)
     # W009 is for the second top-level module, which Airflow imports. test_wheel.py checks the exact list.
     run(*tool, "check-wheel-contents", "--ignore=W009", *(path for path in built if path.suffix == ".whl"))
@@ -98,14 +100,13 @@ def try_out(package: Path, version: str) -> None:
     """Install a package and Airflow in a new environment, and run the example Dags."""
     with tempfile.TemporaryDirectory(prefix="handoff-release-") as name:
         home = Path(name)
-        environment.run("venv", "--python", environment.interpreter(version), home / "env")
-        environment.run(
-            *("pip", "install", "--python", home / "env", "--constraint", environment.constraints(version)),
-            *(
-                f"{package}[airflow,testing]",
-                *environment.PINS[version],
-                *environment.without_missing(version),
-            ),
+        target = environment.ENVIRONMENTS[version]
+        run_uv("venv", "--python", find_python(target.python or environment.CURRENT_PYTHON), home / "env")
+        run_uv(
+            *("pip", "install", "--python", home / "env", f"{package}[airflow,testing]"),
+            *("--constraint", environment.get_constraints_path(version)),
+            *target.requirements,
+            *get_resolver_options(target.airflow),
         )
         shutil.copytree(ROOT / "example_dags", home / "dags")
         (home / "answers.yaml").write_text("- {task: manager_approval, choose: Approve}\n")
@@ -124,9 +125,9 @@ def try_sdks(go_module: str, go_tree: Path) -> None:
             values = ("--task", "numbers.double", "--xcom", "values=[1, 2, 3]")
             run(handoff, "run", *values, "--", *program, folder=folder)
 
-        environment.run("venv", "--python", environment.interpreter(environment.NEWEST), home / "env")
+        run_uv("venv", "--python", sys.executable, home / "env")
         (wheel,) = DIST.glob("airflow_handoff_sdk-*.whl")
-        environment.run("pip", "install", "--python", home / "env", wheel)
+        run_uv("pip", "install", "--python", home / "env", wheel)
         write_starter("python", home / "python" / "numbers")
         python = (home / "env" / "bin" / "python", "-m", "airflow_handoff_sdk.run", "tasks.py")
         double(home / "python" / "numbers", *python)
@@ -172,7 +173,7 @@ def main() -> int:
         report("testing the starter project of each SDK")
         try_sdks(go_module or GO_EXAMPLE, go_tree)
     provider_files = [path for path in built if path.name.startswith("airflow_provider_handoff")]
-    for version in (next(iter(environment.PINS)), environment.NEWEST):
+    for version in (environment.OLDEST, environment.NEWEST):
         for package in provider_files:
             report(f"testing {package.name} with Airflow {version}")
             try_out(package, version)

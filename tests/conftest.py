@@ -1,4 +1,4 @@
-"""What holds for every test."""
+"""Settings and hooks for all tests."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ import tempfile
 
 import pytest
 
+from tests.tools import require_tools
+
 # No test sees the caller's Airflow, and no two processes fill one home.
 for _name in [name for name in os.environ if name.startswith("AIRFLOW_")]:
     del os.environ[_name]
@@ -14,8 +16,14 @@ _HOME = tempfile.TemporaryDirectory(prefix="handoff-airflow-")
 os.environ["AIRFLOW_HOME"] = _HOME.name
 
 
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Apply the marker ``needs``."""
+    for mark in item.iter_markers("needs"):
+        require_tools(*mark.args)
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    """Say how the same order is had again."""
+    """Print the seed that reproduces this order."""
     seed = getattr(config.option, "randomly_seed", None)
     if config.pluginmanager.hasplugin("randomly") and seed is not None:
         terminalreporter.line(f"in random order: repeat it with -p randomly --randomly-seed={seed}")

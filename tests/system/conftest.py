@@ -167,15 +167,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items.sort(key=place)
 
 
-def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Skip a test whose optional tool is missing; in CI that is a failure."""
-    for mark in item.iter_markers("needs"):
-        missing = [tool for tool in mark.args if not has_tool(tool)]
-        if missing:
-            reason = f"missing: {', '.join(missing)} (scripts/install-tools.sh installs them)"
-            (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(reason)
-
-
 @dataclass
 class Run:
     """A Dag run with the stack's methods bound to it: ``run.answer("ask", "Approve")``."""

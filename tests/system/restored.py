@@ -15,8 +15,10 @@ from typing import Any
 
 import httpx
 import sqlalchemy
+from dev import migrated
 from dev.services import Postgres
 from dev.stack import ROOT, Stack
+from scripts.environment import ENVIRONMENTS
 
 FIXTURES = ROOT / "tests" / "upgrade_fixtures"
 
@@ -32,20 +34,35 @@ def database(name: str, folder: Path) -> Iterator[str]:
     """
     recorded = json.loads((FIXTURES / f"{name}.json").read_text())
     with ExitStack() as services:
+        venv = ROOT / f".venv-{find_environment(name)}"
+        template = migrated.kept(venv, f"{recorded['database']} fixture")
         if recorded["database"] == "sqlite":
             url = f"sqlite:///{folder / 'airflow.db'}?timeout=120"
+            migrated.sqlite(folder / "airflow.db", template, lambda: migrate(venv, url, folder))
         else:
-            url = services.enter_context(Postgres()).create("airflow")
-        version = recorded["airflow"].rpartition(".")[0]
-        environment = {
-            **{key: value for key, value in os.environ.items() if not key.startswith("AIRFLOW")},
-            "AIRFLOW_HOME": str(folder),
-            "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": url,
-        }
-        migrate = [str(ROOT / f".venv-{version}" / "bin" / "airflow"), "db", "migrate"]
-        subprocess.run(migrate, env=environment, check=True, capture_output=True)
+            server = services.enter_context(Postgres())
+            url = server.create("airflow")
+            migrated.postgresql(server, "airflow", template, lambda: migrate(venv, url, folder))
         load(recorded, url)
         yield url
+
+
+def find_environment(fixture: str) -> str:
+    """Return the name of the environment with the Airflow release on which a fixture was recorded."""
+    release = json.loads((FIXTURES / f"{fixture}.json").read_text())["airflow"]
+    return next(name for name, environment in ENVIRONMENTS.items() if environment.airflow == release)
+
+
+def migrate(venv: Path, url: str, home: Path) -> None:
+    """Create Airflow's tables."""
+    environment = {
+        **{key: value for key, value in os.environ.items() if not key.startswith("AIRFLOW")},
+        "AIRFLOW_HOME": str(home),
+        "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": url,
+    }
+    subprocess.run(
+        [venv / "bin" / "airflow", "db", "migrate"], env=environment, check=True, capture_output=True
+    )
 
 
 def load(recorded: dict[str, Any], url: str) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import click
 import pytest
-import tomllib
+import tomli
 import yaml
 
 from airflow_handoff.cli import COMMANDS, handoff
@@ -29,7 +29,7 @@ GUIDES = sorted(ROOT.glob("sdks/*/README.md"))
 READERS = {
     "json": json.loads,
     "yaml": lambda text: list(yaml.safe_load_all(text)),
-    "toml": tomllib.loads,
+    "toml": tomli.loads,
     "ini": configparser.ConfigParser().read_string,
 }
 FENCE = re.compile(r"^```([\w-]+)[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
@@ -88,7 +88,7 @@ def test_the_commands_that_the_pages_show_exist(command):
         context = click.Context(handoff)
         assert sub is None or handoff.get_command(context, sub) is not None, f"no such command: {command}"
     else:
-        extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
+        extras = tomli.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
         for named in re.findall(r"(?:handoff|\.)\[(.*?)\]", command):
             assert set(named.split(",")) <= set(extras)
 

@@ -12,7 +12,7 @@ from email.parser import Parser
 from pathlib import Path
 
 import pytest
-import tomllib
+import tomli
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "provider" / "airflow_handoff"
@@ -35,7 +35,7 @@ def wheel(tmp_path_factory) -> zipfile.ZipFile:
 
 def brought_in() -> tuple[str, ...]:
     """Return the places in the wheel whose files come from elsewhere in the tree."""
-    settings = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    settings = tomli.loads((ROOT / "pyproject.toml").read_text())
     return tuple(settings["tool"]["hatch"]["build"]["targets"]["wheel"].get("force-include", {}).values())
 
 

@@ -53,9 +53,7 @@ def without_handoff(venv: Path, folder: Path) -> Path:
             (linked / entry.name).symlink_to(entry)
     (copy / "bin").mkdir()
     (copy / "bin" / "python").symlink_to((venv / "bin" / "python").resolve())
-    for name in ("pyvenv.cfg", "handoff-stamp"):
-        if (venv / name).exists():
-            shutil.copy(venv / name, copy)
+    shutil.copy(venv / "pyvenv.cfg", copy)
     command = copy / "bin" / "airflow"
     command.write_text(
         f"#!{copy}/bin/python\nfrom airflow.__main__ import main\nif __name__ == '__main__':\n    main()\n"
