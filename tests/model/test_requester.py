@@ -12,6 +12,8 @@ from airflow.sdk import DAG, Asset
 from airflow.utils.session import create_session
 from sqlalchemy import select, update
 
+from airflow_handoff._store import requesters
+from airflow_handoff._store.sql import fetch
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 DAY = "2026-01-01T00:00:00Z"
@@ -99,3 +101,20 @@ def test_backfill_self_approval(airflow, scheduled, options):
         assert approve(airflow, "admin", dag_id) == 200
     else:
         assert [approve(airflow, user, dag_id) for user in ("admin", "ada")] == [403, 200]
+
+
+@pytest.mark.parametrize(("end", "usernames"), [("commit", ["ada"]), ("rollback", [])])
+def test_only_airflow_ends_its_savepoint(airflow, end, usernames):
+    """A backfill creates each run in a savepoint."""
+    dag_id = deploy(airflow)
+
+    def has_requests(*_):
+        return bool(fetch(select(DagRun.id).filter_by(dag_id=dag_id)))
+
+    with requesters.recording(lambda: {"username": "ada"}, has_requests), create_session(False) as session:
+        savepoint = session.begin_nested()
+        session.add(DagRun(dag_id=dag_id, run_id="R", run_type="manual"))
+        session.flush()
+        assert session.connection().in_nested_transaction()
+        getattr(savepoint, end)()
+    assert recorded(dag_id) == usernames

@@ -115,7 +115,7 @@ def read_all_tasks() -> list[Any]:
 def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
     """Return whether any instance of a task in a Dag run matches. This does not need the HITL models."""
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
-    with reading() as session, borrowing(session.connection()):
+    with reading() as session, borrowing(session):
         return any(map(matches, session.scalars(query).unique()))
 
 
@@ -124,7 +124,7 @@ def first_of_instances(
 ) -> str | None:
     """Return the first text that *read* gives for the task instances of a run that are in these states."""
     query = select(TI).where(equals(TI.dag_id, dag_id), equals(TI.run_id, run_id), TI.state.in_(states))
-    with reading() as session, borrowing(session.connection()):
+    with reading() as session, borrowing(session):
         return next(filter(None, map(read, session.scalars(query).unique())), None)
 
 

@@ -47,9 +47,8 @@ def recording(
     :param account: Returns the caller's account.
     :param applies: Returns whether to do so for a Dag ID and version ID. ``None`` is the latest version.
     """
-    for model, listener in ((DagRun, _on_new_run), (BackfillDagRun, _on_backfilled_run)):
-        if not event.contains(model, "after_insert", listener):
-            event.listen(model, "after_insert", listener)
+    if not event.contains(Session, "after_flush", _on_flush):
+        event.listen(Session, "after_flush", _on_flush)
     token = _RECORDING.set(_Recording(account, applies))
     try:
         yield
@@ -57,51 +56,52 @@ def recording(
         _RECORDING.reset(token)
 
 
-def _on_new_run(_mapper: Any, connection: Any, run: Any) -> None:
-    if (current := _RECORDING.get()) is not None:
-        current.inserted.add(run.id)
-        if _applies(current, run, connection):
-            _append(connection, run, run.triggering_user_name, current.account())
-
-
-def _on_backfilled_run(_mapper: Any, connection: Any, link: Any) -> None:
-    """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
+def _on_flush(session: Session, _context: Any) -> None:
+    """Add entries to Airflow's session, which writes them in its next flush or discards them with the run."""
     current = _RECORDING.get()
-    if current is None or link.dag_run_id is None or link.dag_run_id in current.inserted:
+    if current is None:
         return
+    runs = [row for row in session.new if isinstance(row, DagRun)]
+    links = [row for row in session.new if isinstance(row, BackfillDagRun)]
+    with borrowing(session):
+        for run in runs:
+            current.inserted.add(run.id)
+            if _needs_requester(current, run):
+                session.add(_build_entry(run, current.account()))
+        for link in links:
+            if link.dag_run_id is not None and link.dag_run_id not in current.inserted:
+                _record_reprocessed_run(session, current, link.dag_run_id)
+
+
+def _record_reprocessed_run(session: Session, current: _Recording, dag_run_id: int) -> None:
+    """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
     query = select(
         *(DagRun.dag_id, DagRun.run_id, DagRun.created_dag_version_id, DagRun.conf),
         *(Backfill.dag_run_conf, Backfill.triggering_user_name),
     ).join_from(DagRun, Backfill, DagRun.backfill_id == Backfill.id)
-    run = connection.execute(query.where(DagRun.id == link.dag_run_id)).one()
+    connection = session.connection()
+    run = connection.execute(query.where(DagRun.id == dag_run_id)).one()
     # A backfill without a configuration keeps the run's, and so does any backfill on Airflow 3.1.
-    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _applies(current, run, connection):
+    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _needs_requester(current, run):
         name = run.triggering_user_name
-        connection.execute(
-            update(DagRun).where(DagRun.id == link.dag_run_id).values(triggering_user_name=name)
-        )
-        _append(connection, run, name, current.account())
+        connection.execute(update(DagRun).where(DagRun.id == dag_run_id).values(triggering_user_name=name))
+        session.add(_build_entry(run, current.account()))
 
 
-def _applies(current: _Recording, run: Any, connection: Any) -> bool:
+def _needs_requester(current: _Recording, run: Any) -> bool:
     version = run.created_dag_version_id and str(run.created_dag_version_id)
-    with borrowing(connection):
-        return current.applies(run.dag_id, None) or current.applies(run.dag_id, version)
+    return current.applies(run.dag_id, None) or current.applies(run.dag_id, version)
 
 
-def _append(connection: Any, run: Any, name: str | None, account: Mapping[str, str]) -> None:
-    # The caller's session is flushing. Unlike a plain INSERT, the ORM lets Airflow add the Dag's team.
-    with Session(bind=connection) as session, session.begin():
-        session.add(
-            Log(
-                event=Event.RUN_TRIGGERED,
-                dag_id=run.dag_id,
-                run_id=run.run_id,
-                owner=account["username"],
-                owner_display_name=name,
-                extra=audit_log.encode(entries.RunTriggered(account=dict(account))),
-            )
-        )
+def _build_entry(run: Any, account: Mapping[str, str]) -> Log:
+    return Log(
+        event=Event.RUN_TRIGGERED,
+        dag_id=run.dag_id,
+        run_id=run.run_id,
+        owner=account["username"],
+        owner_display_name=run.triggering_user_name,
+        extra=audit_log.encode(entries.RunTriggered(account=dict(account))),
+    )
 
 
 def recorded(record: RequestRecord) -> Mapping[str, str] | None:

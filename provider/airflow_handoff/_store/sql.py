@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 import zlib
 from collections.abc import Collection, Iterator
 from contextvars import ContextVar
@@ -14,7 +15,7 @@ from pydantic_core import from_json
 
 #: The size of text columns such as ``log.extra`` on MySQL.
 MYSQL_MAX_BYTES = 65_535
-_BORROWED: ContextVar[Any] = ContextVar("airflow_handoff_connection", default=None)
+_BORROWED: ContextVar[Any] = ContextVar("airflow_handoff_session", default=None)
 _KEYS = (
     *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
     *("type", "title", "format", "const", "items", "properties", "required", "comment"),
@@ -36,12 +37,13 @@ def dialect() -> str:
 
 
 @contextlib.contextmanager
-def borrowing(connection: Any) -> Iterator[None]:
-    """Make the reads in this context use the connection of a transaction that is open.
+def borrowing(session: Any) -> Iterator[None]:
+    """Make the reads in this context use an open session, without flushing or ending its transaction.
 
-    Concurrent requests that each hold one connection and wait for a second would exhaust the pool.
+    Concurrent requests that each hold one connection and wait for a second would exhaust the pool. A second
+    session on the same connection is no alternative: on SQLAlchemy 1.4, it ends the first one's savepoint.
     """
-    token = _BORROWED.set(connection)
+    token = _BORROWED.set(session)
     try:
         yield
     finally:
@@ -49,17 +51,15 @@ def borrowing(connection: Any) -> Iterator[None]:
 
 
 def reading() -> Any:
-    """Return a separate session for reads, as a context manager; see :func:`borrowing`."""
-    from airflow import settings
+    """Return a session for reads, as a context manager. It is a new one, except within :func:`borrowing`."""
     from airflow.utils.session import create_session
 
-    new_session: Any = settings.NonScopedSession
-    connection = _BORROWED.get()
-    return create_session(scoped=False) if connection is None else new_session(bind=connection)
+    borrowed = _BORROWED.get()
+    return create_session(scoped=False) if borrowed is None else borrowed.no_autoflush
 
 
 def fetch(query: Any) -> list[Any]:
-    """Return all rows of a query, using a separate session."""
+    """Return all rows of a query; see :func:`reading`."""
     with reading() as session:
         return list(session.execute(query).all())
 
@@ -108,11 +108,17 @@ def contains(column: Any, text: str) -> Any:
         # ILIKE is slow, because it converts every character by the database's locale. It is needed only
         # for the planner, which would expect a third of the rows to match the first condition.
         position = func.strpos(func.lower(column.collate("C")), text.lower())
-        return (position > 0) & column.icontains(text, autoescape=True)
+        return (position > 0) & _match_substring(column, text)
     # SQLite ignores the case of ASCII letters only.
     spellings = _cases(text) if dialect() == "sqlite" and not text.isascii() else (text,)
-    matches = (column.icontains(one, autoescape=True) for one in spellings)
+    matches = (_match_substring(column, spelling) for spelling in spellings)
     return or_(*matches) if is_storable(column, text) else false()
+
+
+def _match_substring(column: Any, text: str) -> Any:
+    """Like ``icontains`` with ``autoescape``, which SQLAlchemy 1.4 lacks."""
+    escaped = re.sub(r"[/%_]", r"/\g<0>", text)
+    return column.ilike(f"%{escaped}%", escape="/")
 
 
 def equals(column: Any, text: str) -> Any:

@@ -84,7 +84,7 @@ def _on_state(ti: Any, state: Any, _old: Any, _initiator: Any) -> None:
     if state in (None, "restarting"):
         _note(object_session(ti), ti)
     elif state == "success" and (observer := _OBSERVER.get()):
-        with _within(object_session(ti)):
+        with borrowing(object_session(ti)):
             observer.guard.check_success(ti)
 
 
@@ -101,7 +101,7 @@ def _on_flush(session: Session, *_: Any) -> None:
         _note(session, ti, deleted=True)
     for ti in [one for one in session.dirty if isinstance(one, TaskInstance)]:
         if {"success", "skipped"} & {*(inspect(ti).attrs.state.history.added or ())}:
-            with _within(session):
+            with borrowing(session):
                 session.add_all(filter(None, [observer.guard.mark_entry(ti)]))
 
 
@@ -118,16 +118,12 @@ def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
         return
     key = (session, ti.dag_id, ti.run_id)
     if key not in observer.runs:
-        with _within(session):
+        with borrowing(session):
             if not observer.guard.checks_clears(ti.dag_id, ti.run_id, ti.dag_version_id):
                 return
         observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
     run = observer.runs[key]
     (run.deleted if deleted else run.cleared).add(tuple(getattr(ti, name) for name in _key_columns()))
-
-
-def _within(session: Session | None) -> contextlib.AbstractContextManager[None]:
-    return borrowing(None if session is None else session.connection())
 
 
 def _key_columns() -> list[str]:
