@@ -44,3 +44,21 @@ def separate_execution_api(airflow, monkeypatch):
     monkeypatch.setattr(airflow, "execution_api", TestClient(airflow.client.app.router))
     airflow.execution_api.app_state.update(airflow.client.app_state)
     airflow.execution_api.portal = airflow.client.portal
+
+
+@pytest.fixture
+def configure_fab(airflow, monkeypatch, tmp_path):
+    """A function that writes ``webserver_config.py``, as if the API server had started with it."""
+    from airflow.api_fastapi.app import get_auth_manager
+
+    def configure(**settings):
+        lines = ["from flask import current_app", "assert current_app.config"]
+        lines += [f"{name} = {value!r}" for name, value in settings.items()]
+        path = tmp_path / "webserver_config.py"
+        path.write_text("\n".join(lines))
+        monkeypatch.setenv("AIRFLOW__FAB__CONFIG_FILE", str(path))
+        if app := getattr(get_auth_manager(), "flask_app", None):
+            for name, value in settings.items():
+                monkeypatch.setitem(app.config, name, value)
+
+    return configure

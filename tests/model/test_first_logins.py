@@ -7,7 +7,6 @@ from datetime import timedelta
 from unittest import mock
 
 import pytest
-from airflow.api_fastapi.app import get_auth_manager
 from airflow.models import Variable
 from airflow.providers.fab.auth_manager.models import User
 from airflow.utils.session import create_session
@@ -21,17 +20,14 @@ _NUMBERS = itertools.count()
 
 
 @pytest.fixture(params=["remote user", "registration", "setting"])
-def name(request, airflow, monkeypatch):
+def name(request, airflow, monkeypatch, configure_fab):
     """The name of a user without an account, in a deployment where logins create accounts."""
     if request.param == "setting":
         monkeypatch.setenv("AIRFLOW__HANDOFF__FIRST_LOGIN_CREATES_ACCOUNT", "True")
-    elif (app := getattr(get_auth_manager(), "flask_app", None)) is None:
-        pytest.skip("this FAB provider does not expose its configuration")
     elif request.param == "registration":
-        monkeypatch.setitem(app.config, "AUTH_USER_REGISTRATION", True)
+        configure_fab(AUTH_USER_REGISTRATION=True)
     else:
-        monkeypatch.setitem(app.config, "AUTH_TYPE", 3)
-        monkeypatch.setitem(app.config, "SECURITY_MANAGER_CLASS", object)
+        configure_fab(AUTH_TYPE=3, SECURITY_MANAGER_CLASS="CustomSecurityManager")
     name = f"nina{next(_NUMBERS)}"
     yield name
     if name in airflow.user_ids:
@@ -58,6 +54,7 @@ def ask(airflow, name, scenario=APPROVAL):
     return run
 
 
+@pytest.mark.compat
 def test_link_works_after_the_first_login(airflow, name):
     run = ask(airflow, name)
     (link,) = run.links(name)
@@ -126,6 +123,24 @@ def test_delegation_to_a_user_without_an_account(airflow, name, is_recreated, st
         delete_account(airflow, name)
         log_in(airflow, name)
     assert run.answer(name).status_code == status
+
+
+@pytest.mark.parametrize("name", ["registration"], indirect=True)
+@pytest.mark.parametrize("logs_in_before_the_link", [True, False])
+def test_delegation_of_an_earlier_release_survives_a_new_link(airflow, name, logs_in_before_the_link):
+    """Release 0.3.0 recorded no first logins."""
+    run = Run(airflow, APPROVAL, assigned_users=["ada"])
+    run.advance()
+    with mock.patch.object(first_logins, "record"):
+        run.delegate("ada", name)
+        run.advance()
+    airflow.clock.shift(timedelta(hours=1))
+    if logs_in_before_the_link:
+        log_in(airflow, name)
+    first_logins.record([name])
+    if not logs_in_before_the_link:
+        log_in(airflow, name)
+    assert run.answer(name).status_code == 200
 
 
 def test_unreadable_record_admits_no_new_account_by_link(airflow, name):

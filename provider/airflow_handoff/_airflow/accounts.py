@@ -5,14 +5,13 @@ from __future__ import annotations
 import contextlib
 import functools
 import logging
-import os
-import runpy
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from airflow_handoff._store import users
 from airflow_handoff.compat import settings
+from airflow_handoff.compat.fab import read_fab_config
 from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES
 
 log = logging.getLogger(__name__)
@@ -144,7 +143,7 @@ def _is_after(created_on: datetime, at: datetime) -> bool:
 
 def has_self_registration() -> bool:
     """Return whether FAB's ``AUTH_USER_REGISTRATION`` is enabled."""
-    return bool(_fab_config(_manager()).get("AUTH_USER_REGISTRATION"))
+    return has_directory() and bool(read_fab_config(_manager()).get("AUTH_USER_REGISTRATION"))
 
 
 def first_login_creates_account() -> bool:
@@ -153,7 +152,7 @@ def first_login_creates_account() -> bool:
 
 
 def _registers_users(manager: Any) -> bool:
-    return _is_registering(_fab_config(manager))
+    return _is_registering(read_fab_config(manager))
 
 
 def _is_registering(config: Mapping[str, Any]) -> bool:
@@ -162,12 +161,6 @@ def _is_registering(config: Mapping[str, Any]) -> bool:
     return bool(
         config.get("AUTH_USER_REGISTRATION") or is_managed or settings.switch("first_login_creates_account")
     )
-
-
-def _fab_config(manager: Any) -> Mapping[str, Any]:
-    """Return the content of ``webserver_config.py``, which only an API server loads."""
-    app = getattr(manager, "flask_app", None)
-    return {} if app is None else app.config
 
 
 def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
@@ -215,16 +208,13 @@ def roles_without_inbox() -> list[str]:
 def registration_role() -> str | None:
     """Return the FAB role that a first login grants, if logins create accounts. This works in the CLI."""
     from airflow.api_fastapi.app import get_auth_manager_cls
-    from airflow.configuration import conf
 
     if not _fab_base(get_auth_manager_cls()):
         return None
-    config: Mapping[str, Any] = {}
+    manager = None
     with contextlib.suppress(RuntimeError):  # Only an API server has an auth manager.
-        config = _fab_config(_manager())
-    path = str(conf.get("fab", "config_file", fallback=""))
-    if not config and os.path.isfile(path):
-        config = runpy.run_path(path)
+        manager = _manager()
+    config = read_fab_config(manager)
     return config.get("AUTH_USER_REGISTRATION_ROLE") if _is_registering(config) else None
 
 
@@ -286,8 +276,9 @@ def _compares_ids(manager: Any) -> bool:
 
 def _may_register(manager: Any, name: str) -> bool:
     """Return whether a first login could create this account."""
-    if getattr(manager, "flask_app", None) is None:  # Not in an API server, or an older FAB.
-        return "@" in name or (not name.isdecimal() and settings.switch("first_login_creates_account"))
+    # Outside an API server, and with an older FAB provider, settings that are made in code are unknown.
+    if "@" in name and getattr(manager, "flask_app", None) is None:
+        return True
     return not name.isdecimal() and _registers_users(manager)
 
 

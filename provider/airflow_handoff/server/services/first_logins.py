@@ -106,6 +106,9 @@ def _update(names: Collection[str], created: Mapping[str, accounts.Creation]) ->
 def _holder(known: Holder | None, creation: accounts.Creation | None) -> Holder:
     account = None if creation is None else f"{creation.id} {creation.created_on}"
     now = datetime.now(timezone.utc)
+    if known is None and accounts.has_self_registration():
+        # The links and delegations of earlier releases, which recorded nothing, must stay valid.
+        return Holder(since=datetime.fromtimestamp(0, timezone.utc), account=account)
     if known is None:
         return Holder(since=now - _TOLERANCE, account=account)
     if known.account in (None, account):
