@@ -98,3 +98,12 @@ class CapabilitiesError(HandoffError):
 
 class ConformanceError(HandoffError):
     """Raised if a conformance test case, known-failures file, trace or test selection is invalid."""
+
+
+def describe_import_error(error: ImportError) -> str:
+    """Name the module that is missing or outdated, without the paths in the error's own message."""
+    if error.name is None:
+        return "a required package cannot be imported"
+    if isinstance(error, ModuleNotFoundError):
+        return f"the Python module {error.name} is not installed"
+    return f"the installed version of the Python module {error.name} is not supported"

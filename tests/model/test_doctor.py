@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from unittest import mock
 
 import pytest
-from airflow.api_fastapi.app import get_auth_manager
 from airflow.models import Log
 from airflow.utils.session import create_session
 from dev.payments import Payments, step
 from sqlalchemy import delete
+from starlette.testclient import TestClient
 
+from airflow_handoff._store import sql
 from airflow_handoff.doctor import examination
 from airflow_handoff.doctor.dag import doctor_dag
 from airflow_handoff.operators.hitl import ApprovalOperator
@@ -52,9 +54,23 @@ def test_cleaned_audit_log_is_reported(airflow):
 
 
 @pytest.mark.parametrize(("role", "is_reported"), [("Op", True), ("User", False)])
-def test_registration_role_that_may_mark_approvals(airflow, monkeypatch, role, is_reported):
-    if (app := getattr(get_auth_manager(), "flask_app", None)) is None:
-        pytest.skip("this FAB provider does not expose its configuration")
-    monkeypatch.setitem(app.config, "AUTH_USER_REGISTRATION", True)
-    monkeypatch.setitem(app.config, "AUTH_USER_REGISTRATION_ROLE", role)
+def test_registration_role_that_may_mark_approvals(airflow, configure_fab, role, is_reported):
+    configure_fab(AUTH_USER_REGISTRATION=True, AUTH_USER_REGISTRATION_ROLE=role)
     assert ("registration-role" in findings(airflow)) == is_reported
+
+
+@pytest.mark.parametrize(
+    ("error", "cause"),
+    [(AttributeError("private detail"), "unexpected error"), (ModuleNotFoundError(name="babel"), "babel")],
+)
+def test_error_page_leads_to_the_doctor_which_reports_the_failure(airflow, monkeypatch, error, cause):
+    monkeypatch.setattr(sql, "_match_substring", mock.Mock(side_effect=error))
+    browser = TestClient(airflow.client.app, raise_server_exceptions=False)
+    browser.portal = airflow.client.portal
+    monkeypatch.setattr(airflow, "client", browser)
+    page = airflow.call("admin", "GET", "/handoff/inbox?text=pay")
+    assert page.status_code == 500
+    assert "handoff doctor" in page.text
+    assert cause in page.text
+    assert "private detail" not in page.text
+    assert "feature-broken" in findings(airflow)

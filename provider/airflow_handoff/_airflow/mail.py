@@ -6,7 +6,8 @@ from email.message import EmailMessage
 from typing import Any
 
 from airflow_handoff.compat.errors import AirflowException
-from airflow_handoff.exceptions import EnvironmentUnfit, HandoffError
+from airflow_handoff.compat.providers import require_provider
+from airflow_handoff.exceptions import HandoffError
 
 
 class MailNotSent(HandoffError, ValueError):
@@ -20,12 +21,8 @@ def send(conn_id: str, message: EmailMessage, sender: str | None) -> None:
     :raises EnvironmentUnfit: If the SMTP provider is not installed.
     :raises MailNotSent: If the sender or connection is missing, or the server returns an error.
     """
-    try:
+    with require_provider("SMTP"):
         from airflow.providers.smtp.hooks.smtp import SmtpHook
-    except ImportError:
-        raise EnvironmentUnfit(
-            "Email requires Airflow's SMTP provider. Run `pip install apache-airflow-providers-smtp`."
-        ) from None
     try:
         with SmtpHook(smtp_conn_id=conn_id) as hook:
             sender = sender or hook.from_email

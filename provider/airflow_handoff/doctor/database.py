@@ -13,14 +13,24 @@ from airflow_handoff.doctor.finding import Finding
 _FIRST_ENTRY_DELAY = timedelta(hours=1)
 _MAY_MARK = {("can_edit", "Task Instances"), ("can_edit", "Variables")}
 #: The checks that need the database, by finding.
-_CHECKS = "audit-log-short, registration-role, inbox-hidden, nobody-left, nobody-told and unreadable-variable"
+_CHECKS = (
+    "audit-log-short, registration-role, inbox-hidden, nobody-left, nobody-told, unreadable-variable and the "
+    "queries of feature-broken"
+)
+
+
+def is_readable() -> bool:
+    """Return whether this process can read the metadata database."""
+    try:
+        retention.first_log_entry()
+    except Exception:
+        return False
+    return True
 
 
 def check_access() -> Iterator[Finding]:
     """List the checks that cannot run in this process."""
-    try:
-        retention.first_log_entry()
-    except Exception:
+    if not is_readable():
         message = f"this process cannot read the database, so these checks did not run: {_CHECKS}"
         advice = "open /handoff/v1/health on the API server as an Admin"
         yield Finding("not-checked", "warning", "metadata database", message, advice)

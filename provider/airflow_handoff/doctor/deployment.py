@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.metadata
+import platform
 
 from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, configured
 from airflow_handoff._airflow.supervisor.limits import Stub, used_queues
@@ -31,6 +32,7 @@ _DISTRIBUTIONS = (
     "apache-airflow-task-sdk",
     "apache-airflow-providers-standard",
     "fastapi",
+    "SQLAlchemy",
 )
 
 
@@ -42,8 +44,14 @@ def text(section: str, name: str) -> str:
 
 
 def versions() -> dict[str, str]:
-    """Return the installed versions of the relevant distributions, by name."""
-    return installed_versions(_DISTRIBUTIONS)
+    """Return the installed versions of the relevant distributions and of Python, by name."""
+    names = list(_DISTRIBUTIONS)
+    auth_manager = text("core", "auth_manager")
+    if auth_manager.startswith("airflow.providers."):
+        names.append(f"apache-airflow-providers-{auth_manager.split('.')[2]}")
+    elif not auth_manager.endswith(".SimpleAuthManager"):
+        names.append("apache-airflow-providers-fab")  # Most custom auth managers extend it.
+    return {**installed_versions(tuple(names)), "Python": platform.python_version()}
 
 
 def plugin_registered() -> bool:

@@ -12,7 +12,7 @@ from airflow_handoff._schema import keys
 from airflow_handoff._store import inbox, variables
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.doctor import database, deployment, patches, runtimes
+from airflow_handoff.doctor import database, deployment, exercises, patches, runtimes
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.probe import probe
@@ -37,6 +37,7 @@ def configuration() -> tuple[list[Finding], dict[str, Any]]:
     handoff_runtimes, more = runtimes.make("handoff", "runtimes", own)
     findings += [*problems, *more, *server(), *requests(), *stored_variables()]
     findings += [*database.check_audit_log(), *database.check_registration_role()]
+    findings += [*exercises.exercise_features(), *exercises.check_providers()]
     return findings, {**made, **handoff_runtimes}
 
 
@@ -78,8 +79,11 @@ def requests() -> Iterator[Finding]:
         alone = inbox.load([key.ti_id for key in assignees.abandoned()[:_MAX_REQUESTS]]).values()
         undelivered = inbox.undelivered(_MAX_REQUESTS)
         hidden = accounts.roles_without_inbox()
-    except Exception:
-        return  # Workers have no database access. The API server reports these at /v1/health.
+    except Exception as error:
+        # Workers have no database access. The API server reports these at /v1/health.
+        if database.is_readable():
+            yield exercises.report_failure("pending requests", error)
+        return
     for role in hidden:
         message = "users with this role can answer requests but cannot see the inbox"
         advice = f"airflow roles add-perms '{role}' --action can_read --resource Plugins"
@@ -91,7 +95,7 @@ def requests() -> Iterator[Finding]:
         ),
         (
             *("nobody-told", undelivered, "no notification could be delivered"),
-            "see the request page for the cause, such as a missing connection",
+            "see the request page or the task's log for the cause",
         ),
     ):
         for one in found:

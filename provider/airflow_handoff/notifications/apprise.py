@@ -7,7 +7,7 @@ import sys
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.exceptions import EnvironmentUnfit
+from airflow_handoff.compat.providers import require_provider
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import NotifierArguments, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
@@ -70,13 +70,9 @@ class RequestAppriseMessage(RequestNotifier):
             raise NotSent(self._reason(services, **whom))
 
     def _services(self) -> Apprise:
-        try:
+        with require_provider("Apprise"):
             from airflow.providers.apprise.hooks.apprise import AppriseHook
             from apprise import Apprise
-        except ImportError:
-            raise EnvironmentUnfit(
-                "The Apprise provider is required. Run `pip install apache-airflow-providers-apprise`."
-            ) from None
         hook = AppriseHook(apprise_conn_id=self.apprise_conn_id)
         services = Apprise()
         hook.set_config_from_conn(hook.get_connection(self.apprise_conn_id), services)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 from airflow.sdk import BaseNotifier
 
 from airflow_handoff.compat.errors import AirflowNotFoundException
-from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.exceptions import HandoffError, describe_import_error
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.hitl.text import cut
@@ -114,6 +114,8 @@ def reason(error: BaseException) -> str:
 
     Unexpected errors are reduced to their type, because their message may contain a signed link.
     """
+    if isinstance(error, ImportError) and not isinstance(error, EXPLAINED):
+        return describe_import_error(error)
     return (isinstance(error, EXPLAINED) and str(error).rstrip(".")) or type(error).__name__
 
 

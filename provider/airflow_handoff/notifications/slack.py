@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
-from airflow_handoff.exceptions import EnvironmentUnfit
+from airflow_handoff.compat.providers import require_provider
 from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.question import APPROVE, REJECT
@@ -173,14 +173,10 @@ class RequestSlackMessage(RequestNotifier):
         }
 
     def _call(self, method: str, message: dict[str, Any]) -> Any:
-        try:
+        with require_provider("Slack"):
             from airflow.providers.slack.hooks.slack import SlackHook
             from slack_sdk.errors import SlackApiError
             from slack_sdk.http_retry import all_builtin_retry_handlers
-        except ImportError:
-            raise EnvironmentUnfit(
-                "The Slack provider is required. Run `pip install apache-airflow-providers-slack`."
-            ) from None
         # Slack allows about one message per second, and sends Retry-After.
         hook = SlackHook(slack_conn_id=self.slack_conn_id, retry_handlers=all_builtin_retry_handlers())
         try:

@@ -1,0 +1,22 @@
+"""The page for errors that no other handler expects."""
+
+from __future__ import annotations
+
+from fastapi import Request, Response
+
+from airflow_handoff.exceptions import describe_import_error
+from airflow_handoff.server.pages.html import render
+
+
+def render_unexpected_error(request: Request, error: Exception) -> Response:
+    """Show where to look for the cause. Starlette raises the error again, so the server logs it."""
+    # The error's own message may contain data that the user must not see.
+    cause = "an unexpected error occurred"
+    if isinstance(error, ImportError):
+        cause = describe_import_error(error)
+    text = (
+        f"This page cannot be shown because {cause}. Ask your Airflow administrator to run “handoff doctor” "
+        "and to check the API server's log."
+    )
+    by_link = request.url.path.endswith("/link")
+    return render(request, "message.html", 500, title="Something went wrong", text=text, by_link=by_link)
