@@ -7,9 +7,11 @@ from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import Any, Literal
 
+import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from airflow_handoff.capabilities.dimensions import TIERS, DimensionList, known_dimensions
+from airflow_handoff.conformance.boundary_cases import build_boundary_cases
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.textfile import load_yaml
@@ -72,8 +74,10 @@ class Expected(_Strict):
     :param messages: messages that must occur in this order, possibly with others in between.
     :param never: patterns that no message may match.
     :param end: the terminal message, or ``none`` if there must not be one.
+    :param end_times: for timestamps of the terminal message, the seconds by which each is in the future.
     :param logs: log records that must occur in this order, possibly with others in between.
     :param never_logs: patterns that no log record may match.
+    :param logs_preserve: text that must be complete in each log record that has its first word.
     :param exit: the exit code. It must be zero after any accepted terminal message, because Airflow 3.3
         otherwise overrides a reported ``failed``, ``skipped`` or ``removed`` state.
     :param holdings: the supervisor's data after the run.
@@ -85,8 +89,10 @@ class Expected(_Strict):
     messages: list[dict[str, Any]] = []
     never: list[dict[str, Any]] = []
     end: dict[str, Any] | Literal["none", "any"] = "any"
+    end_times: dict[str, float] = {}
     logs: list[dict[str, Any]] = []
     never_logs: list[dict[str, Any]] = []
+    logs_preserve: str | None = None
     exit: Literal["zero", "nonzero", "any"] = "zero"
     holdings: dict[str, Any] = {}
     exits_within: float | None = None
@@ -154,7 +160,10 @@ class Case(_Strict):
 
     @cached_property
     def text(self) -> str:
-        """The file, for ``explain``."""
+        """The definition as YAML, for ``explain``."""
+        definition = dict(build_boundary_cases()).get(self.name)
+        if definition is not None:
+            return yaml.safe_dump(definition, allow_unicode=True, sort_keys=False, default_flow_style=None)
         return (CASES / f"{self.name}.yaml").read_text(encoding="utf-8")
 
     def in_format(self, dimensions: DimensionList) -> Case:
@@ -216,11 +225,10 @@ def load_cases(folder: Path = CASES) -> tuple[Case, ...]:
 
     :raises ConformanceError: if a file is not a valid case.
     """
-    found = []
-    for path in sorted(folder.glob("*/*.yaml")):
-        name = f"{path.parent.name}/{path.stem}"
-        found.append(parse_case(name, load_yaml(path.read_text(encoding="utf-8"))))
-    return tuple(found)
+    definitions = dict(build_boundary_cases()) if folder == CASES else {}
+    for path in folder.glob("*/*.yaml"):
+        definitions[f"{path.parent.name}/{path.stem}"] = load_yaml(path.read_text(encoding="utf-8"))
+    return tuple(parse_case(name, definitions[name]) for name in sorted(definitions))
 
 
 def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:

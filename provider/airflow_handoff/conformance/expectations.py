@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from datetime import datetime, timedelta, timezone
+from typing import Any
 
 from airflow_handoff.conformance.case import Expected
-from airflow_handoff.conformance.match import mismatch, missing_from, short
+from airflow_handoff.conformance.match import describe_change, mismatch, missing_from, short
 from airflow_handoff.conformance.record import Record
 from airflow_handoff.wire.requests import TERMINAL
 
 _TERMINAL = frozenset(message.__name__ for message in TERMINAL)
 _STREAMS = ("logs", "stdout", "stderr")
+#: Allows for timestamps that are rounded to seconds, and for small adjustments of the clock.
+_CLOCK_TOLERANCE = timedelta(seconds=5)
 
 
 def problems(expected: Expected, record: Record) -> list[str]:
@@ -27,6 +31,8 @@ def _problems(expected: Expected, record: Record) -> Iterator[str]:
     yield from _end(expected, record)
     for stream in _STREAMS:
         yield from _logs(expected, record, stream)
+    if expected.logs_preserve:
+        yield from _check_logged_text(expected.logs_preserve, record)
     for key, value in expected.holdings.items():
         wrong = mismatch(value, record.holdings.get(key), key)
         if wrong:
@@ -63,6 +69,31 @@ def _end(expected: Expected, record: Record) -> Iterator[str]:
         wrong = mismatch(expected.end, sent[-1])
         if wrong:
             yield f"wrong terminal message: {wrong}"
+        else:
+            yield from _check_end_times(expected, sent[-1], record.created)
+
+
+def _check_end_times(expected: Expected, message: dict[str, Any], launched: datetime) -> Iterator[str]:
+    for field, seconds in expected.end_times.items():
+        earliest = launched + timedelta(seconds=seconds) - _CLOCK_TOLERANCE
+        latest = datetime.now(timezone.utc) + timedelta(seconds=seconds) + _CLOCK_TOLERANCE
+        value = message.get(field)
+        if not isinstance(value, datetime) or not earliest <= value <= latest:
+            yield f"wrong terminal message: {field}: expected a time from {earliest} to {latest}, got {value}"
+
+
+def _check_logged_text(text: str, record: Record) -> Iterator[str]:
+    first_word = text.split()[0]
+    remaining: list[Any] = record.logs("logs")
+    while remaining:
+        value = remaining.pop()
+        if isinstance(value, dict):
+            remaining.extend(value.values())
+        elif isinstance(value, list):
+            remaining.extend(value)
+        elif isinstance(value, str) and first_word in value and text not in value:
+            yield f"in the log, {describe_change(text, value[value.index(first_word) :], 'the message')}"
+            return
 
 
 def _logs(expected: Expected, record: Record, stream: str) -> Iterator[str]:

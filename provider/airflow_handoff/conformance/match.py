@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
+from os.path import commonprefix
 from typing import Any
 
 import msgspec
@@ -22,9 +23,12 @@ def mismatch(expected: Any, found: Any, path: str = "") -> str | None:
     Maps are compared on the expected keys only, and a missing key equals null. Lists must match completely.
     A map with a single ``$`` key is a matcher: ``$any``, ``$absent``, ``$matches`` (regular expression
     search), ``$in``, ``$seconds`` (a duration), ``$moment`` (a timezone-aware timestamp close to now),
-    ``$length``, ``$has`` or ``$lacks`` (list items). 5.0 does not match 5, because Python does not accept a
-    float as a length.
+    ``$length``, ``$has`` or ``$lacks`` (list items), ``$contains`` (a substring), ``$keys`` (of a map),
+    ``$either`` (a list of expectations), or ``$sent`` (exactly this value, with the same keys). 5.0 does not
+    match 5, because Python does not accept a float as a length.
     """
+    if isinstance(expected, Mapping) and "$sent" in expected:
+        return describe_change(expected["$sent"], found, path or "value")
     if isinstance(expected, list) and isinstance(found, (list, tuple)):
         return _list_mismatch(expected, found, path)
     if not isinstance(expected, Mapping):
@@ -35,6 +39,23 @@ def mismatch(expected: Any, found: Any, path: str = "") -> str | None:
     else:
         return _map_mismatch(expected, found, path)
     return None if same else f"{path or 'value'}: expected {short(expected)}, got {short(found)}"
+
+
+def describe_change(sent: Any, received: Any, path: str) -> str | None:
+    """Describe the first part of a value that did not come back unchanged, or return ``None``."""
+    if isinstance(sent, dict) and isinstance(received, dict) and sent.keys() == received.keys():
+        changes = (describe_change(sent[key], received[key], f"{path}.{key}") for key in sent)
+        return next(filter(None, changes), None)
+    if isinstance(sent, list) and isinstance(received, list) and len(sent) == len(received):
+        changes = (describe_change(item, received[n], f"{path}[{n}]") for n, item in enumerate(sent))
+        return next(filter(None, changes), None)
+    if not isinstance(sent, (dict, list)) and mismatch(sent, received) is None:
+        return None
+    if isinstance(sent, str) and isinstance(received, str):
+        same = len(commonprefix([sent, received]))  # noqa: RUF071  # These are not paths.
+        if same > _LONGEST // 2:  # The difference would be cut off.
+            return f"{path}, after {same} characters: sent {short(sent[same:])}, got {short(received[same:])}"
+    return f"{path}: sent {short(sent)}, got {short(received)}"
 
 
 def _map_mismatch(expected: Mapping[str, Any], found: Any, path: str) -> str | None:
@@ -108,6 +129,9 @@ _MATCHERS: Mapping[str, Callable[[Any, Any], bool]] = {
     "$any": lambda _, found: found is not None,
     "$absent": lambda _, found: found is None,
     "$matches": lambda pattern, found: isinstance(found, str) and re.search(pattern, found) is not None,
+    "$contains": lambda text, found: isinstance(found, str) and text in found,
+    "$either": lambda patterns, found: any(mismatch(pattern, found) is None for pattern in patterns),
+    "$keys": lambda keys, found: isinstance(found, dict) and all(key in found for key in keys),
     "$in": lambda choices, found: found in choices,
     "$seconds": lambda seconds, found: _seconds(found) == seconds,
     "$moment": lambda _, found: _is_recent(found),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff.wire.logs import LogRecord
@@ -56,6 +56,7 @@ class Record:
     :param stopped: Whether the suite terminated the process, which makes the exit code meaningless.
     :param startup_failed: The reason that the program never connected.
     :param report: The body of the accepted terminal message, if any.
+    :param created: A time just before the launch.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -71,6 +72,7 @@ class Record:
     requests: list[Any] = field(default_factory=list)
     dropped: str | None = None
     size: int = 0
+    created: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
 
     @property
     def full(self) -> bool:

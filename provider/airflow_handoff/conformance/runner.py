@@ -21,6 +21,7 @@ from typing import Any, Literal
 from airflow_handoff.conformance.artifact import described
 from airflow_handoff.conformance.case import Case, Resume
 from airflow_handoff.conformance.expectations import problems
+from airflow_handoff.conformance.identity import check_identity
 from airflow_handoff.conformance.record import Record
 from airflow_handoff.conformance.startup import PARSE_REQUEST, startup_details
 from airflow_handoff.conformance.stores import MOMENT, Stores
@@ -114,7 +115,11 @@ def run_cases(
 
     :param jobs: The number of parallel cases. Defaults to twice the CPU count, because cases mostly wait.
     :param done: Called with each result as it becomes available, never concurrently.
+    :raises ConformanceError: If a case must move the bundle, but the command does not include it.
     """
+    ordered = list(cases)
+    if target.bundle is not None and any(case.kind == "moved" for case in ordered):
+        _find_bundle_in_command(target, target.bundle)
     lock = threading.Lock()
     startup_failure: CaseResult | None = None
 
@@ -131,7 +136,6 @@ def run_cases(
         return result
 
     # Start slow cases first to shorten the total run time.
-    ordered = list(cases)
     by_cost = sorted(ordered, key=lambda case: -_cost(case))
     results = {}
     plain = [case for case in by_cost if case.kind == "run" and case.since is None]
@@ -198,13 +202,15 @@ def _execute(case: Case, target: Target) -> Record:
 def _run(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> Record:
     stores = Stores(case.has, case.task)
     changes = {**case.start, **(start or {})}
-    details = PARSE_REQUEST if case.kind == "dags" else startup_details(case.task, changes)
+    details: dict[str, Any] = PARSE_REQUEST if case.kind == "dags" else startup_details(case.task, changes)
     # No target task sends much more data than it receives.
     max_frame = 2**20 + len(f"{case.has} {case.start}".encode())
     supervisor = FakeSupervisor(details, stores, case.misbehave, max_frame=max_frame)
     environment = {**target.environment, "TZ": ZONE, **case.env}
     record = supervisor.run(list(target.command), environment, target.directory, case.limit)
     record.holdings = stores.holdings
+    if case.kind != "dags":
+        record.broken += check_identity(record.requests, details["ti"])
     return record
 
 
@@ -257,12 +263,21 @@ def _test_dag_locally(bundle: Path, limit: float) -> Record:
 def _moved(target: Target, bundle: Path, folder: Path) -> Target:
     copy = folder / bundle.name
     shutil.copy2(bundle, copy)
-    resolved = bundle.resolve()
-    base = Path(target.directory) if target.directory else Path.cwd()
-    command = tuple(str(copy) if (base / part).resolve() == resolved else part for part in target.command)
-    if command == target.command:
-        raise ConformanceError(f"The command does not include the bundle {bundle}; run the bundle itself")
+    names = _find_bundle_in_command(target, bundle)
+    command = tuple(str(copy) if part in names else part for part in target.command)
     return Target(command, copy, target.environment, str(folder), target.schema)
+
+
+def _find_bundle_in_command(target: Target, bundle: Path) -> list[str]:
+    """Return the parts of the command that name the bundle, or raise if there are none."""
+    base = Path(target.directory) if target.directory else Path.cwd()
+    names = [part for part in target.command if (base / part).resolve() == bundle.resolve()]
+    if not names:
+        raise ConformanceError(
+            f"The command does not include the bundle {bundle}. Run the bundle itself, as in "
+            f"`--bundle {bundle} -- {bundle}`, or omit --bundle."
+        )
+    return names
 
 
 def _is_removed(body: Any) -> bool:

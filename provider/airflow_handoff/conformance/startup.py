@@ -48,6 +48,7 @@ def startup_details(
     for key, value in (changes or {}).items():
         owner = next((owner for owner in (ti, context, dag_run) if key in owner), context)
         owner[key] = value
+    dag_run.update(dag_id=ti["dag_id"], run_id=ti["run_id"])
     return {
         "ti": ti, "dag_rel_path": "conformance.py", "bundle_info": {"name": "dags-folder", "version": None},
         "start_date": MOMENT, "ti_context": context, "sentry_integration": "", "type": "StartupDetails",

@@ -9,6 +9,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff.conformance.case import Holdings
+from airflow_handoff.wire.states import error_response
 
 Body = dict[str, Any]
 _INSTANCE = re.compile(r"(.*)\[(\d+)\]$")
@@ -151,7 +152,7 @@ class Stores:
         return _OK
 
     def _of_asset(self, body: Mapping[str, Any]) -> dict[str, Any]:
-        return self.asset_store.setdefault(body.get("name") or _name(body["uri"]), {})
+        return self.asset_store.setdefault(body.get("name") or _name(body.get("uri") or ""), {})
 
     def _GetAssetStateStoreByName(self, body: Mapping[str, Any]) -> Body:
         if body["key"] not in self._of_asset(body):
@@ -191,6 +192,8 @@ class Stores:
         return {"assets": [], "type": "AssetsByAliasResult"}
 
     def _GetAssetEventByAsset(self, body: Mapping[str, Any]) -> Body:
+        if not body.get("name") and not body.get("uri"):
+            return error_response("GetAssetEventByAsset requires `name` or `uri`", 400)
         name = body.get("name") or _name(body["uri"])
         extras = self.asset_events.get(name, [])
         events = [_event(number, name, extra) for number, extra in enumerate(extras, 1)]

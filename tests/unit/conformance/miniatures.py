@@ -1,4 +1,7 @@
-"""Mutants of the reference target, each with one defect and the case that must detect it."""
+"""Mutants of the reference target, each with one defect and the case that must detect it.
+
+These are bugs in an SDK's logic. ``mutation/`` derives the bugs that change a single field.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +64,6 @@ def write_reference(folder):
 
 
 _NARROW = "        if refused.code != code:"
-_OUTLET = '    outlets.append({**key, "type": "Asset"})\n'
 _CLEAR = """        for key in context["xcom_keys_to_clear"] or ():
             request("DeleteXCom", key=key, map_index=ti["map_index"], **where())
 """
@@ -73,18 +75,14 @@ _ASK = """        request(
 """
 _REPORT = "report(run())\n"
 _RESCHEDULED = '    if context["task_reschedule_count"] == 0:'
-_NO_END = '    dated = {} if ended.type in ("DeferTask", "AwaitInputTask") else {"end_date": now()}'
 _READ_EVENTS = '    found = request("GetAssetEventByAsset", name="report", uri=None)["asset_events"]\n'
 _SPLIT = r're.split(r"[\s,]+", os.environ'
 _NEWLINE = 'json.dumps(line, ensure_ascii=False).encode() + b"\\n"'
+_BINDINGS = '    for each in context.get("arg_bindings") or ():\n'
 _ARGUMENT = 'each["value"] if each["kind"] == "literal" else pull(each["task_id"])'
 
 MINIATURES = (
     # success
-    Miniature(
-        "empty lists are left out of the success", "messages/success-holds-lists",
-        "task_outlets=outlets, outlet_events=events", "**({'task_outlets': outlets, 'outlet_events': events} if outlets else {})",
-    ),
     Miniature(
         "a refused success goes unnoticed", "messages/refused-success",
         _REPORT, "try:\n    report(run())\nexcept Refused:\n    pass\n",
@@ -93,10 +91,6 @@ MINIATURES = (
     Miniature(
         "a failure leaves a result behind", "states/failed-is-no-success",
         '    raise RuntimeError("broken on purpose")', '    push("return_value", None)\n    raise RuntimeError("broken on purpose")',
-    ),
-    Miniature(
-        "a failure does not say when", "states/failed-says-when",
-        _NO_END, _NO_END.replace("if ended.type in", 'if ended.body.get("state") == "failed" or ended.type in'),
     ),
     # skipped
     Miniature(
@@ -125,22 +119,12 @@ MINIATURES = (
         "a retry is asked for after the last try", "retries/none-left",
         'and not context["should_retry"]:', 'and not context["should_retry"] and ti["try_number"] < 3:',
     ),
-    Miniature("a retry does not say why", "retries/says-why", "retry_reason=str(error)", 'retry_reason="it failed"'),
-    Miniature("old XComs stay", "retries/clears-xcoms", 'context["xcom_keys_to_clear"] or ()', "()"),
+    Miniature(
+        "the last retry is skipped", "retries/last-retry",
+        'and not context["should_retry"]:', 'and not ti["try_number"] < context["max_tries"]:',
+    ),
     Miniature("old XComs go last", "retries/clears-first", _CLEAR + _CALL, _CALL + _CLEAR),
-    Miniature(
-        "old XComs are deleted without the map index", "retries/clears-its-own-xcoms",
-        '"DeleteXCom", key=key, map_index=ti["map_index"],', '"DeleteXCom", key=key,',
-    ),
-    Miniature(
-        "map index zero is omitted when deleting", "retries/clears-its-own-xcoms",
-        '"DeleteXCom", key=key, map_index=ti["map_index"],', '"DeleteXCom", key=key, map_index=ti["map_index"] or None,',
-    ),
     # retry-policy
-    Miniature(
-        "the policy's delay is lost", "retries/policy-later",
-        "retry_delay_seconds=5.0, retry_reason=error", "retry_reason=error",
-    ),
     Miniature(
         "the policy cannot stop retries", "retries/policy-never",
         'if error == "never":\n        raise End("TaskState", state="failed")', 'if error == "never":\n        raise RuntimeError(error)',
@@ -149,7 +133,6 @@ MINIATURES = (
         "failing for good is failing", "retries/fail-for-good", '"fail_for_good": end("TaskState", state="failed")', '"fail_for_good": fail',
     ),
     # deferred
-    Miniature("the trigger has no timeout", "resume/defer", ' trigger_timeout="PT5S",', ""),
     Miniature(
         "a deferred process stays", "resume/defer-exits",
         _REPORT, 'ended = run()\nreport(ended)\ntime.sleep(60 if ended.type == "DeferTask" else 0)\n', hangs=True,
@@ -162,14 +145,12 @@ MINIATURES = (
         'if method != "woken":', 'if method == "__fail__":\n        return None\n    if method != "woken":',
     ),
     # up_for_reschedule
-    Miniature("it comes back for ever", "resume/rescheduled", _RESCHEDULED, "    if True:"),
     Miniature(
         "coming back is a retry", "resume/reschedule-is-no-retry",
         _RESCHEDULED, '    if context["should_retry"]:\n        raise End("RetryTask")\n' + _RESCHEDULED,
     ),
     # awaiting_input
     Miniature("the question is never written", "resume/ask", _ASK, ""),
-    Miniature("nobody is null", "resume/ask-with-lists", "assigned_users=[]", "assigned_users=None"),
     Miniature(
         "silence is a no", "resume/nobody-answered",
         'if "error" in event:\n        raise End("TaskState", state="failed")', 'if "error" in event:\n        return "no"',
@@ -192,15 +173,7 @@ MINIATURES = (
         "a new field is refused", "handshake/unknown-fields",
         _REPORT, 'assert "field_of_tomorrow" not in context\n' + _REPORT,
     ),
-    Miniature(
-        "a mapped instance does not know its index", "handshake/mapped-instance",
-        'ti["try_number"], ti["map_index"]]', 'ti["try_number"], -1]',
-    ),
     Miniature("answers of threads are mixed up", "concurrency/threads", 'variable(f"v{n}")', 'variable(f"v{3 - n}")'),
-    Miniature(
-        "the previous instance is requested without the map index", "messages/previous-instance",
-        'task_id=ti["task_id"], map_index=ti["map_index"])', 'task_id=ti["task_id"])',
-    ),
     # xcom-read-write
     Miniature(
         "only the return value has the map index", "xcom/mapped-instance-writes",
@@ -210,12 +183,8 @@ MINIATURES = (
         "a read defaults to the map index of the reader", "xcom/mapped-instance-reads",
         'pull("upstream", "part")', 'pull("upstream", "part", ti["map_index"])',
     ),
-    Miniature(
-        "a read includes earlier runs", "xcom/reads-its-own-run", "include_prior_dates=False", "include_prior_dates=True",
-    ),
+    Miniature("a result of 0 is not stored", "xcom/boundary-zero", "if result is not None:", "if result not in (None, 0):"),
     Miniature("null is a value", "xcom/missing", "    if value is not None:\n        push", "    if True:\n        push"),
-    Miniature("the length is not sent", "xcom/list-says-its-length", "len(result) if sized else None", "None"),
-    Miniature("the instance is not sent", "xcom/instance", 'pull("mapped", index=2)', 'pull("mapped")'),
     Miniature("an empty map is a list", "xcom/empty-map", 'push("copy", value)', 'push("copy", [] if value == {} else value)'),
     Miniature(
         "a megabyte is cut", "large/xcom-of-a-megabyte",
@@ -257,7 +226,6 @@ MINIATURES = (
     ),
     # asset events
     Miniature("the extra is lost", "assets/emit", '"extra": {"rows": 3}', '"extra": {}'),
-    Miniature("the outlet is not named", "assets/emit-names-the-outlet", _OUTLET, ""),
     Miniature(
         "events come in the wrong order", "assets/read", "for event in found]", "for event in reversed(found)]",
     ),
@@ -267,6 +235,13 @@ MINIATURES = (
     ),
     # taskflow-binding
     Miniature("a default is lost", "arguments/default", 'given = {"ratio": 0.5}', 'given = {"ratio": 0.0}'),
+    Miniature(
+        "a falsy argument is omitted", "arguments/boundary-falsy", _BINDINGS, _BINDINGS + '        if not each.get("value", 1):\n            continue\n',
+    ),
+    Miniature(
+        "an argument of false is omitted", "arguments/false-is-not-omitted",
+        _BINDINGS, _BINDINGS + '        if each.get("value") is False:\n            continue\n',
+    ),
     Miniature("an XCom is not pulled", "arguments/from-an-xcom", _ARGUMENT, 'each.get("value", "")'),
     Miniature("types are not looked at", "arguments/wrong-type", "if not isinstance(given[name], kind):", "if False:"),
     Miniature(
@@ -275,6 +250,7 @@ MINIATURES = (
     ),
     # task-logging
     Miniature("early records are lost", "logging/early", 'logs.sendall(b"".join(BUFFERED))', "pass"),
+    Miniature("a message is a format string", "logging/boundary-text", '{"event": event,', '{"event": event.replace("%s", ""),'),
     Miniature("nothing is filtered", "logging/below-the-threshold", "if LEVELS[level] >= threshold(logger):", "if True:"),
     Miniature(
         "loggers have no threshold", "logging/threshold-of-a-logger",

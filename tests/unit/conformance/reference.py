@@ -201,6 +201,8 @@ def ask():
             body="The report is ready.", params={"reason": "none"}, assigned_users=[],
         )  # fmt: skip
         raise End("AwaitInputTask", next_method="answered", next_kwargs={})
+    if context["next_method"] != "answered":
+        raise RuntimeError(f"unknown method {context['next_method']}")
     event = context["next_kwargs"]["event"]
     if "error" in event:
         raise End("TaskState", state="failed")

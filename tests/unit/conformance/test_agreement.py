@@ -19,7 +19,7 @@ from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.runner import ZONE, make_target, run_case
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.full,
     pytest.mark.skipif(not HAS_REGIONS, reason="the kit is as strict as the newest Airflow"),
 ]
 
@@ -73,7 +73,7 @@ def in_airflow(stage: Stage, program: Path, task: str) -> Any:
     from airflow.sdk.coordinators.executable import ExecutableCoordinator
 
     starter = program.with_name("start")
-    starter.write_text(f'#!/bin/sh\nexec {sys.executable} {program} "$@"\n')
+    starter.write_text(f'#!/bin/sh\nexec "{sys.executable}" "{program}" "$@"\n')
     sdk = Sdk(language="python", version="1", supervisor_schema_version="2026-06-16")
     metadata = BundleMetadata(sdk=sdk, dags={"conformance": DagEntry(tasks=(task,))})
     pack_executable(starter, program.parent / "bundles" / "target", metadata)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import re
 from collections import Counter
 from pathlib import Path
@@ -88,10 +89,12 @@ def test_the_reference_states_a_rule_for_every_must_case():
     page = (Path(__file__).parents[3] / "docs" / "reference/sdk-requirements.md").read_text()
     documented = set()
     for rule, cases in re.findall(r"^\| (.+\.) \| (.*) \|$", page, re.M):
-        named = re.findall(r"`([a-z-]+/[a-z-]+)`", cases)
+        named = re.findall(r"`([a-z-]+/[a-z*-]+)`", cases)
         assert named, rule
-        documented.update(named)
-    assert documented - {case.name for case in load_cases()} == set()
+        for pattern in named:
+            matching = fnmatch.filter((case.name for case in load_cases()), pattern)
+            assert matching, pattern
+            documented.update(matching)
     assert {case.name for case in load_cases() if case.tier == "MUST"} - documented == set()
 
 

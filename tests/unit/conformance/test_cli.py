@@ -35,6 +35,7 @@ def test_explain_describes_case_and_task():
     assert "xcom-read-write (MUST)" in shown
     assert "writes it under the key `copy`" in shown
     assert "why: A string" in shown
+    assert "$sent: 1234567.89" in run("explain", "xcom/boundary-amount").output
     assert run("explain", "xcom").exit_code == 2
 
 
@@ -55,6 +56,7 @@ def test_tasks_describes_the_target():
         (["run", "--", "/no/such/program"], "not executable"),
         (["run", "--only", "nothing", "--", sys.executable], "areas are"),
         (["run", "--write-evidence", "--", sys.executable], "requires --manifest"),
+        (["run", "--bundle", __file__, "--", sys.executable], "does not include the bundle"),
         (["run", "--env", "A", "--", sys.executable], "NAME=VALUE"),
         (["run", "--only", "xcom", "--known", __file__, "--", sys.executable], "no case matches"),
     ],

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.language import pieces
 from airflow_handoff.cli import handoff
@@ -153,13 +154,12 @@ def test_starter_configuration_is_valid(tmp_path, language):
     getattr(importlib.import_module(module), name)(**entry["kwargs"])
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
 @pytest.mark.parametrize(("language", "tool", "name"), [("go", "go", "go"), ("rust", "cargo", "numbers")])
 def test_a_starter_in_a_compiled_language_runs(tmp_path, language, tool, name):
     """The commands of its README build it, whatever its folder is called, and its task doubles."""
-    if shutil.which(tool) is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{tool} is not installed")
+    require_tools(tool)
     folder = tmp_path / name
     assert run("init", language, folder).exit_code == 0
     shown = re.search(r"```shell\n(.*?)```", (folder / "README.md").read_text(), re.S)[1]
@@ -182,3 +182,11 @@ def test_a_starter_needs_a_language_and_an_empty_folder(tmp_path):
     (tmp_path / "full" / "file").touch()
     assert "is not empty" in run("init", "go", tmp_path / "full").output
     assert run("init", "go", tmp_path / "a b").exit_code == 2
+
+
+@pytest.mark.parametrize("language", ["r", "lua"])
+def test_init_without_an_sdk_names_the_alternatives(tmp_path, language):
+    """They are the recipe and the command for a new SDK."""
+    output = run("init", language, tmp_path / "numbers").output
+    assert (ROOT / re.search(r"docs/\S+\.md", output)[0]).is_file()
+    assert "handoff new-language" in output

@@ -80,3 +80,19 @@ def test_matchers_are_described_in_words():
     """A failure is readable without knowing the case syntax."""
     (reported,) = [mismatch({"people": {"$any": 1}}, {"people": None})]
     assert reported == "people: expected (anything), got null"
+
+
+@pytest.mark.parametrize(
+    ("sent", "received", "problem"),
+    [
+        ({"a": [0.0, None]}, {"a": [0, None]}, None),
+        ({"a": [0]}, {"a": [False]}, "value.a[0]: sent 0, got false"),
+        ({"a": None}, {}, 'value: sent {"a": null}, got {}'),
+        ({}, {"a": 1}, 'value: sent {}, got {"a": 1}'),
+        ([], {}, "value: sent [], got {}"),
+        ("x" * 300 + "\n", "x" * 300, 'value, after 300 characters: sent "\\n", got ""'),
+    ],
+)
+def test_a_sent_value_must_return_unchanged(sent, received, problem):
+    """The problem shows the part that differs."""
+    assert mismatch({"$sent": sent}, received) == problem

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
-from tests.unit.conformance.miniatures import MINIATURES, write_reference
+from tests.unit.conformance.miniatures import MINIATURES, Miniature, write_reference
 
 from airflow_handoff.capabilities.dimensions import known_dimensions
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -53,6 +53,31 @@ def test_the_reference_target_passes_every_case(tmp_path):
     results = run_cases([case.with_timeout_factor(TIMEOUT_FACTOR) for case in CASES.values()], target)
     wrong = {result.case.name: result.problems for result in results if result.outcome != "passed"}
     assert wrong == {}
+
+
+#: Like JavaScript, this reads every number as a double, and writes the safe whole ones as integers.
+DOUBLES = """
+def to_doubles(value):
+    if isinstance(value, dict):
+        return {key: to_doubles(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [to_doubles(item) for item in value]
+    if type(value) not in (int, float):
+        return value
+    return int(value) if float(value).is_integer() and abs(value) < 2**53 else float(value)
+
+
+def write(content):
+    content = to_doubles(content)
+"""
+
+
+@pytest.mark.full
+def test_a_language_with_only_doubles_passes_the_required_cases(tmp_path):
+    """It cannot tell 1 from 1.0, and rounds integers beyond 53 bits."""
+    target = target_of(Miniature("doubles", "", "def write(content):\n", DOUBLES).write(tmp_path))
+    cases = [case.with_timeout_factor(TIMEOUT_FACTOR) for case in CASES.values() if case.tier == "MUST"]
+    assert {result.case.name: result.problems for result in run_cases(cases, target) if result.problems} == {}
 
 
 def test_optional_cases_apply_only_if_the_task_exists(tmp_path):

@@ -25,6 +25,7 @@ print(json.dumps(answer({PARSE_REQUEST!r}, None)))
 """
 #: For each case, a string in the correct result and its defective replacement.
 WRONG = {
+    "dags/keeps-empty-fields": ('"_group_id": null', '"other": null'),
     "dags/sets-options": ("@daily", "@hourly"),
     "dags/orders-explicitly": ('["end.close"]', "[]"),
     "dags/can-skip-downstream": ('"_can_skip_downstream": true', '"_can_skip_downstream": false'),

@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.capabilities.evidence import evidence_text, read_evidence_beside
@@ -18,7 +19,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.report import case_lines, summary_lines
 from airflow_handoff.conformance.runner import make_target
-from airflow_handoff.conformance.session import SUPERVISOR, conform, write_evidence
+from airflow_handoff.conformance.session import conform, write_evidence
 from airflow_handoff.conformance.trial import try_task
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -36,7 +37,8 @@ def assert_conforms(report, manifest):
     remedy = "Run `make evidence` and commit the result."
     recorded = read_evidence_beside(manifest)
     assert recorded is not None, remedy
-    assert evidence_text(report.evidence(SUPERVISOR, recorded.date)) == evidence_text(recorded), remedy
+    current = report.evidence(recorded.supervisor, recorded.date)  # Only different results need new evidence.
+    assert evidence_text(current) == evidence_text(recorded), remedy
 
 
 def assert_airflow_stores_dags(program, **env):
@@ -70,9 +72,8 @@ def test_the_python_sdk_conforms(tmp_path):
 def test_the_rust_sdk_conforms(tmp_path):
     """Every claim of the Rust SDK holds, packed as a bundle."""
     sdk = SDKS / "rust"
+    require_tools("cargo")
     cargo = shutil.which("cargo")
-    if cargo is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("cargo is not installed")
     build = [cargo, "build", "--quiet", "--example", "conformance", "--bin", "airflow-handoff-pack"]
     subprocess.run(build, cwd=sdk, check=True, capture_output=True)
     built = Path(os.environ.get("CARGO_TARGET_DIR", sdk / "target")) / "debug"
@@ -93,9 +94,8 @@ def test_the_rust_sdk_conforms(tmp_path):
 
 def build_go(folder, program):
     """Build a Go program and pack it, and return the bundle."""
+    require_tools("go")
     go = shutil.which("go")
-    if go is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("go is not installed")
     built, metadata, bundle = folder / "built", folder / "built.yaml", folder / "bundle"
     environment = {**os.environ, "CGO_ENABLED": "0"}
     subprocess.run(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -89,32 +90,90 @@ def test_workflow_installs_the_same_commit_without_credentials(monkeypatch):
     assert "pip install git+https://example.org/h@abc\n" in WORKFLOW.read_text()
 
 
-@pytest.mark.slow
-def test_the_guide_leads_to_a_verified_matrix(monkeypatch):
-    """The reference target stands in for the SDK, and the generated workflow passes."""
+@pytest.mark.parametrize(("before", "after"), [("*.o", "*.o\n/build/\n"), ("build/\n", "build/\n")])
+def test_existing_gitignore_excludes_the_build_once(before, after):
+    """Its other lines stay."""
+    Path(".gitignore").write_text(before)
+    run("new-language", "zig")
+    assert Path(".gitignore").read_text() == after
+
+
+def replace_in_file(path, old, new):
+    """Replace text that must be there."""
+    text = Path(path).read_text(encoding="utf-8")
+    assert old in text
+    Path(path).write_text(text.replace(old, new), encoding="utf-8")
+
+
+def run_shell(command, exit_code=0):
+    """Run a command with ``handoff`` on the path, and return its output."""
+    environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    command = command.replace("conformance run", "conformance run --timeout-factor 6")
+    done = subprocess.run(command, shell=True, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == exit_code, f"{command}\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def write_sdk(monkeypatch):
+    """Generate a project in which the reference target stands in for the SDK, and claim what it supports."""
     install_from(monkeypatch, {"url": "https://example.org/h", "vcs_info": {"commit_id": "abc"}})
     run("new-language", "zig")
     tasks = yaml.safe_load(Path("conformance/bundle.yaml").read_text())["dags"]["conformance"]["tasks"]
     only_required = f"TASKS = {{name: TASKS[name] for name in {tasks}}}\nreport(run())\n"
     source = REFERENCE.read_text(encoding="utf-8").replace("report(run())\n", only_required)
-    Path("program").write_text(f"#!/bin/sh\nexec {sys.executable} - \"$@\" <<'END'\n{source}END\n")
+    python = shlex.quote(sys.executable)
+    Path("program").write_text(f"#!/bin/sh\nexec {python} - \"$@\" <<'END'\n{source}END\n")
     script = Path("conformance/build.sh")
     script.write_text(re.sub(r"echo .Replace.*", "cp program build/program", script.read_text()))
-    manifest = Path("capabilities.yaml")
     for name in (*re.findall(r'^  "(.+)",$', Path("handoff.toml").read_text(), re.M), "removed"):
-        claimed = manifest.read_text().replace(f" {name}: {{supported: false", f" {name}: {{supported: true")
-        manifest.write_text(claimed)
+        replace_in_file("capabilities.yaml", f" {name}: {{supported: false", f" {name}: {{supported: true")
 
+
+def verify_claims():
+    """Run the commands of the guide's fourth step."""
     section = GUIDE.partition("## 4.")[2]
-    commands = re.search(r"```shell\n(.*?)```", section, re.S)[1].splitlines()
-    steps = yaml.safe_load(WORKFLOW.read_text())["jobs"]["conformance"]["steps"]
-    commands += [step["run"] for step in steps if step.get("run", "").startswith("handoff")]
-    environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
-    for command in commands:
-        patient = command.replace("conformance run", "conformance run --timeout-factor 6")
-        done = subprocess.run(
-            patient, shell=True, env=environment, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
+    for command in re.search(r"```shell\n(.*?)```", section, re.S)[1].splitlines():
+        run_shell(command)
+
+
+@pytest.mark.slow
+def test_the_guide_leads_to_a_verified_matrix(monkeypatch):
+    """The evidence holds until the SDK's version is raised."""
+    write_sdk(monkeypatch)
+    verify_claims()
     assert remaining() == []
     assert "| `taskflow-binding` | MUST | \N{CHECK MARK} |" in Path("README.md").read_text()
+    replace_in_file("conformance/bundle.yaml", '"0.1.0"', '"0.2.0"')
+    check = run("capabilities", "check")
+    assert check.exit_code == 1
+    assert "[evidence-outdated]" in check.output
+
+
+@pytest.mark.slow
+def test_a_second_build_never_leaves_the_old_bundle(monkeypatch):
+    """The suite sees a new bug, and a failed build leaves nothing to test."""
+    write_sdk(monkeypatch)
+    run_shell("sh conformance/build.sh")
+    replace_in_file("program", "packb(content)", "packb(content, use_single_float=True)")
+    run_shell("sh conformance/build.sh")
+    output = run_shell("handoff conformance run --only xcom/boundary-amount -- build/target", exit_code=1)
+    assert "sent 1234567.89, got 1234567.875" in output
+    assert "Floats have 64 bits" in output
+    Path("program").unlink()
+    run_shell("sh conformance/build.sh", exit_code=1)
+    assert not Path("build/target").exists()
+
+
+@pytest.mark.full
+@pytest.mark.needs("git")
+def test_a_fresh_clone_passes_the_generated_workflow(monkeypatch):
+    """The author commits everything after building."""
+    write_sdk(monkeypatch)
+    verify_claims()
+    run_shell("git init . && git add . && git -c user.name=Ada -c user.email=ada@example.org commit -m SDK")
+    run_shell("git clone . clone")
+    monkeypatch.chdir("clone")
+    assert not Path("build").exists()
+    for step in yaml.safe_load(WORKFLOW.read_text())["jobs"]["conformance"]["steps"]:
+        if "run" in step and not step["run"].startswith("pip"):
+            run_shell(step["run"])

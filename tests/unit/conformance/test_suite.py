@@ -32,6 +32,7 @@ def five_lines(folder: Path, only: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(run, cwd=folder, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 def test_each_case_becomes_a_test(tmp_path):
     """A correct target passes."""
     write_reference(tmp_path)
@@ -40,7 +41,7 @@ def test_each_case_becomes_a_test(tmp_path):
     assert re.search(r"\d{3} passed", done.stdout)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_failure_shows_the_trace(tmp_path):
     """A failure includes the name of the case and the protocol trace."""
     SKIP.write(tmp_path)

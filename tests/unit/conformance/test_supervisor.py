@@ -151,6 +151,7 @@ def test_fault_injection(wrong, expected):
     assert json.loads(printed["event"]) == expected
 
 
+@pytest.mark.slow
 def test_endless_output_is_terminated(monkeypatch):
     """The recorded data is bounded, even if a small frame decodes to many objects."""
     monkeypatch.setattr(record, "MOST", 2**20)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 import json
 import sys
 from pathlib import Path
@@ -76,6 +77,7 @@ def test_invalid_frame_fails_early():
     assert "no terminal message" in silent
 
 
+@pytest.mark.slow
 def test_unconnected_socket_is_named():
     """The error does not mention coordinator options."""
     case = next(case for case in load_cases() if case.name == "handshake/succeeds")

@@ -1,4 +1,6 @@
-why: Asset events are returned oldest first.
+why: >-
+  Asset events are returned oldest first.
+  The request has no filter that the task did not ask for.
 spec: reference/messages.md#asseteventsresult
 proves: asset-event-read
 task: asset_read
@@ -15,3 +17,8 @@ expect:
       return_value:
       - 1
       - 2
+  messages:
+  - type: GetAssetEventByAsset
+    uri: {$in: [null, '', 'kit://report']}
+    partition_key: {$in: [null, '']}
+    partition_key_regexp_pattern: {$in: [null, '']}

@@ -10,6 +10,8 @@ has:
   xcoms:
     read: {return_value: [5, 6, 7]}
 expect:
+  never:
+  - {type: SetRenderedMapIndex, rendered_map_index: {$matches: '^(?!b6$)'}}  # Any other label.
   end: {type: SucceedTask, rendered_map_index: b6}
   holdings:
     xcoms: {return_value: [b, 6]}

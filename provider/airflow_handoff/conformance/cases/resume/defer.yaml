@@ -1,4 +1,6 @@
-why: A deferral specifies the trigger's class, arguments and timeout, and the method to resume in.
+why: >-
+  A deferral specifies the trigger's class, arguments and timeout, and the method to resume in.
+  It sets no map index label, and no queue other than the task's.
 spec: reference/messages.md#defertask
 proves: deferred
 task: defer
@@ -12,3 +14,5 @@ expect:
       $seconds: 5
     next_method:
       $any: 1
+    queue: {$in: [null, '', default]}
+    rendered_map_index: {$in: [null, '']}

@@ -9,3 +9,4 @@ expect:
       $moment: 1
     end_date:
       $moment: 1
+  end_times: {reschedule_date: 60, end_date: 0}

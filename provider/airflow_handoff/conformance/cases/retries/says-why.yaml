@@ -1,4 +1,6 @@
-why: A retry includes its reason, which the Airflow UI shows.
+why: >-
+  A retry includes its reason, which the Airflow UI shows.
+  It sets no map index label.
 spec: reference/messages.md#retrytask
 proves: up_for_retry
 task: fail
@@ -12,3 +14,4 @@ expect:
       $matches: broken on purpose
     end_date:
       $moment: 1
+    rendered_map_index: {$in: [null, '']}

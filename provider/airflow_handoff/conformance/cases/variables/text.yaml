@@ -1,4 +1,6 @@
-why: A variable can be read, written, read again and deleted.
+why: >-
+  A variable can be read, written, read again and deleted.
+  The description is neither its key nor its value.
 spec: reference/messages.md#putvariable
 proves: variable-read-write
 task: variable_roundtrip
@@ -24,3 +26,5 @@ expect:
       source: null
     xcoms:
       return_value: eu-central
+  never:
+  - {type: PutVariable, description: {$in: [target, eu-central]}}

@@ -1,4 +1,6 @@
-why: An XCom is stored under the current Dag, run and task.
+why: >-
+  An XCom is stored under the current Dag, run and task.
+  It is not marked as the result of the Dag.
 spec: reference/messages.md#setxcom
 proves: xcom-read-write
 task: return_number
@@ -11,3 +13,5 @@ expect:
     key: return_value
   end:
     type: SucceedTask
+  never:
+  - {type: SetXCom, dag_result: true}

@@ -10,4 +10,5 @@ expect:
   - {type: GetXCom, dag_id: conformance, run_id: manual__2026-11-30, task_id: upstream}
   never:
   - {type: GetXCom, include_prior_dates: true}
+  - {type: GetXCom, previous_iteration: true}
   end: {type: SucceedTask}

@@ -1,0 +1,1 @@
+"""Mutation testing of the conformance suite, with mutations derived from the message models."""
