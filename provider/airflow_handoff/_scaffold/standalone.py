@@ -29,11 +29,17 @@ from airflow_handoff.wire.messages import SCHEMA_VERSION
 
 MANIFEST = "capabilities.yaml"
 README = "README.md"
+GITIGNORE = ".gitignore"
 HOOKS = ".pre-commit-config.yaml"
 _DISTRIBUTION = "airflow-provider-handoff"
 #: Not a valid requirement, so that pip cannot install another project's package from an index.
 _UNKNOWN_SOURCE = "git+HANDOFF_REPOSITORY_URL"
 _MARKER = "handoff:begin"
+_BUILD_FILE = """\
+# The source of the SDK's version and schema. After either changes, the evidence must be recorded again.
+build_file = "conformance/bundle.yaml"
+key = "sdk.newest_schema_version"
+"""
 _RECORD_EVIDENCE = (
     f"handoff conformance run --manifest {MANIFEST} --bundle build/target --write-evidence -- build/target"
 )
@@ -41,7 +47,7 @@ _RECORD_EVIDENCE = (
 
 def write_language(root: Path, name: str, title: str | None = None) -> list[str]:
     """
-    Create the missing files, add the matrix to the README, and return the paths written.
+    Create the missing files, extend the README and ``.gitignore``, and return the paths written.
 
     Other existing files are not changed; :func:`unimplemented` reports what they lack.
 
@@ -61,6 +67,10 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
     if _MARKER not in read_text(root / README):
         _append(root / README, _templates(name, title)["matrix.md"])
         written.append(README)
+    if not any(line.strip("/ ") == "build" for line in _text_of(root / GITIGNORE).splitlines()):
+        (root / GITIGNORE).touch()
+        _append(root / GITIGNORE, "/build/\n")
+        written.append(GITIGNORE)
     config = _own_config(root)
     if config is not None and _source(root, config) is not None:
         tables = Project(config.sdks, config.features, config.style).render(config.targets)
@@ -105,7 +115,7 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
     """
     texts = _templates(name, title)
     target = target_text(display_name(name, title), SCHEMA_VERSION)
-    config = f'targets = ["{README}"]\nstyle = "compact"\n{config_entry(MANIFEST)}'
+    config = f'targets = ["{README}"]\nstyle = "compact"\n{config_entry(MANIFEST)}{_BUILD_FILE}'
     return (
         ScaffoldFile(MANIFEST, "the manifest", manifest_text(name, SCHEMA_VERSION)),
         ScaffoldFile(CONFIG, "the configuration", config),
@@ -215,4 +225,6 @@ def _append(path: Path, text: str) -> None:
         raise ConformanceError(f"{path.name} is not UTF-8. Save it as UTF-8 and run the command again.")
     newline = "\r\n" if b"\r\n" in current else "\n"
     with path.open("a", encoding="utf-8", newline=newline) as file:
-        file.write(text if current.endswith(b"\n") else f"\n{text}")
+        if current and not current.endswith(b"\n"):
+            file.write("\n")
+        file.write(text)

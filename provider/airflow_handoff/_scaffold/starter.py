@@ -37,7 +37,11 @@ def write_starter(
             f"Follow the guide in docs/language-sdks/sdk-{language}.md."
         )
     if language not in _LANGUAGES:
-        raise ConformanceError(f"There is no SDK for {language!r}. The languages are: {', '.join(LANGUAGES)}")
+        raise ConformanceError(
+            f"There is no SDK for {language!r}. The languages are: {', '.join(LANGUAGES)}. "
+            "To run a script in R or any other language, follow docs/language-sdks/without-an-sdk.md. "
+            "To write an SDK, run `handoff new-language NAME`."
+        )
     project = folder.resolve().name.replace("-", "_")
     if not project.isidentifier() or not project.isascii():
         raise ConformanceError(

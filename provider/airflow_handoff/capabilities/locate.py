@@ -18,6 +18,7 @@ from typing import Any
 
 from airflow_handoff.capabilities.document import read_text
 from airflow_handoff.exceptions import CapabilitiesError
+from airflow_handoff.textfile import read_yaml
 
 MAX_TOML_SIZE = 1024 * 1024
 SCHEMA_KEY = "supervisor_schema_version"
@@ -33,7 +34,12 @@ _VERSION_KEYS = {
     "package.json": ("version",),
     "pyproject.toml": ("project.version", "tool.poetry.version"),
 }
-_OTHER_VERSION_KEYS = {suffix: ("version", "sdkVersion") for suffix in (".properties", ".toml", ".json")}
+_OTHER_VERSION_KEYS = {
+    ".properties": ("version", "sdkVersion"),
+    ".toml": ("version", "sdkVersion"),
+    ".json": ("version", "sdkVersion"),
+    ".yaml": ("sdk.version",),  # A bundle manifest.
+}
 # Match strings as well as comments, so that comment markers inside strings are preserved.
 _STRING = r'(?P<string>"(?:\\.|[^"\\\n])*"|`[^`]*`)'
 _COMMENT_OR_STRING = re.compile(_STRING + r"|//[^\n]*|/\*.*?\*/", re.DOTALL)
@@ -74,7 +80,7 @@ class Located:
 def locate_schema_version(build_file: Path, key: str | None = None) -> Located:
     """Find the supervisor schema version in an SDK's build file.
 
-    :param build_file: gradle.properties, a TOML or JSON file, a source file, or a folder of Go sources.
+    :param build_file: gradle.properties, a TOML, JSON or YAML file, a source file, or a folder of Go sources.
     :param key: the key's name, compared without case and punctuation; any that ends in
         ``supervisor_schema_version`` by default.
     :raises LocatorError: when nothing, or more than one value, is found.
@@ -103,7 +109,8 @@ def locate_sdk_version(build_file: Path) -> Located | None:
     """
     Return the SDK version from a build file, or ``None`` if it has none.
 
-    :param build_file: Cargo.toml, pyproject.toml, or any .properties, .toml or .json file with a ``version``.
+    :param build_file: Cargo.toml, pyproject.toml, a bundle manifest, or any .properties, .toml or .json
+        file with a ``version``.
     :raises LocatorError: If the file cannot be read.
     """
     wanted = _VERSION_KEYS.get(build_file.name, _OTHER_VERSION_KEYS.get(build_file.suffix, ()))
@@ -139,12 +146,17 @@ def _pairs(path: Path, text: str) -> Iterator[tuple[str, str]]:
         return _flatten(_parsed(path, load_toml, text))
     if path.suffix == ".json":
         return _flatten(_parsed(path, json.loads, text))
+    if path.suffix == ".yaml":
+        try:
+            return _flatten(read_yaml(path))
+        except OSError as error:
+            raise LocatorError(str(path), f"the file cannot be read: {error.strerror}") from None
     if path.suffix in _SOURCES:
         return _assignments(
             text, _HASH_COMMENT_OR_STRING if path.suffix in _HASH_SOURCES else _COMMENT_OR_STRING
         )
     raise LocatorError(
-        str(path), f"expected .properties, .toml, .json or a source file ({', '.join(_SOURCES)})"
+        str(path), f"expected .properties, .toml, .json, .yaml or a source file ({', '.join(_SOURCES)})"
     )
 
 

@@ -28,6 +28,8 @@ _EXAMPLES: Mapping[str, Any] = {
     "alias_name": "reports", "value": "eu", "tasks": ["notify"], "rendered_map_index": "Berlin",
     "rendered_fields": {"sql": "select 1"}, "try_number": 1, "task_outlets": [], "outlet_events": [],
 }  # fmt: skip
+#: Types that are narrower than the schema. Airflow 3.4.1 no longer accepts a string as a trigger's arguments.
+_PORTABLE_TYPES = {"trigger_kwargs": "map of (any JSON) or null"}
 
 
 def json_schema() -> dict[str, Any]:
@@ -147,7 +149,8 @@ def _fields(cls: type[Any]) -> Iterator[str]:
         )
         required = "yes" if field.required else f"no{default}"
         since = _later((getattr(field.type, "extra_json_schema", None) or {}).get("x-since", cls.since))
-        yield f"| `{field.name}` | {_type(field.type)} | {required} | {since} |"
+        type_name = _PORTABLE_TYPES.get(field.name) or _type(field.type)
+        yield f"| `{field.name}` | {type_name} | {required} | {since} |"
     yield ""
 
 

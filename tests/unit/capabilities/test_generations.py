@@ -240,6 +240,7 @@ def test_sdks_with_the_same_name_can_share_a_matrix():
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "limit"),
     [

@@ -20,6 +20,7 @@ except SystemExit:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("entry", "arguments"),
     [

@@ -83,7 +83,7 @@ def test_folder_of_go_sources_is_searched(tmp_path: Path) -> None:
         ("gradle.properties", "a=b\n", "no key matching supervisor_schema_version"),
         ("Cargo.toml", "[package\n", "the file cannot be read"),
         ("package.json", "{", "the file cannot be read"),
-        ("build.xml", "<x/>", "expected .properties, .toml, .json or a source file"),
+        ("build.xml", "<x/>", "expected .properties, .toml, .json, .yaml or a source file"),
         (
             "schema.go",
             GO.format("2026-06-16") + 'var OtherSupervisorSchemaVersion = "2027-01-01"\n',

@@ -18,7 +18,8 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
     """
     Report a schema that the minimum Airflow version does not accept.
 
-    Airflow versions that are newer than Handoff knows are not checked.
+    Airflow versions that are newer than Handoff knows are not checked. A schema that is newer than any known
+    one is only a warning, because a patch release can add it.
     """
     airflow = subject.text("min_airflow_version")
     key = _OLDEST if subject.text(_OLDEST) else _KEY
@@ -38,6 +39,14 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
             ("min_airflow_version",),
             f"Airflow {airflow} cannot run non-Python tasks",
             f"Write `min_airflow_version: '{oldest}'` or a later one.",
+        )
+    elif schema > max(subject.schemas[max(subject.schemas)]):
+        yield subject.finding(
+            "schema-unknown-to-airflow",
+            (key,),
+            f"schema {schema} is newer than any that this version of Handoff knows",
+            f"Check that Airflow {airflow} accepts it, or upgrade Handoff.",
+            warning=True,
         )
     elif schema not in accepted:
         later = [known for known in sorted(subject.schemas) if schema in subject.schemas[known]]

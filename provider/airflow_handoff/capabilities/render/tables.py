@@ -75,6 +75,9 @@ def page_blocks(
 ) -> tuple[Block, ...]:
     """Return the matrix followed by the table for each SDK."""
     blocks: tuple[Block, ...] = matrix_blocks(sdks, dimensions, style)
+    if not style.inline_evidence:  # The cells have only marks, and the matrix is taller than a screen.
+        matrix, legend, *footnotes = blocks
+        blocks = (legend, matrix, *footnotes)
     for claims in sdks:
         blocks += (Heading(claims.sdk), *_sdk_table(claims, dimensions, style))
     return blocks

@@ -79,3 +79,11 @@ def test_schema_not_located(tmp_path: Path) -> None:
     assert (finding.path, finding.rule) == (str(build), "schema-not-located")
     assert "build_file" in finding.write
     assert not found(schema_differs_from_build, sound(), build_file=BuildFile(build))
+
+
+@pytest.mark.parametrize(("schema", "is_warning"), [("2026-12-01", True), ("2026-10-03", False)])
+def test_schema_newer_than_all_known_is_a_warning(schema: str, is_warning: bool) -> None:
+    """A patch release of Airflow can add a schema, but not an earlier one."""
+    manifest = changed(min_airflow_version="3.4.1", supervisor_schema_version=schema)
+    (finding,) = found(schema_unknown_to_airflow, manifest)
+    assert finding.warning is is_warning

@@ -141,6 +141,7 @@ _KEYS = (
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(
     st.dictionaries(st.sampled_from(_KEYS), st.one_of(_values, _section), max_size=3),

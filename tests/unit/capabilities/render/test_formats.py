@@ -77,6 +77,7 @@ def test_notes_survive_every_format(text: str) -> None:
 _printable = st.text(st.sampled_from(list("ab1 .|*_`\\:<>[](){}#-+=~$^&!@/'\"\n\té✓")), max_size=14)
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(_printable)
 def test_any_note_survives_every_format(text: str) -> None:

@@ -79,3 +79,9 @@ def test_third_generation_manifest(sdk: str) -> None:
     output = matrix("new.yaml", "go.yaml", "--style", "compact").output
     assert "| `dag-args` | MUST † | ? | n/a |" in output
     assert "| `dynamic-task-mapping.stub` | MAY | — | ○ |" in output
+
+
+def test_compact_page_explains_its_marks_above_the_matrix() -> None:
+    """The matrix is taller than a screen."""
+    above = matrix("--format", "html", "--style", "compact").output.partition("<table>")[0]
+    assert all(mark in above for mark in "✓✗○†")

@@ -149,6 +149,7 @@ def test_prose_explains_each_dimension() -> None:
     assert "While it is not supported, the dimensions that depend on it are n/a." in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", [*FORMS, "json"])
 def test_output_is_deterministic(form: str) -> None:
     """Also in another process with another hash seed."""
