@@ -75,7 +75,7 @@
 - do: Pull the XComs of all mapped instances
   python: [XComs.pull_all]
   rust: [XCom::all]
-  go: []
+  go: [PullAll]
 - do: Push an XCom
   python: [XComs.push, XComs.push_result]
   rust: [Context::push]

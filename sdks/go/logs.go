@@ -25,7 +25,8 @@ var (
 	levels        = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warning": slog.LevelWarn,
 		"error": slog.LevelError, "critical": slog.LevelError + 4, "notset": slog.LevelDebug - 4}
 	// Airflow's log reader uses these names itself. An attribute with one of them gets a trailing underscore.
-	reservedKeys = []string{"event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"}
+	reservedKeys = []string{"event", "level", "logger", "timestamp", "msg", "target", "self", "method_name",
+		"positional_args"}
 )
 
 // Logger returns a named logger that writes to the task log. Attributes become fields, and groups become

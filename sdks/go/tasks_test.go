@@ -42,6 +42,31 @@ func TestReasonIsLogged(t *testing.T) {
 	}
 }
 
+func TestPullAllAlwaysReturnsAList(t *testing.T) {
+	ctx := NewTestContext(TestInputs{XComs: map[string]any{"one": []int{10}, "two": []int{10, 0}}})
+	for task, want := range map[string][]int{"none": {}, "one": {10}, "two": {10, 0}} {
+		got, err := PullAll[int](ctx, task, "")
+		expect(t, err, nil)
+		expect(t, got, want)
+	}
+}
+
+func TestPullOfOneMappedResultNamesPullAll(t *testing.T) {
+	ctx := NewTestContext(TestInputs{XComs: map[string]any{"number": 10, "text": "ten"}})
+	for task, want := range map[string]bool{"number": true, "text": false} {
+		_, _, err := Pull[[]int](ctx, task, XComQuery{})
+		expect(t, strings.Contains(err.Error(), "use PullAll"), want)
+	}
+}
+
+func TestFieldsThatAirflowReservesAreRenamed(t *testing.T) {
+	for _, key := range []string{"msg", "target", "self", "method_name", "positional_args"} {
+		output := captureLogs(t)
+		Logger("test").Info("called", key, 1)
+		expect(t, strings.Contains(output.String(), `"`+key+`_":1`), true)
+	}
+}
+
 func TestNilResults(t *testing.T) {
 	ctx := NewTestContext(TestInputs{})
 	requests := record(ctx)

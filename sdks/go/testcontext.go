@@ -13,7 +13,7 @@ type TestInputs struct {
 	Context     context.Context // cancel it to simulate SIGTERM
 	Params      map[string]any
 	Arguments   map[string]any            // for Typed
-	XComs       map[string]any            // return values by task ID
+	XComs       map[string]any            // return values by task ID; for PullAll, a slice of them
 	KeyedXComs  map[string]map[string]any // other XComs by task ID and key
 	Variables   map[string]string
 	Connections []Connection
@@ -76,6 +76,12 @@ func (m memoryStore) handle(request object) (object, error) {
 	switch name {
 	case "GetXCom", "SetXCom", "DeleteXCom":
 		key.kind = "XCOM"
+	case "GetXComSequenceSlice":
+		key.kind = "XCOM"
+		if m[key] == nil {
+			return object{"root": []any{}}, nil
+		}
+		return object{"root": m[key]["value"]}, nil
 	case "GetVariable", "PutVariable", "DeleteVariable":
 		key.kind = "VARIABLE"
 	case "GetTaskStateStore", "SetTaskStateStore", "DeleteTaskStateStore":

@@ -3,6 +3,7 @@ package airflowhandoff
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"airflowhandoff/internal/codec"
@@ -19,10 +20,36 @@ type XComQuery struct {
 
 // Pull returns an XCom of a task in this Dag run as a T. found is false if the XCom does not exist.
 //
-// For a mapped task with several instances, the value is a list, as with xcom_pull in Python.
+// For a mapped task, use [PullAll]. Pull returns a list only if several instances have a result.
 func Pull[T any](ctx *Context, taskID string, query XComQuery) (value T, found bool, err error) {
 	found, err = ctx.pullInto(taskID, query, &value, codec.Exact)
 	return value, found, err
+}
+
+// PullAll returns the XComs of all instances of a mapped task in this Dag run, ordered by map index. The result is
+// a list even if there is one XCom or none. An empty key selects the return values.
+func PullAll[T any](ctx *Context, taskID, key string) ([]T, error) {
+	key = cmp.Or(key, returnValueKey)
+	raw, err := ctx.pullAll(taskID, key)
+	if err != nil {
+		return nil, err
+	}
+	var values []T
+	if err := raw.Decode(&values, codec.Exact); err != nil {
+		return nil, fmt.Errorf("cannot read the XComs %q of task %q: %w", key, taskID, err)
+	}
+	return values, nil
+}
+
+func (c *Context) pullAll(taskID, key string) (codec.Raw, error) {
+	reply, err := c.send(messages.GetXComSequenceSlice{Key: key, DagID: c.DagID, RunID: c.RunID, TaskID: taskID})
+	return reply["root"], err
+}
+
+// fitsOneItem reports whether into points to a slice whose item type can hold the value.
+func fitsOneItem(raw codec.Raw, into any, mode codec.Mode) bool {
+	target := reflect.Indirect(reflect.ValueOf(into))
+	return target.Kind() == reflect.Slice && raw.Decode(reflect.New(target.Type().Elem()).Interface(), mode) == nil
 }
 
 func (c *Context) pull(taskID string, query XComQuery) (codec.Raw, error) {
@@ -37,6 +64,9 @@ func (c *Context) pullInto(taskID string, query XComQuery, into any, mode codec.
 		return false, err
 	}
 	if err := raw.Decode(into, mode); err != nil {
+		if query.MapIndex == nil && fitsOneItem(raw, into, mode) {
+			err = fmt.Errorf("%w (if the task is mapped, use PullAll, which always returns a list)", err)
+		}
 		return false, fmt.Errorf("cannot read XCom %q of task %q: %w", cmp.Or(query.Key, returnValueKey), taskID, err)
 	}
 	return true, nil
@@ -45,9 +75,7 @@ func (c *Context) pullInto(taskID string, query XComQuery, into any, mode codec.
 // resultOf returns a task's return value, or the list of all return values for a mapped task of a native Dag.
 func (c *Context) resultOf(taskID string) (codec.Raw, error) {
 	if task := c.dag.find(taskID); task != nil && task.expanded != nil {
-		reply, err := c.send(messages.GetXComSequenceSlice{Key: returnValueKey, DagID: c.DagID, RunID: c.RunID,
-			TaskID: taskID})
-		return reply["root"], err
+		return c.pullAll(taskID, returnValueKey)
 	}
 	return c.pull(taskID, XComQuery{})
 }

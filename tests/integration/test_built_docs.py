@@ -54,6 +54,7 @@ def test_go_example_in_the_readme(tmp_path):
     run([*handoff, "init", "go", "numbers"], tmp_path)
     (source,) = re.findall(r"```go\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.S)
     (project / "main.go").write_text(source)
+    run(["go", "test", "."], project, CGO_ENABLED="0")
     run(["go", "build", "-o", "numbers", "."], project, CGO_ENABLED="0")
     arguments = ["--task", "numbers.double", "--xcom", "values=[1, 2, 3]", "--", "./numbers"]
     assert "return_value: [2, 4, 6]" in run([*handoff, "run", *arguments], project)

@@ -445,6 +445,7 @@ class Logging(unittest.TestCase):
         self.assertEqual(lines["between"]["level"], "info")
         worst = lines["worst"]
         self.assertEqual((worst["target_"], worst["self_"], worst["nan"]), ("t", 1, "nan"))
+        self.assertEqual(worst["method_name_"], "m")
         self.assertNotIn("target", worst)
 
     def test_late_record_is_kept(self):

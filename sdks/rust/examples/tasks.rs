@@ -238,7 +238,7 @@ fn logs(_: &Context) -> TaskResult<()> {
     tracing::trace!("below");
     let span = tracing::info_span!("outer", job = 7);
     let _entered = span.enter();
-    tracing::error!(target = "t", ratio = f64::NAN, text = "a\"b", "worst");
+    tracing::error!(target = "t", method_name = "m", ratio = f64::NAN, text = "a\"b", "worst");
     println!("printed");
     Ok(())
 }

@@ -16,8 +16,8 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use crate::value::{quote, write_json, Value};
 
 // Airflow 3.3's log reader uses these names itself, and the supervisor crashes if a field has one of them.
-const RESERVED: [&str; 8] =
-    ["event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"];
+const RESERVED: [&str; 9] =
+    ["event", "level", "logger", "timestamp", "msg", "target", "self", "method_name", "positional_args"];
 
 enum Sink {
     /// The socket is not connected yet.

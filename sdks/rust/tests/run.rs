@@ -531,6 +531,7 @@ fn log_levels_are_applied() {
     assert_eq!(run.events(), ["loading", "kept", "shown", "worst"]);
     let worst = &run.logs[3];
     assert_eq!((&worst["span"], &worst["job"], &worst["target_"]), (&json!("outer"), &json!(7), &json!("t")));
+    assert_eq!(worst["method_name_"], json!("m"));
     assert_eq!(run.stdout, "printed\n");
 }
 

@@ -43,7 +43,9 @@ _STANDARD = frozenset(
     ]
 )
 # Airflow 3.3's log reader uses these names itself, and the supervisor crashes if a field has one of them.
-_RESERVED = frozenset(("event", "level", "logger", "timestamp", "msg", "target", "self", "positional_args"))
+_RESERVED = frozenset(
+    ("event", "level", "logger", "timestamp", "msg", "target", "self", "method_name", "positional_args")
+)
 
 
 def thresholds(environ: dict[str, str]) -> tuple[int, dict[str, int]]:

@@ -338,7 +338,8 @@ def logs():
     logging.getLogger("quiet").debug("shown")
     log.debug("below")
     log.log(25, "between")
-    log.critical("worst", extra={"target": "t", "self": 1, "odd": object, "nan": float("nan")})
+    reserved = {"target": "t", "self": 1, "method_name": "m"}
+    log.critical("worst", extra={**reserved, "odd": object, "nan": float("nan")})
     print("printed")
     import atexit
 
