@@ -315,6 +315,7 @@ def test_grandchild_that_shares_the_output(stage: Any) -> None:
     assert result.state == "success"
 
 
+@pytest.mark.slow
 def test_exit_is_detected_immediately(stage: Any) -> None:
     """Detection does not wait for the next poll in 30 runs."""
     tails = []
@@ -380,6 +381,7 @@ def test_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) ->
     assert any("exit code 5" in line for line in result.lines("warning"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("message", "state"),
     [
@@ -477,6 +479,7 @@ def test_deadline_of_the_bundle(stage: Any) -> None:
     assert "execution_timeout of 0.5 s" in result.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("retry", [False, True])
 def test_stub_execution_timeout(stage: Any, retry: bool) -> None:
     """The Dag's timeout stops the process tree, and the reason is logged."""
@@ -488,6 +491,7 @@ def test_stub_execution_timeout(stage: Any, retry: bool) -> None:
     assert any("execution_timeout of 1.5 s" in line for line in result.lines("error"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "reported"),
     [
@@ -531,6 +535,7 @@ def test_slow_start(stage: Any) -> None:
     assert result.state == "failed"
 
 
+@pytest.mark.slow
 def test_slow_start_within_the_limit(stage: Any) -> None:
     """A slow program succeeds if it connects in time."""
     result = stage.script("import time; time.sleep(1.5)\n" + stage.runtime + "succeed()", plain=True)
@@ -678,6 +683,7 @@ def test_retry_keeps_its_delay(stage: Any) -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not HAS_REPORTED_TIMEOUT, reason="programs name no limit before Airflow 3.4")
 def test_timeout_set_by_program(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The process tree is stopped after Airflow's grace period."""
@@ -733,13 +739,13 @@ def test_process_limit(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
         raise BlockingIOError(errno.EAGAIN, "Resource temporarily unavailable")
 
     stage.script("succeed()")  # warm up descriptors that stay open
-    before = len(os.listdir("/proc/self/fd"))
+    before = psutil.Process().num_fds()
     monkeypatch.setattr(host.subprocess, "Popen", refuse)
     result = stage.script("succeed()")
     assert result.state == "failed"
     assert "watchdog process: Resource temporarily unavailable" in result.text
     gc.collect()
-    assert len(os.listdir("/proc/self/fd")) <= before
+    assert psutil.Process().num_fds() <= before
 
 
 def test_log_write_errors_do_not_fail_the_task(monkeypatch: pytest.MonkeyPatch) -> None:

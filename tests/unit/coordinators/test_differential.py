@@ -72,6 +72,7 @@ def write(path: Path, manifest: Any, program: bytes) -> None:
     path.chmod(0o644)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_same_result_as_airflow(
     name: str, stage: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -80,6 +81,7 @@ def test_same_result_as_airflow(
     from airflow.sdk.execution_time.coordinator import get_coordinator_manager, reset_coordinator_manager
 
     kind, stage.dag_file, files = CASES[name]
+    stage.impatient()  # Airflow's coordinator can miss the exit until its next heartbeat.
     with DAG("d") as dag:
         BaseOperator(task_id="t")
     program, root = native.launcher(tmp_path / "program.py", [native.entry(dag)]), tmp_path / name

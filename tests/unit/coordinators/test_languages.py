@@ -39,7 +39,7 @@ def interpreter(stage: Any) -> Path:
     script = stage.folder / "interpreter.py"
     script.write_text(stage.runtime + "say('ran', argv=sys.argv[1:]); succeed()")
     program: Path = stage.folder / "interpreter"
-    program.write_text(f'#!/bin/sh\nexec {sys.executable} {script} "$@"\nexit 1\n')
+    program.write_text(f'#!/bin/sh\nexec "{sys.executable}" "{script}" "$@"\nexit 1\n')
     program.chmod(0o755)
     return program
 

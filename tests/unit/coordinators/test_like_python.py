@@ -41,6 +41,7 @@ def test_worker_environment_precedes_the_api_server(stage: Any, monkeypatch: pyt
     assert "only-on-the-worker" not in result.text
 
 
+@pytest.mark.slow
 def test_success_after_the_timeout_does_not_count(stage: Any) -> None:
     """The cleanup's other requests are served."""
     source = """

@@ -147,6 +147,8 @@ def test_python_can_read_undecoded_values(stage: Any, tmp_path: Path) -> None:
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_same_values_without_a_rebuild(stage: Any, tmp_path: Path, language: str, commit: str) -> None:
     """A program that is built with an SDK from the Git history runs under the current coordinator."""
+    if not (ROOT / ".git").exists():
+        pytest.skip("The earlier SDKs are in the Git history")
     archive = subprocess.check_output(["git", "archive", commit, f"sdks/{language}"], cwd=ROOT)
     subprocess.run(["tar", "-xm"], input=archive, cwd=tmp_path, check=True)
     binds = (language, commit) != ("go", "769aa2f")

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.tools import require_tools
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
@@ -21,9 +22,8 @@ SDKS = Path(__file__).resolve().parents[3] / "sdks"
 @pytest.fixture(scope="module")
 def rust_program() -> Path:
     """The example of the Rust SDK; no cargo is a failure in CI and a skip elsewhere."""
+    require_tools("cargo")
     cargo = shutil.which("cargo")
-    if cargo is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("cargo is not installed")
     subprocess.run([cargo, "build", "--quiet", "--example", "tasks"], cwd=SDKS / "rust", check=True)
     target = Path(os.environ.get("CARGO_TARGET_DIR", SDKS / "rust" / "target"))
     return target / "debug" / "examples" / "tasks"

@@ -166,6 +166,7 @@ def test_error_while_clearing_fails_the_task_before_its_code_runs(scripted):
     assert "the bucket is read-only" in result.text
 
 
+@pytest.mark.slow
 def test_heartbeats_and_the_timeout_continue_while_the_backend_hangs(scripted):
     """Otherwise the scheduler would take the task for dead."""
     scripted.impatient(0.2)

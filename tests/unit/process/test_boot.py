@@ -34,7 +34,7 @@ def until(condition: Callable[[], Any]) -> None:
 
 def descriptors() -> int:
     """Count the open file descriptors."""
-    return len(os.listdir("/proc/self/fd"))
+    return psutil.Process().num_fds()
 
 
 def test_discarded_watchdog_leaks_nothing() -> None:

@@ -170,6 +170,7 @@ def test_early_log(stage: Stage) -> None:
     assert {"one", "two"} == set(stage.host.failure.said.split())
 
 
+@pytest.mark.slow
 def test_slow_start() -> None:
     """Output is seen meanwhile; the failure names the limit and what was printed."""
     stage = Stage()
@@ -349,6 +350,8 @@ def test_grandchild_holding_output_causes_no_delay(stage: Stage) -> None:
     assert time.monotonic() - float(stage.listener.heard["stdout"]) < 30
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can open the pipe of another process")
 def test_draining_output_is_bounded(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     """Reading ends even if an unrelated process keeps writing."""
     monkeypatch.setattr(host_module, "DRAIN_LIMIT", 1.0)

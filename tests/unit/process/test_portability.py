@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import socket
 import sys
 from types import SimpleNamespace
@@ -31,7 +30,7 @@ sys.exit(3)
 """
 
 
-@pytest.mark.skipif(not shutil.which("ps") and os.environ.get("CI") != "true", reason="Requires ps")
+@pytest.mark.needs("ps")
 def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) -> None:
     """The exit code arrives, the orphaned child is terminated, and ``ps`` is not seen as a survivor."""
     monkeypatch.setattr(boot, "_BOOT", HIDE_LINUX + boot._BOOT)

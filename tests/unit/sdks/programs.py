@@ -10,7 +10,7 @@ import sys
 from collections.abc import Collection
 from pathlib import Path
 
-import pytest
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.sdk_path import python_sdk_path, sdk_sources
@@ -41,8 +41,7 @@ def build(
         shutil.copy(SOURCES / name / "main.rs", folder / "src")
         target = Path(os.environ.get("CARGO_TARGET_DIR", current / "target"))
         command, program = ["cargo", "build", "-q", f"--target-dir={target}"], target / "debug" / name
-    if shutil.which(command[0]) is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
+    require_tools(command[0])
     subprocess.run(command, cwd=folder, env={**os.environ, "CGO_ENABLED": "0"}, check=True)
     return [str(program)]
 

@@ -26,11 +26,13 @@ def script(monkeypatch):
     del sys.modules["generate"]
 
 
+@pytest.mark.slow
 def test_nothing_is_out_of_date(script):
     """``python scripts/generate.py`` writes what differs."""
     assert [path.name for path, text in script.outputs().items() if path.read_text() != text] == []
 
 
+@pytest.mark.slow
 def test_a_new_message_is_one_class(script, monkeypatch):
     """A new message appears in the reference page and in all SDKs."""
 

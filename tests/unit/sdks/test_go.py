@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_go_module
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -23,8 +24,7 @@ pytestmark = [
 
 def run(*command: str, folder: Path = SDK) -> str:
     """Run a Go tool and return its output. A missing tool fails in CI and skips elsewhere."""
-    if shutil.which(command[0]) is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
+    require_tools(command[0])
     environment = {**os.environ, "CGO_ENABLED": "0"}
     done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -10,12 +10,13 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.full,
     pytest.mark.skipif(not HAS_COORDINATORS, reason="does not depend on the Airflow version"),
 ]
 
@@ -56,8 +57,8 @@ def shell(script: str, folder: Path, **environment: str) -> str:
 
 def require(language: str) -> None:
     """Fail in CI, and skip elsewhere, if the language's tool is missing."""
-    if language != "python" and shutil.which(tool := PROBES[language][2].split()[0]) is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{tool} is not installed")
+    if language != "python":
+        require_tools(PROBES[language][2].split()[0])
 
 
 @pytest.mark.parametrize(

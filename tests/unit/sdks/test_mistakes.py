@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_go_module
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -123,9 +123,8 @@ def test_python() -> None:
 @pytest.mark.slow
 def test_go(tmp_path: Path) -> None:
     """All errors are reported together."""
+    require_tools("go")
     go = shutil.which("go")
-    if go is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("go is not installed")
     sdk = Path(__file__).resolve().parents[3] / "sdks" / "go"
     (tmp_path / "main.go").write_text(GO.replace("LINES", "\n\t".join(line for _, line, _ in BOTH)))
     write_go_module(tmp_path, "sales", sdk)

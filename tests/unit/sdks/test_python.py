@@ -35,6 +35,7 @@ def test_missing_sdk_error(monkeypatch, tmp_path):
         python_sdk_path()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not BUILDS, reason="wheels are built in the default environment only")
 def test_the_wheel_of_the_provider_runs_tasks_without_the_checkout(tmp_path):
     """The SDK starts from the unpacked wheel in an interpreter with no packages."""
@@ -172,6 +173,7 @@ def test_readme_configuration_is_valid():
     PythonPrograms(**entry["kwargs"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("language", ["python", "rust"])
 def test_capability_manifests_are_valid(language):
     """Each SDK's manifest passes the checks."""

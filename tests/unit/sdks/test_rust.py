@@ -11,9 +11,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
-import tomllib
+from tests.tools import require_tools
 
 from airflow_handoff.bundles.readers import read_executable
+from airflow_handoff.capabilities.locate import load_toml
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -27,9 +28,8 @@ pytestmark = [
 
 def cargo(*arguments: str, **environment: str) -> str:
     """Run cargo. If it is missing, fail in CI and skip elsewhere."""
+    require_tools("cargo")
     program = shutil.which("cargo")
-    if program is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("cargo is not installed")
     done = subprocess.run(
         [program, *arguments],
         cwd=SDK,
@@ -83,6 +83,7 @@ def test_programs_for_version_0_1_compile(tmp_path):
     )
 
 
+@pytest.mark.full
 def test_the_api_docs_build_without_a_warning():
     """Every public item is documented, and all links resolve."""
     cargo("doc", "--no-deps", RUSTDOCFLAGS="-D warnings")
@@ -132,11 +133,11 @@ def test_the_benchmark_measures_what_the_readme_builds():
     """The profile of the README is the one of the measured program, and so is its cargo configuration."""
     readme = (SDK / "README.md").read_text()
     package, config = re.findall(r"^```toml\n(.*?)^```", readme, re.DOTALL | re.MULTILINE)
-    profile = tomllib.loads(package)["profile"]["release"]
-    measured = tomllib.loads((SDK / "Cargo.toml").read_text())["profile"]["release"]
+    profile = load_toml(package)["profile"]["release"]
+    measured = load_toml((SDK / "Cargo.toml").read_text())["profile"]["release"]
     # Unwinding is cargo's default; here it is named because the reports of panics need it.
     assert measured == {**profile, "panic": "unwind"}
-    settings = tomllib.loads(config)
+    settings = load_toml(config)
     (triple,) = settings["target"]
     assert settings["build"]["target"] == triple
     assert settings["target"][triple]["rustflags"] == ["-C", "target-feature=+crt-static"]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 
 import pytest
+from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import LANGUAGES, write_starter
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -24,8 +24,7 @@ COMMANDS = {"python": [sys.executable, "-m", "pytest"], "rust": ["cargo", "test"
 def test_generated_test_passes(tmp_path, language, native):
     """The projects use the checkout's SDK and target directory, to avoid compiling the SDK again."""
     command, folder = COMMANDS[language], tmp_path / "sales"
-    if shutil.which(command[0]) is None:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{command[0]} is not installed")
+    require_tools(command[0])
     sdk = None if language == "python" else str(sdk_sources(language))
     write_starter(language, folder, sdk=sdk, native_dag=native)
     environment = {

@@ -130,6 +130,7 @@ json_values = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=100)
 @given(number=st.integers(-(2**63), 2**63 - 1), body=st.dictionaries(st.text(), json_values, max_size=4))
 def test_any_json_body_survives_the_frame(number: int, body: dict[str, Any]) -> None:

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-import os
 import re
-import shutil
 from pathlib import Path
 
 import jsonschema
@@ -94,7 +92,7 @@ def test_decode_reports_the_error_position(tmp_path):
     assert run("wire", "decode", tmp_path / "none").exit_code == 2
 
 
-@pytest.mark.skipif(not shutil.which("perl") and os.environ.get("CI") != "true", reason="Requires Perl")
+@pytest.mark.needs("perl")
 def test_documented_minimal_program(tmp_path):
     """The program without an SDK produces the documented output."""
     source = re.search(r"^```perl\n(.*?)^```", PAGE, re.M | re.S)[1]
@@ -108,7 +106,7 @@ def test_documented_minimal_program(tmp_path):
     assert "logs  info: doubling in Perl" in done.output
 
 
-@pytest.mark.skipif(not shutil.which("perl") and os.environ.get("CI") != "true", reason="Requires Perl")
+@pytest.mark.needs("perl")
 def test_minimal_program_passes_the_cases_of_its_tasks(tmp_path):
     """An author who starts from it does not copy a violation."""
     program = tmp_path / "double.pl"
