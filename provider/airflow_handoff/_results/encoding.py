@@ -32,8 +32,7 @@ def encodable(value: Any, *, is_in_dataclass: bool = False) -> Any:
     if isinstance(value, Decimal):
         return decimals.preserved(value)
     if isinstance(value, dict):
-        items = {key: encodable(item, is_in_dataclass=is_in_dataclass) for key, item in value.items()}
-        return value if all(items[key] is item for key, item in value.items()) else items
+        return _encode_dictionary(value, is_in_dataclass=is_in_dataclass)
     if isinstance(value, _COLLECTIONS):
         listed = [encodable(item, is_in_dataclass=is_in_dataclass) for item in value]
         if all(new is old for new, old in zip(listed, value, strict=True)):
@@ -46,6 +45,17 @@ def encodable(value: Any, *, is_in_dataclass: bool = False) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return _dataclass(value, is_nested=is_in_dataclass)
     return envelopes.for_frame(value) if is_frame(value) else value
+
+
+def _encode_dictionary(value: dict[Any, Any], *, is_in_dataclass: bool) -> dict[Any, Any]:
+    replaced = {}
+    for key, item in value.items():
+        if type(item) in _UNCHANGED:
+            continue
+        encoded = encodable(item, is_in_dataclass=is_in_dataclass)
+        if encoded is not item:
+            replaced[key] = encoded
+    return {**value, **replaced} if replaced else value
 
 
 def _model(model: BaseModel) -> Any:

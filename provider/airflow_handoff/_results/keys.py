@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from types import UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
@@ -48,8 +49,8 @@ def computed_attributes(model: type[BaseModel]) -> Mapping[str, str]:
 
 def is_record(value: Any) -> bool:
     """Return whether *value* is a model, a dataclass or a mapping with string keys."""
-    if isinstance(value, Mapping):
-        return all(isinstance(key, str) for key in value)
+    if isinstance(value, (dict, Mapping)):
+        return all(map(isinstance, value, itertools.repeat(str)))
     if isinstance(value, BaseModel):
         return not isinstance(value, RootModel)
     return dataclasses.is_dataclass(value) and not isinstance(value, type)
@@ -57,7 +58,7 @@ def is_record(value: Any) -> bool:
 
 def fields_of(value: Any) -> Mapping[str, Any]:
     """Return the values of a record by key, including calculated ones. Other values have none."""
-    if isinstance(value, dict | Mapping):
+    if isinstance(value, (dict, Mapping)):
         return value
     if isinstance(value, BaseModel):
         model = type(value)

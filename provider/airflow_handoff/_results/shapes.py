@@ -213,7 +213,7 @@ def members_of(value: Any) -> Mapping[str, Any]:
     """Return the fields of a dataclass or of a mapping with string keys. Other values have none."""
     if not isinstance(value, dict) and dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
-    return value if isinstance(value, Mapping) and all(isinstance(key, str) for key in value) else {}
+    return value if isinstance(value, (dict, Mapping)) and keys.is_record(value) else {}
 
 
 def _member_hints(cls: Any) -> dict[str, Any]:

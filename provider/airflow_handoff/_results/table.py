@@ -188,7 +188,7 @@ def _is_row(value: Any) -> bool:
 
 
 def _is_nested(column: str, rows: Rows) -> bool:
-    return any(isinstance(row.get(column), dict | list) for row in rows.json)
+    return not {dict, list}.isdisjoint({type(row.get(column)) for row in rows.json})
 
 
 def _check_rows(value: Any, what: str, row_key: str) -> None:

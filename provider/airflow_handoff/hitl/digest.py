@@ -77,6 +77,8 @@ def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip
     """Normalize a value for hashing, because databases change the representation of JSON numbers."""
 
     def plain(value: Any) -> Any:
+        if isinstance(value, dict):  # Most cells of a table are text, and need no call.
+            return {str(key): item if type(item) is str else plain(item) for key, item in value.items()}
         if value is None or isinstance(value, (str, bool)):
             return value
         if isinstance(value, (int, float)):
@@ -87,7 +89,7 @@ def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip
         if isinstance(value, BaseModel):
             return plain(value.model_dump(by_alias=True, round_trip=round_trip))
         if isinstance(value, Mapping):
-            return {str(key): plain(item) for key, item in value.items()}
+            return plain(dict(value))
         if isinstance(value, (set, frozenset)):
             return sorted(map(plain, value), key=json.dumps)
         if isinstance(value, (list, tuple)):

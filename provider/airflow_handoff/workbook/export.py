@@ -51,7 +51,7 @@ class Export:
     def add(self, entries: Iterable[Mapping[str, Any]]) -> None:
         """Append entries of ``/v1/audit?full=true&rows=true``. Times may be text or ``datetime``."""
         for entry in entries:
-            cells = {name: _cell(name, entry.get(name)) for name in COLUMNS}
+            cells = _format_decision(entry)
             self._decisions.append(cells.values())
             self._gaps.update(_gaps_of(entry))
             for change in entry.get("changes") or ():
@@ -167,6 +167,18 @@ _FORMATTERS: dict[str, Callable[[Any], Cell]] = {
     "changes": lambda changes: len(changes) or "",
     "tables": lambda tables: sum(len(table["rows"]) for table in tables) or "",
 }
+
+
+def _format_decision(entry: Mapping[str, Any]) -> dict[str, Cell]:
+    """Return the cells of a decision. Most are empty or plain text, and skip :func:`_cell` for speed."""
+    cells: dict[str, Cell] = dict.fromkeys(COLUMNS, "")
+    for name in COLUMNS:
+        value = entry.get(name)
+        if isinstance(value, str) and name not in _FORMATTERS:
+            cells[name] = value
+        elif value not in (None, []):
+            cells[name] = _cell(name, value)
+    return cells
 
 
 def _cell(name: str, value: Any) -> Cell:
