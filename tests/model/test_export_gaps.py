@@ -95,6 +95,7 @@ def test_retry_exports_the_same_rows_and_changes(airflow, both, crash):
         assert not dict(sheets["About"]).get("Requests without a decision")
 
 
+@pytest.mark.full
 def test_outcome_without_a_result_of_an_earlier_release_uses_the_answer(airflow):
     """12108e0c recorded no question with the outcome of a retry. Corrected rows cannot be reproduced."""
     for patch, rows, truncated in (({}, 3, "no"), (PATCH, None, "yes")):
@@ -162,6 +163,7 @@ def test_date_as_until_includes_that_day(airflow):
         assert entries(run, until=str(day - timedelta(days=1)), full=full) == []
 
 
+@pytest.mark.full
 def test_shortened_subject_is_marked(airflow):
     run = Run(airflow, APPROVAL, subject="Pay " + "x" * 3_000)
     run.approve()
@@ -210,7 +212,7 @@ DAMAGES = {
 
 @pytest.mark.parametrize("event", ["handoff_answer", "handoff_outcome"])
 @pytest.mark.parametrize(
-    "damage", [pytest.param(name, marks=[] if " " in name else pytest.mark.full) for name in DAMAGES]
+    "damage", [pytest.param(name, marks=[] if name == "cut off" else pytest.mark.full) for name in DAMAGES]
 )
 def test_unreadable_entry_is_reported_and_the_rest_works(airflow, both, cli, event, damage):  # noqa: F811
     run = table(airflow, required_approvals=2)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from tests.model.generated.ledger import Ledger
 
-#: These have every shape, with and without a quorum.
-QUICK = (0, 1, 2, 3)
+#: A table of models with a quorum, and a list without one.
+QUICK = (1, 2)
 
 
 @pytest.mark.parametrize(

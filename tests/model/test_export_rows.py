@@ -284,6 +284,7 @@ def test_table_without_corrections_cannot_be_approved_unseen(airflow, hooks):
 
 
 @pytest.mark.parametrize("body", [None, "Confidential"])
+@pytest.mark.full
 def test_email_has_the_decision_before_the_rows(airflow, hooks, body):
     def first():
         """Manager?"""
@@ -315,6 +316,7 @@ def test_email_has_the_decision_before_the_rows(airflow, hooks, body):
     [[dict.fromkeys("abcdef", 1_234_567.89 + row) for row in range(200)], "Größe 😀\n" * 15_000],
     ids=["rows", "text"],
 )
+@pytest.mark.full
 def test_email_is_smaller_than_gmail_clips(airflow, hooks, result):
     Review(airflow, result, **hooks[0])
     email = airflow.emails[0]

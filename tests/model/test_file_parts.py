@@ -38,6 +38,7 @@ def stored_sizes(sha256):
         return [len(json.dumps(value)) for value in values]
 
 
+@pytest.mark.full
 def test_an_attachment_of_five_megabytes_survives_a_retry(airflow):
     question = scan(5 * 2**20)
     run = Review(airflow, question, required_approvals=2, retries=1, retry_delay=0)

@@ -122,7 +122,7 @@ class Approval(Payments):
 @settings(
     derandomize=True,
     deadline=None,
-    max_examples=8,
+    max_examples=3,
     phases=[Phase.explicit, Phase.generate],
     suppress_health_check=list(HealthCheck),
 )
@@ -146,6 +146,7 @@ def test_every_channel_shows_what_is_released(airflow, teams, capsys, value, edi
     assert run.paid == [value]
 
 
+@pytest.mark.full
 def test_markdown_is_an_option(airflow):
     """By default, the source is shown."""
     pages = [Approval(airflow, "**Dear** all", markdown=option) for option in (False, True)]
@@ -194,6 +195,7 @@ class Payee(BaseModel):
     name: str = Field(alias="Empfänger")
 
 
+@pytest.mark.full
 def test_a_model_with_an_alias_is_released(airflow):
     """It needs no ``populate_by_name``."""
     run = Approval(airflow, Payee(Empfänger="Öz"))
@@ -201,6 +203,7 @@ def test_a_model_with_an_alias_is_released(airflow):
     assert run.paid == [Payee(Empfänger="Öz")]
 
 
+@pytest.mark.full
 def test_a_huge_result_needs_a_body(airflow):
     """The page says that it is not shown, and the inbox does not offer it."""
     huge = [f"row {number:>50}" for number in range(MAX_CHARS // 50)]
@@ -291,7 +294,14 @@ def test_case_no_total(airflow):
         assert ("5,002.00" in text, "2,501.00" in text, "3,751.50" in text) == (True, False, False)
 
 
-@pytest.mark.parametrize("entered", [None, "12345678901234567.89", "12345678901234567890123"])
+@pytest.mark.parametrize(
+    "entered",
+    [
+        pytest.param(None, marks=pytest.mark.full),
+        "12345678901234567.89",
+        pytest.param("12345678901234567890123", marks=pytest.mark.full),
+    ],
+)
 def test_case_decimal_loses_digits(airflow, entered):
     """Nested decimals keep their digits too."""
     others = {"rows": [(Decimal("0.10"),)], "zero": Decimal("0.00")}

@@ -7,7 +7,7 @@ import hashlib
 import json
 import os
 import re
-from datetime import date, datetime, timedelta, timezone
+from datetime import date, datetime, timezone
 from decimal import Decimal
 
 import pytest
@@ -17,39 +17,15 @@ from airflow.utils.session import create_session
 from dev import invoices
 from dev.invoices import PaymentRun
 from sqlalchemy import delete, text
-from tests.model.reviews import INVOICES, Review
+from tests.model.reviews import INVOICES, Review, link, payments, released
 
-from airflow_handoff.compat import secrets
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl import state as states
 from airflow_handoff.hitl.files import packed
-from airflow_handoff.hitl.links import signed_link_url
-from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.operators import taskflow
-from airflow_handoff.server.services.signing import link_keys
 
 EVIL = "</textarea><script>alert(1)</script>\"'=1+1"
 PNG = b"\x89PNG\r\n\x1a\n" + bytes(40)
-
-
-def payments(airflow, count=120, **arguments):
-    """Start a payment run with editable due dates and amounts."""
-    return Review(airflow, invoices.payment_run(count), PaymentRun, **{**INVOICES, **arguments})
-
-
-def released(run):
-    """Return the invoices that were paid, by number."""
-    (paid,) = run.paid
-    return {one.number: one for one in paid.invoices}
-
-
-def link(run, user, option=None):
-    """Return a signed link."""
-    ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
-    until = datetime.now(timezone.utc) + timedelta(hours=1)
-    claim = LinkClaim(ti_id, run.request()["digest"], Respondent.of(user), until, option)
-    return signed_link_url("http://testserver", link_keys().sign(claim))
 
 
 def test_a_draft_survives_paging_sorting_and_searching(airflow):
@@ -314,7 +290,8 @@ def test_a_secret_that_only_the_function_knew_stays_masked(airflow, monkeypatch)
     rows = [{"id": number, "url": "db://ada:hunter2@db", "size": 1} for number in (1, 2)]
     with monkeypatch.context() as first_process:
         first_process.setattr(
-            secrets, "redacted", lambda value: json.loads(json.dumps(value).replace("hunter2", "***"))
+            "airflow.sdk._shared.secrets_masker.redact",
+            lambda value: json.loads(json.dumps(value).replace("hunter2", "***")),
         )
         run = Review(airflow, rows, row_key="id", edit=["size"], required_approvals=2)
     run.approve("ada", row_changes={"1": {"size": 5}})

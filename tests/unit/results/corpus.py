@@ -183,7 +183,9 @@ CORPUS = {
 def describe_value(value):
     """Return text that differs if a value or a type does."""
     if isinstance(value, pd.DataFrame):
-        return repr((value.to_dict("tight"), list(value.dtypes), value.index))
+        # pandas 2.1 changes the storage of Arrow strings on each of two passes. The task warns about it.
+        dtypes = [str(dtype) if isinstance(dtype, pd.StringDtype) else dtype for dtype in value.dtypes]
+        return repr((value.to_dict("tight"), dtypes, value.index))
     if isinstance(value, dict):
         return repr({key: describe_value(item) for key, item in value.items()})
     return repr(value)

@@ -16,7 +16,7 @@ from tests.unit.results.row_types import DataclassType, ModelType, RowType, publ
 from airflow_handoff.decorators import Question
 
 ROW_TYPES = (RowType, DataclassType, ModelType, ModelType, ModelType)
-SEEDS = [pytest.param(seed, marks=pytest.mark.full if seed >= 60 else ()) for seed in range(1000)]
+SEEDS = [pytest.param(seed, marks=pytest.mark.full if seed >= 30 else ()) for seed in range(1000)]
 
 
 @dataclasses.dataclass

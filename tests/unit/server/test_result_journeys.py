@@ -8,6 +8,7 @@ import json
 import math
 import random
 from decimal import Decimal
+from pathlib import Path
 
 import pandas as pd
 import pytest
@@ -180,14 +181,15 @@ def rewrite_snapshots(dag_id, **fields):
             entry.extra = json.dumps(stored)
 
 
-def test_an_infinity_that_was_stored_without_quotes_is_exported(server, driver):
-    """Release 0.4.0 recorded such a frame among the values."""
-    journey = Journey(server, Approval(driver, [{"sales": None}, {"sales": 1.0}]))
-    journey.approve()
-    rewrite_snapshots("d", values={"result": [{"sales": None}, {"sales": math.inf}]})
-    decision, sheets = journey.check_record()
+def test_an_infinity_that_was_stored_without_quotes_is_exported(server):
+    """Release 0.4.0 wrote these entries for ``pct_change`` of the corpus."""
+    rows.add_dag("d")
+    with create_session() as session:
+        for columns in json.loads(Path(__file__).with_name("infinity_entries.json").read_text()):
+            session.add(Log(**columns))
+    assert records(server.export_history()["Released rows"])[1]["sales"] == "Infinity"
+    decision = json.loads(server.back_up()["decisions.jsonl"])
     assert decision["tables"][0]["rows"] == [{"sales": None}, {"sales": "Infinity"}]
-    assert records(sheets["Released rows"])[1]["sales"] == "Infinity"
 
 
 @pytest.mark.parametrize(
