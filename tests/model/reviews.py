@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import json
+from datetime import datetime, timedelta, timezone
 from html.parser import HTMLParser
 from urllib.parse import urlencode
 
 from airflow.models import xcom
 from airflow.sdk import task
 from airflow.utils.session import create_session
+from dev import invoices
+from dev.invoices import PaymentRun
 from dev.payments import Payments, pay
 from sqlalchemy import update
 
 from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store.xcoms import read_xcoms
+from airflow_handoff.hitl.links import signed_link_url
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.token import LinkClaim
+from airflow_handoff.server.services.signing import link_keys
 
 INVOICES = {"row_key": "invoices.number", "edit": ["invoices.due", "invoices.amount"], "allow_exclude": True}
 
@@ -68,6 +75,25 @@ class Review(Payments):
         return Page(self, user, self.airflow.call(user, "GET", url or self.url))
 
 
+def payments(airflow, count=120, **arguments):
+    """Start a payment run with editable due dates and amounts."""
+    return Review(airflow, invoices.payment_run(count), PaymentRun, **{**INVOICES, **arguments})
+
+
+def released(run):
+    """Return the invoices that were paid, by number."""
+    (paid,) = run.paid
+    return {one.number: one for one in paid.invoices}
+
+
+def link(run, user, option=None):
+    """Return a signed link."""
+    ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
+    until = datetime.now(timezone.utc) + timedelta(hours=1)
+    claim = LinkClaim(ti_id, run.request()["digest"], Respondent.of(user), until, option)
+    return signed_link_url("http://testserver", link_keys().sign(claim))
+
+
 class Page(HTMLParser):
     """A request page in a browser without JavaScript."""
 
@@ -91,7 +117,7 @@ class Page(HTMLParser):
             self.saved = json.loads(found["data-draft"])["saved"]
         if tag == "form":
             self._form = found.get("id")
-            self.forms[self._form] = found["action"]
+            self.forms[self._form] = found.get("action")
         elif tag in ("input", "textarea", "select"):
             self._add(found)
         elif tag == "option" and "selected" in found:

@@ -13,8 +13,7 @@ from decimal import Decimal
 import pytest
 from dev import invoices
 from dev.invoices import PaymentRun
-from tests.model.reviews import INVOICES, Page, Review
-from tests.model.test_tables import link, payments, released
+from tests.model.reviews import INVOICES, Page, Review, link, payments, released
 from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff.decorators import Question
@@ -170,7 +169,7 @@ def test_next_shows_the_first_row_that_was_not_shown_yet(airflow, view):
     page = page.press("Next")
     assert numbers(page, "Id") == [str(number) for number in range(200, 250)]
     assert numbers(page.press("Previous").press("Next"), "Id")[0] == "200"
-    assert numbers(page.press("All"), "Id")[0] == "100"
+    assert numbers(page.press("Apply filter"), "Id")[0] == "100"
 
 
 def test_downloads_have_the_matches_with_the_unsent_changes(airflow):
@@ -204,8 +203,8 @@ def test_a_supplier_is_excluded_and_a_due_date_is_moved(airflow):
     page = page.enter("New value of Due", "2027-02-15").press(f"Set Due in {len(moved)} rows")
     kept = [row for row in ROWS if row not in ROSSI]
     summary = page.press("Approve")
-    assert f"Due set to Feb 15, 2027 in {len(moved)} rows" in summary.text
-    assert f"{len(ROSSI)} rows excluded: In dispute {sums(ROSSI)}" in summary.text
+    assert f"changed Due to Feb 15, 2027 in {len(moved)} rows" in summary.text
+    assert f"excluded {len(ROSSI)} rows of Rossi Trasporti SpA: In dispute {sums(ROSSI)}" in summary.text
     assert f"{ROSSI[0]['amount']:,} {ROSSI[0]['currency']}" in summary.text
     assert [list(line.values()) for line in summary.table()] == [
         [f"Amount, {code}", total(ROWS, code), f"-{total(ROSSI, code)}", total(kept, code)]
@@ -222,7 +221,7 @@ def test_a_later_approver_sees_one_line_and_the_requested_sums(airflow):
     run = payments(airflow, 300, required_approvals=2)
     run.approve("ada", excluded_rows={row["number"]: "In dispute" for row in ROSSI})
     summary = run.open("bob").press("Approve")
-    assert f"Ada Example (ada) excluded {len(ROSSI)} rows: In dispute" in summary.text
+    assert f"Ada Example (ada) excluded {len(ROSSI)} rows of Rossi Trasporti SpA: In dispute" in summary.text
     kept = [row for row in ROWS if row not in ROSSI]
     assert list(summary.table()[0].values()) == ["Amount, CHF", total(ROWS, "CHF"), total(kept, "CHF")]
 
@@ -235,8 +234,8 @@ def test_the_author_names_the_sums(airflow):
         .enter(f"{ROSSI[0]['number']}, Amount", "1")
         .press("Search")
     )
-    vat = sum(invoices.Invoice(**row).vat for row in ROSSI)
-    assert f"matches Vat {vat:,} Rossi Trasporti SpA" in page.text
+    vat = sum(invoices.Invoice(**row).vat for row in ROSSI if row["currency"] == "CHF")
+    assert f"matches Vat {vat:,} CHF where Supplier is Rossi Trasporti SpA" in page.text
     for text in (page.text, page.press("Approve").text):
         assert "so without your corrections here: Vat" in text
 
@@ -261,7 +260,7 @@ def test_several_keys_nested_cells_and_hidden_columns(airflow):
         assert page.press(f"Download the matches as {name}").status == 200
     assert "hunter2" not in page.press("Download the matches as CSV").response.text
     summary = page.enter("reason", "No").press("Exclude 1 row").press("Approve")
-    assert "A / 2 Excluded" in summary.text
+    assert "You excluded A / 2" in summary.text
     summary.press("Approve")
     assert run.paid == [[rows[0], rows[2]]]
 
@@ -299,9 +298,9 @@ def test_undo_brings_back_what_an_action_has_replaced(airflow):
     assert page.press("Include 2 rows").press("Undo").table() == before
     page = page.enter("New value of Amount", "9").press("Set Amount")
     assert page.press("Undo").table() == before
-    assert page.press("Approve").press("Undo: Amount set in 4 rows").table() == before
+    assert page.press("Approve").press("Undo: changed Amount to 9.00 in 4 rows").table() == before
     page = page.press("Undo").press("Include 2 rows").press("Approve")
-    assert "INV-4102 Included again" in page.text
+    assert "You included INV-4102 again" in page.text
     assert "2 changes" not in page.press("Back").press("Discard all").text
 
 
@@ -444,3 +443,30 @@ def test_changes_to_a_list_without_a_key_are_restored(airflow):
         "INV-4100": 5,
         "INV-4102": ROWS[2]["amount"],
     }
+
+
+def test_undo_keeps_later_edits_and_brings_back_earlier_ones_after_a_reload(airflow):
+    run = payments(airflow, 3)
+    page = run.open("ada").enter("INV-4100, Amount", "7.00").enter("New value of Amount", "9")
+    page = page.press("Set Amount")
+    reloaded = run.open("ada").restore(page.saved).press("Approve").press("Undo")
+    assert reloaded.saved["cells"] == {"INV-4100": {"amount": ["7.00"]}}
+    page = page.enter("INV-4101, Amount", "8.00").press("Undo")
+    assert page.saved["cells"] == {"INV-4100": {"amount": ["7.00"]}, "INV-4101": {"amount": ["8.00"]}}
+
+
+def test_a_partly_loaded_page_keeps_the_exclusions_of_its_missing_rows(airflow):
+    page = payments(airflow, 3).open("ada").enter("Exclude INV-4102", True).press("Search")
+    del page.controls[page.controls.index(page.control("Exclude INV-4101")) :]
+    assert page.press("Search").saved["excluded"] == {"INV-4102": ""}
+
+
+def test_changes_survive_an_expired_login_without_being_sent(airflow):
+    run = payments(airflow, 3)
+    summary = run.open("ada").enter("INV-4100, Amount", "7.00").press("Approve")
+    summary.user = None
+    expired = summary.press("Approve")
+    assert (expired.status, "your changes are kept" in expired.text) == (401, True)
+    expired.user = "ada"
+    assert expired.press("Return to the request").control("INV-4100, Amount")["value"] == "7.00"
+    assert run.request()["votes"] == []

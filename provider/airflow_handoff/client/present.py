@@ -15,6 +15,7 @@ from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
 from airflow_handoff.hitl import CALLBACK_ID, channels, typed
 from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.question import PATCH_FIELDS
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
@@ -110,21 +111,43 @@ def detail(request: Request, url: str) -> None:
 
 def _answer(request: Request) -> list[tuple[str, Any]]:
     who = request.responded_by or {}
+    inputs = {
+        name: value for name, value in request.params_input.items() if value or name not in PATCH_FIELDS
+    }
     return [
         ("answered", " | ".join(request.chosen_options or ())),
         ("by", who.get("name") or who.get("id") or "default (timed out)"),
         ("at", times.local(request.responded_at)),
-        *(("input", f"{name} = {typed.shown(value)}") for name, value in request.params_input.items()),
+        *(("input", f"{name} = {typed.shown(value)}") for name, value in inputs.items()),
     ]
 
 
 def _print_fields(request: Request) -> None:
+    table = (request.handoff or {}).get("table")
     for name, field in request.form.items():
+        if table and name in PATCH_FIELDS:
+            continue
         value = field.get("value")
         described = field.get("description") or ""
         now = "" if value in (None, "") else f"  default {typed.shown(value)}"
         summary = f"  --set {name}=<{typed.describe_input(field.get('schema'), value)}>{now}  {described}"
         click.echo(_on_one_line(summary).rstrip())
+    if table:
+        _print_table_options(request, table["editable"])
+
+
+def _print_table_options(request: Request, editable: Sequence[str]) -> None:
+    """Print the options that add to a table's corrections, because ``--set`` would replace them."""
+    changes, excluded = PATCH_FIELDS
+    options = []
+    if changes in request.form:
+        options.append(f"""--change ROW '{{"COLUMN": VALUE}}'  Editable columns: {", ".join(editable)}""")
+    if excluded in request.form:
+        options.append("--exclude ROW REASON")
+    if options:
+        click.echo("To correct rows, add to handoff approve:")
+    for option in options:
+        click.echo(_on_one_line(f"  {option}"))
 
 
 def _votes(request: Request) -> Iterable[str]:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from airflow_handoff.hitl.fields import Formats, rendering
+from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES, PATCH_FIELDS, field_name
@@ -51,12 +52,12 @@ def description(state: RequestState) -> str:
     return (state.question.body or "") if result is None or result.is_private else result.notice
 
 
-def counts(table: ShownTable) -> str:
+def counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
     """Summarize a table, as in ``1,998 rows (2,000 proposed)``."""
-    rows = f"{table.released_rows:,} row{'' if table.released_rows == 1 else 's'}"
-    notes = [f"{table.rows:,} proposed"] if table.rows != table.released_rows else []
+    rows = format_row_count(table.released_rows, formats)
+    notes = [f"{format_count(table.rows, formats)} proposed"] if table.rows != table.released_rows else []
     kinds = ("changed", "added", "removed") if table.before else ()
-    notes += [f"{table.differences.get(kind, 0):,} {kind}" for kind in kinds]
+    notes += [f"{format_count(table.differences.get(kind, 0), formats)} {kind}" for kind in kinds]
     return f"{rows} ({', '.join(notes)})" if notes else rows
 
 
@@ -65,7 +66,8 @@ def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
         return ""
     more = table.change_count - len(table.changes)
     changes = [*map(escaped, table.changes), *([f"and {more:,} more"] if more else [])]
-    parts = [f"**{escaped(table.label)}:** {counts(table)}", "\n".join(f"- {line}" for line in changes)]
+    heading = f"**{escaped(table.label)}:** {counts(table)}" if table.field else f"**{counts(table)}**"
+    parts = [heading, "\n".join(f"- {line}" for line in changes)]
     if with_rows and table.preview_rows < table.released_rows:
         parts.append(
             f"**Only the first {table.preview_rows} rows are shown here.** Open the request from the "
@@ -84,8 +86,8 @@ def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
 
 
 def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
-    """Return the body, the result and the files, for the HITL row and the inbox."""
-    files = _file_list(state.files, with_hashes=True)
+    """Return the body, the result and the attachments, for the HITL row and the inbox."""
+    files = _file_list(state.attachments, with_hashes=True)
     if state.result is None:
         return "\n\n".join(filter(None, (state.question.body, files))) if files else state.question.body
     parts = (rendered(state.result, formats), _table_summary(state.table, with_rows=True), files)

@@ -14,6 +14,7 @@ from typing import Any, Literal
 from airflow_handoff.hitl.correction import MASK, Action, Correction
 from airflow_handoff.hitl.fields import FieldType, Formats, rendering, type_of
 from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.fields.columns import fit_to_column
 from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField
@@ -53,12 +54,19 @@ def keyed(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
     """Return rows by their key as text. Without key columns, rows are numbered."""
     if not columns:
         return {str(number): row for number, row in enumerate(rows, 1)}
+    if len(columns) == 1:
+        return {to_text(row[columns[0]]): row for row in rows}
     return {key_text([row[name] for name in columns]): row for row in rows}
 
 
 def key_text(values: Sequence[Any]) -> str:
     """Return the text that identifies a row in a patch, from the JSON values of its key columns."""
     return KEY_SEPARATOR.join(map(to_text, values))
+
+
+def _find_most_similar(row: Row, candidates: Mapping[str, Row]) -> str:
+    """Return the key of the first candidate that shares the most cells with *row*."""
+    return max(candidates, key=lambda key: sum(cell in row.items() for cell in candidates[key].items()))
 
 
 @dataclass(frozen=True)
@@ -92,7 +100,9 @@ class Review:
     @functools.cached_property
     def columns(self) -> dict[str, FieldType]:
         """The type of each column, in order."""
-        return {name: type_of(schema) for name, schema in json.loads(self.table.columns).items()}
+        rows = self.proposed.values()
+        schemas = json.loads(self.table.columns)
+        return {name: fit_to_column(type_of(schema), name, rows) for name, schema in schemas.items()}
 
     @functools.cached_property
     def labels(self) -> dict[str, str]:
@@ -216,17 +226,37 @@ class Review:
     def calculated(self) -> Iterator[Correction]:
         """Yield the released cells that differ from the proposal with the patch. The model has set them."""
         before = self.before or {}
-        # A calculated key can change, so rows are paired by their position.
-        for key, row in zip(self.released_keys(self.patch), self.released.values(), strict=False):
+        for key, row in self._match_released_rows().items():
             if key in self.patch.excluded:
                 expected = before[key]
             else:
                 expected = {**self.proposed[key], **self.patch.changes.get(key, {})}
-            for column, kind in self.columns.items() if row != expected else ():
+            if row == expected:
+                continue
+            for column, kind in self.columns.items():
                 # The patch has what an approver entered, which may be masked in the released row.
                 is_masked = MASK in to_text(row.get(column))
                 if not is_masked and not kind.same(expected.get(column), row.get(column)):
                     yield self._correction("calculated", key, column, expected.get(column), row.get(column))
+
+    def _match_released_rows(self) -> dict[str, Row]:
+        """Return the released rows under the keys of the patch. A model can sort rows, and calculate keys."""
+        keys = self.released_keys(self.patch)
+        remaining = dict(self.released)
+        is_key_calculated = any(
+            kind.schema.get("readOnly")
+            for name, kind in self.columns.items()
+            if name in self.table.key_columns
+        )
+        matched = {}
+        for key in keys:
+            if key in remaining and not (is_key_calculated and key in self.patch.changes):
+                matched[key] = remaining.pop(key)
+        for key in keys:
+            if key not in matched and remaining:
+                expected = {**self.proposed.get(key, {}), **self.patch.changes.get(key, {})}
+                matched[key] = remaining.pop(_find_most_similar(expected, remaining))
+        return matched
 
     def _correction(
         self, action: Action, key: str, column: str | None, before: Any, after: Any

@@ -70,6 +70,16 @@ def format_number(number: Decimal, formats: Formats, *, places: int = 0, grouped
     return f"{'-' if number < 0 else ''}{integer_part}{notation.point if fraction else ''}{fraction}"
 
 
+def format_count(count: int, formats: Formats) -> str:
+    """Format a count with the same thousands separator as the user's amounts."""
+    return format_number(Decimal(count), Formats(formats.locale or "en"))
+
+
+def format_row_count(count: int, formats: Formats) -> str:
+    """Return a phrase such as ``2,000 rows``."""
+    return "1 row" if count == 1 else f"{format_count(count, formats)} rows"
+
+
 def _parse_number(text: str, formats: Formats) -> Decimal:
     """Parse localized input. Thousands separators are accepted only in the correct positions."""
     if formats.locale is None or _PLAIN_POINT.fullmatch(text):
@@ -100,6 +110,11 @@ class Number(FieldType):
             return decimal_places(self.schema["multipleOf"])
         places = self.schema.get("decimalPlaces")
         return places if isinstance(places, int) else None
+
+    @property
+    def shown_places(self) -> int:
+        """The number of decimal places in the control."""
+        return decimal_places(self.sample)
 
     def hint(self, formats: Formats) -> str:
         """Describe the allowed range."""
@@ -166,7 +181,7 @@ class Number(FieldType):
         has_cents = places == 2 and isinstance(self, DecimalNumber)
         is_shown = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
         is_thousands = mark == notation.separator and (is_shown or (limit is not None and limit < 3))
-        is_fraction = mark == notation.point and (limit or decimal_places(self.sample)) == 3
+        is_fraction = mark == notation.point and (limit or self.shown_places) == 3
         if is_thousands or is_fraction:
             return
         fraction = digits.removesuffix("0") if digits.endswith("0") else f"{digits}0"

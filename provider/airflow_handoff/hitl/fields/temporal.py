@@ -125,7 +125,8 @@ class DateTime(FieldType):
     checked = True
 
     @property
-    def _is_naive(self) -> bool:
+    def is_naive(self) -> bool:
+        """Whether its values have no time zone."""
         if ZONED in self.schema:
             return not self.schema[ZONED]
         return bool(self.sample) and not _offset(self.sample)
@@ -136,9 +137,9 @@ class DateTime(FieldType):
         yield from wrong_type
         if wrong_type or value is None or value == self.sample or ZONED not in self.schema:
             return
-        if self._is_naive and _offset(value):
+        if self.is_naive and _offset(value):
             yield (), f"{value!r} must not have a UTC offset, because this column has no time zone"
-        elif not self._is_naive and not _offset(value):
+        elif not self.is_naive and not _offset(value):
             yield (), f"{value!r} must have a UTC offset, for example {self.example_value}Z"
 
     def _to_python(self, value: Any) -> Any:
@@ -146,7 +147,7 @@ class DateTime(FieldType):
 
     def hint(self, formats: Formats) -> str:
         """Name the time zone."""
-        return "" if self._is_naive else f"Time zone: {formats.zone}"
+        return "" if self.is_naive else f"Time zone: {formats.zone}"
 
     def exact(self, value: Any, formats: Formats) -> str:
         """Include any fraction of a second."""
@@ -169,7 +170,7 @@ class DateTime(FieldType):
 
     def _parse(self, text: str, formats: Formats) -> str:
         at: datetime = _from_iso("datetime", text)
-        if at.tzinfo or self._is_naive:
+        if at.tzinfo or self.is_naive:
             return at.isoformat()
         first, second = (at.replace(tzinfo=formats.zone, fold=fold).isoformat() for fold in (0, 1))
         if first != second:

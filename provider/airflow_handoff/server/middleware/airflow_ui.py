@@ -2,6 +2,7 @@
 
 * Prefill fields from a link. The UI of Airflow 3.3 and 3.4 ignores field values in links, and 3.1 and 3.2
   apply them only to fields without a default. The link's query is read from the ``Referer`` header.
+* Link to the request page, on which users correct a table instead of editing its patch as JSON.
 * Mark which question was displayed; see ``shown_question.py``.
 * Show why the user's last answer was not accepted. The UI displays no reason before Airflow 3.4, and none for
   a 403 since. The reason is stored for a few minutes in a cookie scoped to the request's URL.
@@ -25,6 +26,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.links import prefilled, request_query
+from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
@@ -64,6 +66,9 @@ def fill(exchange: Exchange) -> BufferedResponse:
             _link_to_the_page(detail, managed, request.scope.get("root_path", ""))
         if is_one:
             _add_values_and_error(content, request)
+        if guarded:
+            for detail in details:
+                _hide_patch_fields(detail, managed)
     if guarded:
         shown_question.add(details, managed)
     return reply.with_json(content)
@@ -85,8 +90,22 @@ def _link_to_the_page(detail: Any, managed: Mapping[Any, OpenRequest], root: str
     found = managed.get(shown_question.task_key_of(detail))
     if found and found.state and (found.state.result or found.state.files or found.state.question.form):
         query = request_query(*found.record.coordinates[:4], found.record.iteration)
-        link = f"[Open the request page](<{root}/handoff/answer?{query}>)"
+        text = "Open the request page"
+        if found.state.table and found.state.result:
+            text = "Review and correct the rows" if found.state.result.is_correctable else "Review the rows"
+        link = f"[{text}](<{root}/handoff/answer?{query}>)"
         detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
+
+
+def _hide_patch_fields(detail: Any, managed: Mapping[Any, OpenRequest]) -> None:
+    """Remove the JSON editors of a table, unless a link has filled them in. Omitting them keeps the patch."""
+    request = managed.get(shown_question.task_key_of(detail))
+    if request is None or request.state is None or request.state.table is None:
+        return
+    params = detail.get("params") or {}
+    for name, field in request.state.question.form.items():
+        if name in PATCH_FIELDS and name in params and params[name].get("value") == field.value:
+            del params[name]
 
 
 def _query_of_the_page(request: Request, task_key: TaskKey) -> str:

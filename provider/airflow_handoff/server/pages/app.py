@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import logging
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
 from urllib.parse import quote
@@ -27,11 +28,13 @@ from airflow_handoff.server.pages import (
     downloads,
     entered,
     export,
+    failures,
     forms,
     history,
     link,
     lists,
     out_of_office,
+    receipt,
     saved,
     users,
     view,
@@ -42,6 +45,7 @@ from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services import delegations, withdrawal
 from airflow_handoff.server.services.answer import AnswerService
 from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.validation import Submission
 
 log = logging.getLogger(__name__)
 
@@ -78,7 +82,7 @@ async def _found(task_key: TaskKey, user: Any) -> OpenRequest:
 
 
 def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **rest: Any) -> Response:
-    navigation = lists.navigation(request)
+    navigation = lists.navigation(request, asked if receipt.has_answered(asked, user) else None)
     mark = forms.mark(f"user:{user.get_id()}")
     action = "&".join(filter(None, (page_of(request, asked.record), navigation.get("list"))))
     formats = formats_of(request)
@@ -95,7 +99,7 @@ async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent
     if await run_in_threadpool(records.read_request, *task_key) is None:
         return await run_in_threadpool(history.record_page, request, task_key, user)
     notice = forms.read_notice(sent, user)
-    if notice and "list" in request.query_params:
+    if notice and notice.get("back"):
         notice["lines"] = [("The next request is shown below.", "")]
     return await run_in_threadpool(_page, request, await _found(task_key, user), user, notice=notice)
 
@@ -163,10 +167,20 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
         await AnswerService.configured().answer(task_key, given, airflow)
     except ApiError as error:
         return await run_in_threadpool(_redisplay, request, await _found(task_key, user), user, sent, error)
+    return await run_in_threadpool(_redirect_after_answer, request, asked, given)
+
+
+def _redirect_after_answer(request: Request, asked: OpenRequest, answer: Submission) -> Response:
+    """Go to the next request of a list. A table stays open instead, because its page has the receipt."""
+    page = page_of(request, asked.record)
     position = lists.navigation(request).get("list")
-    target = f"{home(request)}/next?{position}" if position else page_of(request, asked.record)
-    text = view.confirmation(asked, given.chosen_options)
-    notice = forms.notice(user, "Answer saved.", text, forget=saved.storage_key(asked.record, user))
+    forget = saved.storage_key(asked.record, answer.user)
+    if asked.state and asked.state.table:
+        notice = forms.notice(answer.user, "Answer saved.", forget=forget)
+        return RedirectResponse("&".join(filter(None, (page, position, notice))), 303)
+    text = receipt.confirm_answer(asked, answer, formats_of(request))
+    notice = forms.notice(answer.user, "Answer saved.", text, forget, back=page if position else "")
+    target = f"{home(request)}/next?{position}" if position else page
     return RedirectResponse(f"{target}&{notice}", 303)
 
 
@@ -227,10 +241,22 @@ def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith("/link")
     record, unsent = (error.record, error.unsent) if isinstance(error, link.Outdated) else (None, [])
     current = link.current_page(request, record) if record else None
+    if request.method == "POST" and request.url.path.endswith("/answer"):
+        current = f"{home(request)}/answer?{request.url.query}"
     response = _message(request, error.status, error.detail, by_link=by_link, current=current, unsent=unsent)
     if error.retry_after is not None:
         response.headers["Retry-After"] = str(error.retry_after)
     return response
+
+
+def _offer_login(request: Request, sent: forms.Sent) -> Response:
+    """Keep the input of a user whose login has expired. Returning to the request sends no answer."""
+    # The pages' script adds "submission" if it has stored the changes. It never stores a comment.
+    is_stored = bool(sent.get("submission")) and not sent.get("comment")
+    buttons = ("go", "add", "download", "option", "confirmed")
+    fields = [(name, text) for name, text in sent.multi_items() if name not in buttons]
+    url = f"{home(request)}/answer?{request.url.query}"
+    return render(request, "login_expired.html", 401, url=url, is_stored=is_stored, fields=fields)
 
 
 async def _http(request: Request, error: Any) -> Response:
@@ -238,7 +264,10 @@ async def _http(request: Request, error: Any) -> Response:
         # There is no login, or it has expired.
         if request.method in ("GET", "HEAD"):
             return _login(request)
-        return _message(request, 401, "Log in again in another tab, then resubmit this page.")
+        if request.url.path.endswith("/answer"):
+            with suppress(ApiError):
+                return _offer_login(request, await forms.sent_by(request))
+        return _message(request, 401, "Nothing was sent. Log in again, and repeat your last step.")
     text = "This page does not exist." if error.status_code == 404 else str(error.detail)
     return _message(request, error.status_code, text)
 
@@ -261,6 +290,7 @@ def build() -> ASGIApp:
     app.add_exception_handler(HTTPException, _http)
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)
+    app.add_exception_handler(Exception, failures.render_unexpected_error)
     for part in (router, link.router, lists.router, export.router, out_of_office.router):
         app.include_router(part)
     app.mount("/static", StaticFiles(directory=Path(__file__).parent / "static"))

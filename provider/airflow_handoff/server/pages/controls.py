@@ -168,7 +168,11 @@ class Control:
         return [newlines(self.kind.edit(self.current, self.formats))]
 
     def _parse(self) -> Any:
-        return self.kind.parse(self.texts[-1], self.formats)
+        text = self.texts[-1]
+        # Browsers do not tell line endings apart, so an edited text keeps those of the original.
+        if isinstance(self.current, str) and set(re.findall(r"\r?\n", self.current)) == {"\r\n"}:
+            text = text.replace("\n", "\r\n")
+        return self.kind.parse(text, self.formats)
 
     def _empty(self) -> Any:
         if self.widget in ("fixed", "boolean"):

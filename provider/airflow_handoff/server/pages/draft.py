@@ -53,6 +53,8 @@ class Draft:
     :param reasons: The row or rows of each input for a reason, by its name.
     :param replaced_cells: The edits that an action on all matches has replaced, which Undo brings back.
     :param replaced_reasons: The same for exclusions. It is ``None`` for a row that was included again.
+    :param just_edited: The key and the column of each control that the user changed on the submitted page.
+        Those changes are later than the action that its Undo button takes back.
     """
 
     cells: dict[str, dict[str, tuple[Texts, Texts]]] = field(default_factory=dict)
@@ -63,6 +65,7 @@ class Draft:
     reasons: dict[str, str | list[str]] = field(default_factory=dict)
     replaced_cells: dict[str, dict[str, tuple[Texts, Texts]]] = field(default_factory=dict)
     replaced_reasons: dict[str, str | None] = field(default_factory=dict)
+    just_edited: set[tuple[str, str | None]] = field(default_factory=set)
 
     @classmethod
     def of(cls, sent: forms.Sent) -> Draft:
@@ -75,19 +78,26 @@ class Draft:
         draft = cls(page.cells, page.excluded, page.included)
         draft.replaced_cells = page.replaced_cells
         draft.replaced_reasons = page.replaced_reasons
+        # A page that is still loading lacks its last rows, whose checkboxes would count as not checked.
+        is_partial = sent.getlist("grid") == ["start"]
         for name, (key, column, seen) in page.controls.items():
+            if is_partial and name not in sent:
+                continue
             texts = [controls.newlines(text) for text in sent.getlist(name)]
             if column is None:
                 draft._read_checkbox(key, was=bool(seen), now=bool(texts))
             elif texts or column in page.checkboxes:
                 draft._read_cell(key, column, seen, texts)
         for name, keys in page.reasons.items():
-            reason = " ".join(sent.get(name, "").split())
+            if name not in sent:
+                continue
+            reason = " ".join(sent[name].split())
             draft.excluded.update(dict.fromkeys([keys] if isinstance(keys, str) else keys, reason))
         return draft
 
     def _read_cell(self, key: str, column: str, seen: Texts, texts: Texts) -> None:
         if texts != self.cells.get(key, {}).get(column, (seen, seen))[1]:
+            self.just_edited.add((key, column))
             self.replaced_cells.get(key, {}).pop(column, None)
         self.edit(key, column, seen, texts)
 
@@ -95,6 +105,7 @@ class Draft:
         is_excluded = key in self.excluded or (was and key not in self.included)
         if now == is_excluded:
             return
+        self.just_edited.add((key, None))
         self.replaced_reasons.pop(key, None)
         self._reset_row(key)
         if now and not was:
@@ -137,6 +148,13 @@ class Draft:
                 if texts or control.widget == "boolean":
                     draft.edit(key, column, control.texts, texts)
         return draft
+
+    def restore_replaced_cells(self, saved: Saved) -> None:
+        """Take over the edits that Undo brings back, for the cells that this draft still has."""
+        for key, row in self.cells.items():
+            for column, (seen, _) in row.items():
+                if texts := saved.replaced.get(key, {}).get(column):
+                    self.replaced_cells.setdefault(key, {})[column] = (seen, [controls.newlines(texts[-1])])
 
     def edit(self, key: str, column: str, seen: Texts, texts: Texts) -> None:
         """Record the content of a cell. It is no change if it is what the user saw."""
@@ -197,7 +215,8 @@ class Draft:
 
     def sealed(self) -> str:
         """Return the value of the hidden field."""
-        return forms.sealed(vars(self), _SEALED_AS)
+        stored = {name: value for name, value in vars(self).items() if name != "just_edited"}
+        return forms.sealed(stored, _SEALED_AS)
 
     def __bool__(self) -> bool:
         return bool(self.cells or self.excluded or self.included)

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.controls import Form, Table, quoted
-from airflow_handoff.server.pages.draft import Draft
+from airflow_handoff.server.pages.draft import Draft, Texts
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.saved import Saved
 from airflow_handoff.server.pages.table import index, selection
@@ -83,6 +83,7 @@ class Entered:
         if found.review is not None:
             draft = Draft.restored(saved, found.review, Patch.of(display.defaults(seen.form)), formats)
         found._read(forms.Sent([*origin.multi_items(), *pairs]), draft, is_trusted=False)
+        draft.restore_replaced_cells(saved)
         return found
 
     def _read(self, sent: forms.Sent, draft: Draft, *, is_trusted: bool = True) -> None:
@@ -123,9 +124,8 @@ class Entered:
             digest=request.digest,
             locale=form.formats.locale or "",
             zone=str(form.formats.zone),
-            cells={
-                key: {name: edit[1] for name, edit in row.items()} for key, row in self.draft.cells.items()
-            },
+            cells=_collect_entered_texts(self.draft.cells),
+            replaced=_collect_entered_texts(self.draft.replaced_cells),
             excluded=self.draft.excluded,
             included=self.draft.included,
             fields={name: inputs.get(name, []) for name in edited},
@@ -186,6 +186,10 @@ class Entered:
         edited = editing_fields(state) if state else ()
         is_touched = any(control.touched for name, control in self.form.controls.items() if name in edited)
         return len(self.options) == 1 and (self.review is not None or is_touched)
+
+
+def _collect_entered_texts(edits: dict[str, dict[str, tuple[Texts, Texts]]]) -> dict[str, dict[str, Texts]]:
+    return {key: {column: texts for column, (_, texts) in row.items()} for key, row in edits.items() if row}
 
 
 def _by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:

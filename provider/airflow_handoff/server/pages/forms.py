@@ -61,18 +61,21 @@ async def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenReques
     return asked
 
 
-def notice(user: Any, title: str, text: str = "", forget: str = "") -> str:
+def notice(user: Any, title: str, text: str = "", forget: str = "", back: str = "") -> str:
     """Return the query parameter that shows a confirmation on the next page.
 
     :param forget: The storage key of the changes that were sent, which that page removes from the browser.
+    :param back: The URL of the answered request, if the next page shows something else.
     """
-    return f"sent={sealed([title, text, forget], f'notice:{user.get_id()}')}"
+    return f"sent={sealed([title, text, forget, back], f'notice:{user.get_id()}')}"
 
 
 def read_notice(parameter: str, user: Any) -> dict[str, Any] | None:
     """Return the confirmation created by :func:`notice`, if it is valid for this user."""
     found = unsealed(parameter, f"notice:{user.get_id()}")
-    return {"kind": "good", **dict(zip(("title", "text", "forget"), found, strict=False))} if found else None
+    if not found:
+        return None
+    return {"kind": "good", **dict(zip(("title", "text", "forget", "back"), found, strict=False))}
 
 
 def mark(who: str) -> str:

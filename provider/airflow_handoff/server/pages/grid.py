@@ -12,7 +12,7 @@ from airflow_handoff.hitl.review import Patch
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.controls import Control
 from airflow_handoff.server.pages.draft import MAX_CELL_BYTES, Draft, cell, is_editable
-from airflow_handoff.server.pages.table import bulk, change_groups, sums, values
+from airflow_handoff.server.pages.table import bulk, change_groups, common_values, sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 from airflow_handoff.server.pages.table.paging import Paging
 from airflow_handoff.server.pages.table.selection import Selection
@@ -103,12 +103,12 @@ class Grid:
     @functools.cached_property
     def heading(self) -> str | None:
         """The key column that heads each row. Rows without one are numbered."""
-        return next(iter(self.review.table.key_columns), None)
+        return next((name for name in self.review.table.key_columns if name in self.review.columns), None)
 
     @functools.cached_property
     def columns(self) -> list[str]:
         """The columns after the heading, starting with the other key columns."""
-        keys = self.review.table.key_columns
+        keys = [name for name in self.review.table.key_columns if name in self.review.columns]
         return [*keys[1:], *(name for name in self.review.columns if name not in keys)]
 
     @functools.cached_property
@@ -143,6 +143,25 @@ class Grid:
         return sums.format_sums(self.index, sums.sum_rows(self.rows, self.excluded), self.formats)
 
     @property
+    def withheld_sums(self) -> list[str]:
+        """Why some sums are not shown."""
+        return sums.explain_withheld_sums(self.index)
+
+    @property
+    def matched_values(self) -> list[common_values.MatchedValues]:
+        """The values that text filters and the search have found, because one name can be part of another."""
+        matches = self.selection.matches
+        return [
+            common_values.count_matched_values(self.rows, matches, column, self.formats)
+            for column in self.selection.list_searched_columns()
+        ]
+
+    @property
+    def action_input(self) -> forms.Sent:
+        """The input for an action that was not applied. Without JavaScript, Enter searches instead."""
+        return self.sent if self.is_refused or self.pressed == "search" else forms.Sent()
+
+    @property
     def outdated_sums(self) -> list[str]:
         """The labels of the summed columns that only the task can calculate from the user's changes."""
         return sums.list_calculated_sums(self.index) if self.draft.cells else []
@@ -154,7 +173,7 @@ class Grid:
         keys = [self.index.keys[position] for position in self.selection.matches]
         if self.read_only or not keys or not (table.allow_exclude or table.editable):
             return None
-        sent = self.sent if self.is_refused else forms.Sent()
+        sent = self.action_input
         columns = {
             number: (self.review.labels[name], bulk.value_control(self.review, name, self.formats, sent))
             for number, name in enumerate(self.review.columns)

@@ -14,6 +14,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.links import request_query
 from airflow_handoff.hitl.markdown import MAX_CHARS, as_html
@@ -22,15 +23,21 @@ from airflow_handoff.server.pages.localization import due, formats_of, relative
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
 POLICY = (
     "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; form-action 'self'; "
-    "base-uri 'none'; frame-ancestors {ancestors}"
+    "connect-src 'self'; base-uri 'none'; frame-ancestors {ancestors}"
 )
+
+
+@jinja2.pass_context
+def _format_count(context: jinja2.runtime.Context, count: int) -> str:
+    """Format a count like the page's amounts. Templates must import macros that use this with context."""
+    return format_count(count, context.get("page", {}).get("formats") or context["formats"])
 
 
 @functools.cache
 def _templates() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
     found = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
-    found.filters.update(relative=relative, due=due, datetime=format_datetime)
+    found.filters.update(relative=relative, due=due, datetime=format_datetime, number=_format_count)
     return found
 
 

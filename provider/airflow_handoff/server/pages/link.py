@@ -26,7 +26,7 @@ from airflow_handoff.hitl.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.votes import current_votes, describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
-from airflow_handoff.server.pages import downloads, entered, forms, saved, view
+from airflow_handoff.server.pages import downloads, entered, forms, receipt, saved, view
 from airflow_handoff.server.pages.html import home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
 from airflow_handoff.server.pages.status import status_of, why_closed
@@ -172,6 +172,10 @@ def _asked(link: Opened) -> OpenRequest:
         is_meant = is_over and _was_answered(record, link.claim)
     if not is_meant and asked.status is RequestStatus.OVER and record.row and not record.row.responded_at:
         raise Outdated(why_closed(asked), record)
+    vote = asked.state.vote_of(respondent(link.person)) if asked.state else None
+    if not is_meant and vote is not None and vote.changed:
+        following = receipt.describe_next_approvers(asked)
+        raise Outdated(f"Your approval has counted, with your corrections. {following}".strip(), record)
     if not is_meant:
         raise Outdated(_why_changed(asked.once_counted().state) or _GONE, record)
     return asked
@@ -296,7 +300,7 @@ async def answer_link(request: Request) -> Response:
         again = await run_in_threadpool(_asked_with, link, sent)
         shown = {"sent": sent, "error": error}
         return await run_in_threadpool(_page, request, again, link, error.status, **shown)
-    return await run_in_threadpool(_confirm, request, link, asked, given.chosen_options)
+    return await run_in_threadpool(_confirm, request, link, asked, given)
 
 
 def _submission(link: Opened, sent: forms.Sent, asked: OpenRequest) -> Submission:
@@ -310,9 +314,10 @@ def _submission(link: Opened, sent: forms.Sent, asked: OpenRequest) -> Submissio
     return Submission(link.person, (REJECT,), {COMMENT: comment} if comment else {}, "link", expected)
 
 
-def _confirm(request: Request, link: Opened, asked: OpenRequest, options: tuple[str, ...]) -> Response:
+def _confirm(request: Request, link: Opened, asked: OpenRequest, answer: Submission) -> Response:
     record = records.read_attempt(asked.record.ti_id)
     now = OpenRequest.leniently(record) if record is not None else asked
-    notice = {"kind": "good", "title": "Answer saved.", "text": view.confirmation(asked, options)}
+    text = receipt.confirm_answer(asked, answer, formats_of(request))
+    notice = {"kind": "good", "title": "Answer saved.", "text": text}
     notice["forget"] = saved.storage_key(asked.record, link.person)
     return _outcome_page(request, now, link, 200, notice=notice)

@@ -145,15 +145,20 @@ def show_next(request: Request, user: User, sent: str = "") -> Response:
     return RedirectResponse(f"{page_of(request, found[0].record)}&{asked.at(asked.page)}{more}", 303)
 
 
-def navigation(request: Request) -> dict[str, str]:
-    """Return the Back and Skip links of a request page that was opened from a list."""
+def navigation(request: Request, answered: OpenRequest | None = None) -> dict[str, str]:
+    """Return the Back and Skip links of a request page that was opened from a list.
+
+    :param answered: The page's request, if the user has answered it. The next one may then have its position.
+    """
     if (query := request.query_params.get("list")) is None:
         return {}
     asked = _read(QueryParams(query))
+    is_listed = answered is None or (asked.view == "all" and inbox.is_pending(answered))
     return {
         "list": urlencode({"list": query}),
         "back": f"{home(request)}/inbox?{asked.encode(per_page=25, page=1)}",
-        "skip": f"{home(request)}/next?{asked.at(asked.page + 1)}",
+        "skip": f"{home(request)}/next?{asked.at(asked.page + 1 if is_listed else asked.page)}",
+        "skip_label": "Next request" if answered else "Skip to next",
     }
 
 
@@ -189,6 +194,7 @@ def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Resp
         titles=TITLES,
         orders=_ORDERS,
         query=query,
+        title_counts=Counter(row["subject"] for row in content["rows"]),
         first=query.offset + 1,
         mark=forms.mark(_batch_of(user)),
         **content,
@@ -248,6 +254,7 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
     row = {
         "subject": request.question.subject,
         "task_key": request.task_key,
+        "started_at": request.record.started_at,
         "status": status,
     }
     if status.kind != "pending":
@@ -268,7 +275,7 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
     # After a correction, a body still has the original values.
     is_outdated = state is not None and result is None and authors.described(state)
     if state is not None and state.files:
-        parts = [counts(state.table)] if state.table else []
+        parts = [counts(state.table, formats)] if state.table else []
         number = len(state.attachments)
         parts += [f"{number} attachment{'s' if number > 1 else ''}"] if number else []
         text = f"{description(state)}\n\n{rendered(result, formats) if result else ''}"
@@ -334,7 +341,7 @@ async def answer_many(request: Request, user: User, airflow: Client) -> Response
 
 
 @router.get("/badge.svg")
-def badge(user: User) -> Response:
+def badge(user: User, fresh: str = "") -> Response:
     """Render the navigation icon with the number of requests waiting for the user."""
-    number = inbox.number_for(user)
+    number = inbox.number_for(user, is_fresh=bool(fresh))
     return Response(render_template("badge.svg", number=number), media_type="image/svg+xml")

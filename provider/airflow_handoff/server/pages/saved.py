@@ -21,6 +21,7 @@ class Saved(BaseModel):
     :param owner: The result of :func:`storage_key`.
     :param cells: The content of each edited control, by row key and column.
     :param fields: The content of the other edited controls, by name.
+    :param replaced: Like *cells*, for the edits that an action on all matches has replaced. It is optional.
     """
 
     model_config = ConfigDict(defer_build=True)
@@ -35,6 +36,7 @@ class Saved(BaseModel):
     excluded: dict[str, str] = {}
     included: list[str] = []
     fields: dict[str, list[str]] = {}
+    replaced: dict[str, dict[str, list[str]]] = {}
 
     @classmethod
     def parse(cls, text: str, owner: str) -> Saved:

@@ -137,6 +137,8 @@ def _waiting_for(request: OpenRequest, display_names: Names) -> str:
     if rules is not None and rules.groups:
         slots = {user: slot for user, slot in slots.items() if can_fill(rules, state.votes, slot)} or slots
     who = _names([user.name for user in slots], "and" if needed - done >= len(slots) else "or", display_names)
+    if done and not slots:
+        who = "another approver"
     return f"Waiting for {who}, {done} of {needed}" if needed > 1 else f"Waiting for {who}"
 
 

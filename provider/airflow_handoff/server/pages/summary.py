@@ -9,7 +9,8 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.sums import describe_skipped
 from airflow_handoff.server.pages.entered import Entered
-from airflow_handoff.server.pages.table import change_groups, selection, sums, typos
+from airflow_handoff.server.pages.receipt import describe_released_rows
+from airflow_handoff.server.pages.table import bulk, change_groups, selection, sums, typos
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 
@@ -19,9 +20,7 @@ def of(entered: Entered, user: Respondent) -> dict[str, Any]:
     form = entered.form
     fields = display.changes(form.fields, display.defaults(form.fields), entered.values, form.formats)
     table = _table(entered, entered.table) if entered.table else {}
-    is_changed = bool(
-        fields or table.get("groups") or table.get("rows") or entered.applied[1] or form.errors()
-    )
+    is_changed = bool(fields or table.get("groups") or entered.applied[1] or form.errors())
     own = state.vote_of(user) if state else None
     others = [vote for vote in (state.votes if state else ()) if vote.approved and vote is not own]
     return {
@@ -40,23 +39,23 @@ def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
     patch = entered.applied[0]
     formats = entered.form.formats
     requested, before, after = (Rows(table, one) for one in (Patch(), entered.current, patch))
-    groups, rows = change_groups.between(entered.current, after, formats)
-    found: dict[str, Any] = {
+    groups = change_groups.group_changes(table.review.changes(entered.current, patch), after, formats)
+    for group in groups:
+        if len(group.rows) > 1:
+            group.undo = bulk.undo_button(table, group.step.column, [row.key for row in group.rows])
+    content: dict[str, Any] = {
         "groups": groups,
-        "rows": rows,
         "released": len(table.review.released_keys(patch)),
+        "approved_rows": describe_released_rows(table.review, patch, formats),
     }
     if entered.rejects:
-        return found
-    for number, row in enumerate(rows, 1):
-        if row.step and row.step.action == "excluded":
-            row.input = f"why-{number}"
-            entered.draft.reasons[row.input] = row.key
+        return content
     for number, group in enumerate(groups, 1):
         if group.step.action == "excluded":
-            group.input = f"why-group-{number}"
+            group.input = f"why-{number}"
             entered.draft.reasons[group.input] = [row.key for row in group.rows]
-    return found | {
+    return content | {
+        "withheld_sums": sums.explain_withheld_sums(table),
         "sums": sums.compare_sums(requested, before, after, formats),
         "skipped": describe_skipped(
             sum(one.skipped for one in sums.sum_released_rows(after, range(len(table.keys))))

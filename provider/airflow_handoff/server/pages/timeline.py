@@ -19,7 +19,8 @@ from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.services import audit, corrected_cells, effects, masking, request_files, snapshots
+from airflow_handoff.server.pages.table.index import load as load_table
+from airflow_handoff.server.services import audit, corrected_cells, effects, masking, snapshots
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.runs import Outcome, outcomes_of
 
@@ -292,7 +293,7 @@ def _table_of(request: OpenRequest, lines: Sequence[Line], outcome: Outcome) -> 
 def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, formats: Formats) -> Compare:
     """Return a function that describes corrections. It reads the request's table once, if it needs it."""
     table = _table_of(request, lines, outcome)
-    read = functools.cache(lambda: request_files.read_table(request.record, table) if table else None)
+    read = functools.cache(lambda: load_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
     redact = masking.for_result(request.state.result if request.state else None)
 
@@ -302,7 +303,8 @@ def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, f
         new = Patch.of(after)
         others = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
         found = display.changes(form, others, after, formats, redact)
-        review = read() if old != new else None
-        return found + ([one.shown(formats) for one in review.changes(old, new)] if review else [])
+        if old != new and (rows := read()):
+            found += [correction.shown(formats) for correction in rows.review.changes(old, new)]
+        return found
 
     return compare

@@ -19,7 +19,6 @@ from airflow_handoff.hitl import deadlines, links
 from airflow_handoff.hitl.approvers import listed, open_to
 from airflow_handoff.hitl.comments import comment_box
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
-from airflow_handoff.hitl.question import REJECT, Respondent
 from airflow_handoff.hitl.review import Patch
 from airflow_handoff.hitl.values import shortened
 from airflow_handoff.hitl.verdict import Counted
@@ -31,6 +30,7 @@ from airflow_handoff.server.pages import (
     content,
     corrections,
     forms,
+    receipt,
     saved,
     stages,
     summary,
@@ -42,7 +42,7 @@ from airflow_handoff.server.pages.entered import Entered, Unconfirmed, unsent
 from airflow_handoff.server.pages.grid import Grid
 from airflow_handoff.server.pages.html import markdown
 from airflow_handoff.server.pages.retry import Retry
-from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result, verb
+from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result
 from airflow_handoff.server.pages.table import index
 from airflow_handoff.server.services import audit, delegations, quorum, superseding, withdrawal
 from airflow_handoff.server.services.access import Viewer
@@ -74,6 +74,7 @@ def build(
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
     """
     page["counting"] = request.vote_being_counted is not None
+    is_counting = receipt.has_latest_answer(request, user)
     request = _as_seen_by(request, user)
     names = page["names"] = users.Names(None if isinstance(user, SignedUser) else user)
     row = request.record.row
@@ -93,13 +94,32 @@ def build(
     if status.kind == "pending":
         page["details"] = list(_details(request, names))
         page |= _pending(request, user, only)
-        return page | _input(page, user, formats, sent, error)
-    if stored.table and (table := index.load(request.record, stored.table)):
-        patch = stored.patch or table.review.patch
-        grid = Grid(table, formats, patch, patch, sent=sent or forms.Sent())
-        page |= {"grid": grid, "has_rows": True, "formats": formats} | _filter_errors(grid)
-    page["lacks_rows"] = stored.table is not None and "grid" not in page
-    return page | _closed_status(request, status, names)
+        page |= _input(page, user, formats, sent, error)
+    else:
+        page |= _closed_status(request, status, names)
+        page |= _build_answered_table(page, stored, formats, sent or forms.Sent())
+    if grid := page.get("grid"):
+        rows = index.Rows(grid.index, grid.current)
+        page["receipt"] = receipt.build_receipt(
+            request, page["status"], user, rows, grid.formats, is_counting=is_counting
+        )
+        page["comments"] = [
+            entry for entry in page["timeline"] if entry.comment and entry.action != timeline.INVALID
+        ]
+    return page
+
+
+def _build_answered_table(
+    page: dict[str, Any], stored: content.Stored, formats: Formats, sent: forms.Sent
+) -> dict[str, Any]:
+    """Return the table of a request that is not pending, and the description of its changes."""
+    table = index.load(page["request"].record, stored.table) if stored.table else None
+    if table is None:
+        return {"lacks_rows": stored.table is not None}
+    patch = stored.patch or table.review.patch
+    grid = Grid(table, formats, patch, patch, sent=sent)
+    groups = corrections.describe_answered(grid.rows, page["timeline"], formats)
+    return {"grid": grid, "has_rows": True, "formats": formats, "row_changes": groups} | _filter_errors(grid)
 
 
 def outcome(
@@ -139,9 +159,7 @@ def _feedback(
     if error is None or isinstance(error, Unconfirmed | NotSavedYet):
         return {}
     # After a double click, the first answer was saved.
-    row = page["request"].record.row
-    is_own = row and row.responded_by and respondent(user).is_same_as(Respondent.of(row.responded_by))
-    if is_own or error.code == "link_used":
+    if receipt.has_latest_answer(page["request"], user) or error.code == "link_used":
         sent = None
     return {"notice": _error_notice(page["request"], error, sent, page["names"], keeps_input=keeps_input)}
 
@@ -150,7 +168,7 @@ def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> 
     """Return the status of a request that is not pending, and when to reload one that may open again."""
     row = request.record.row
     is_answered = request.status is RequestStatus.ANSWERED
-    if row and row.responded_by and is_answered and _is_checked(request, row.chosen_options):
+    if row and row.responded_by and is_answered and receipt.needs_validation(request, row.chosen_options):
         waited = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
         checking = Status(
             "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
@@ -176,13 +194,6 @@ def _error_notice(
         return {"kind": "bad", "title": reason}
     lines = [(line, "") for line in unsent(request, sent)]
     return {"kind": "bad", "title": "Your answer was not saved.", "text": reason, "lines": lines}
-
-
-def _is_checked(request: OpenRequest, options: Sequence[str]) -> bool:
-    """Return whether Dag code, which the API server cannot run, may still refuse the form values."""
-    state = request.state
-    rejects = state is not None and state.kind == "approval" and tuple(options) == (REJECT,)
-    return state is not None and bool(state.question.form) and not rejects
 
 
 def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[str, Any]:
@@ -272,9 +283,9 @@ def _input(
     elif sent:
         found["chosen"] = entered.sent.getlist("option")
     found |= {"form": entered.form, "formats": entered.form.formats, "has_rows": entered.table is not None}
-    found |= corrections.of(entered, respondent(user))
+    found |= corrections.describe_pending(entered, respondent(user))
     found["lacks_rows"] = bool(request.state and request.state.table and entered.table is None)
-    found["is_unsent"] = bool(entered.draft) or (entered.needs_summary and entered.table is None)
+    found["is_unsent"] = bool(entered.draft or entered.form.edits())
     if entered.needs_summary and entered.is_kept and entered.is_valid:
         found |= {"summary": summary.of(entered, respondent(user)), "is_refused": error is not None}
     elif entered.table:
@@ -282,6 +293,8 @@ def _input(
         found = _filter_errors(found["grid"]) | found
     if not page["read_only"] and (copy := entered.saved(owner)):
         found["saved"] = copy.model_dump()
+        found["submission"] = sent.get("submission", "") if sent else ""
+        found["offers_restore"] = not sent
     return found | {"draft": entered.draft.sealed() if entered.table else ""}
 
 
@@ -298,11 +311,6 @@ def _restored(
 
 def _grid(page: dict[str, Any], entered: Entered, table: index.TableIndex) -> Grid:
     patch, errors = entered.applied
-    authors = defaultdict[str, list[str]](list)
-    for name, changes, _ in page["corrections"]:
-        for change in changes:
-            if name and len(change.path) == 1:
-                authors[str(change.path[0])].append(page["names"][name])
     return Grid(
         table,
         entered.form.formats,
@@ -311,10 +319,20 @@ def _grid(page: dict[str, Any], entered: Entered, table: index.TableIndex) -> Gr
         entered.draft,
         errors,
         entered.sent,
-        authors,
+        _list_authors(page),
         read_only=page["read_only"],
         is_refused=page.get("is_action_refused", False),
     )
+
+
+def _list_authors(page: dict[str, Any]) -> dict[str, list[str]]:
+    """Return who has changed each row."""
+    authors = defaultdict[str, list[str]](list)
+    for group in page["row_changes"]:
+        for row in group.rows:
+            if group.step.by:
+                authors[row.key].append(page["names"][group.step.by])
+    return authors
 
 
 def _filter_errors(grid: Grid) -> dict[str, Any]:
@@ -371,15 +389,6 @@ def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, st
 def template(page: dict[str, Any]) -> str:
     """Return the template that renders *page*."""
     return "summary.html" if "summary" in page else "answer.html"
-
-
-def confirmation(request: OpenRequest, options: Sequence[str]) -> str:
-    """Name what the user has just answered."""
-    action = shortened(verb(options), 100)
-    subject = shortened(request.question.subject, 120)
-    if _is_checked(request, options):
-        return f"Your answer to “{subject}” counts once its values have been validated."
-    return f"You {action}{' for' if ' ' in action else ''} “{subject}”"
 
 
 def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:

@@ -115,12 +115,12 @@ def _waiting_for(
 _counted: OrderedDict[str, tuple[float, int]] = OrderedDict()
 
 
-def number_for(user: Any) -> int:
-    """Return the number of requests that wait for *user*, cached for some seconds."""
+def number_for(user: Any, *, is_fresh: bool = False) -> int:
+    """Return the number of requests that wait for *user*, cached for some seconds unless *is_fresh*."""
     name = str(user.get_id())
     now = time.monotonic()
     then, number = _counted.get(name, (now - 2 * REMEMBERED, 0))
-    if now - then > REMEMBERED:
+    if is_fresh or now - then > REMEMBERED:
         number = listed(user, "mine", inbox.Filters(), "oldest", 0, 0).total
         _counted[name] = (now, number)
         _counted.move_to_end(name)

@@ -25,7 +25,7 @@ from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.view import confirmation
+from airflow_handoff.server.pages.receipt import describe_answer
 from airflow_handoff.server.services import audit, recovery
 from airflow_handoff.server.services.access import Viewer
 from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
@@ -166,7 +166,7 @@ async def _answer(interaction: Interaction, reply: Callable[[str], Awaitable[Non
             log.exception("Could not store the answer of Slack member %s", interaction.member)
             return "Airflow could not confirm your answer. Try again in a few seconds."
         else:
-            saved = confirmation(request, given.chosen_options)
+            saved = describe_answer(request, given.chosen_options)
             return f"Answer saved. {saved}\n{accepted.progress or ''}".strip()
         is_delayed = True
         await asyncio.sleep(_RETRY_AFTER)

@@ -55,32 +55,28 @@
     const link = event.target.closest("a[href]");
     if (!link) return;
     const staysInside = !link.target && link.href.startsWith(`${location.origin}${root.dataset.home}/`);
-    if (staysInside && !link.matches("[data-download]")) return;
+    if (staysInside) return;
     event.preventDefault();
     const { href, target, rel } = link;
     Object.assign(parent.document.createElement("a"), { href, target, rel }).click();
   }
 
-  // The frame of older Airflow versions blocks downloads, so the surrounding page submits a copy of the form.
-  function downloadOutsideFrame(event) {
-    const { submitter, target: form } = event;
-    if (event.defaultPrevented || !submitter?.matches("[data-download]")) return;
-    event.preventDefault();
-    const create = (tag, properties) => Object.assign(parent.document.createElement(tag), properties);
-    const action = submitter.hasAttribute("formaction") ? submitter.formAction : form.action;
-    const copy = create("form", { action, method: form.method, hidden: true });
-    for (const [name, value] of new FormData(form, submitter)) {
-      copy.append(create("input", { type: "hidden", name, value }));
+  // Airflow loads the icon of its menu only once.
+  function refreshBadge() {
+    for (const icon of parent.document.querySelectorAll(`img[src^="${root.dataset.home}/badge.svg"]`)) {
+      icon.src = `${root.dataset.home}/badge.svg?fresh=${Date.now()}`;
     }
-    parent.document.body.append(copy);
-    copy.submit();
-    copy.remove();
+  }
+
+  // If a page loads between the clicks of a double click, the second one hits whatever is there now.
+  function ignoreStrayClick(event) {
+    if (event.detail > 1 && !event.target.closest(".paging")) event.preventDefault();
   }
 
   // The first button of the form would search instead.
   function pressOwnButton(event) {
     const button = event.target.matches("input") && event.target.closest(".action")?.querySelector("button");
-    if (event.key !== "Enter" || !button) return;
+    if (event.key !== "Enter" || event.isComposing || !button) return;
     event.preventDefault();
     button.click();
   }
@@ -106,7 +102,8 @@
   }
 
   function submitOnce(form) {
-    const status = Object.assign(document.createElement("p"), { className: "help", role: "status" });
+    const main = form.closest("main");
+    const status = Object.assign(document.createElement("p"), { className: "notice progress", role: "status" });
     form.addEventListener("submit", (event) => {
       // Browsers submit a partly entered date as empty, which would clear an optional field.
       const partial = [...form.elements].find((control) => control.validity.badInput);
@@ -117,22 +114,32 @@
         return;
       }
       if (event.submitter?.matches("[data-download]")) return; // The page stays.
-      const browses = event.submitter?.name === "go";
-      (browses ? form.querySelector(".actions") : event.submitter?.parentElement)?.append(status);
-      status.textContent = browses ? "Loading\u2026" : "Sending\u2026";
+      // The response replaces this page, so anything entered in the meantime would be lost.
+      main.inert = true;
+      main.after(status);
+      status.textContent = ["go", "add"].includes(event.submitter?.name) ? "Loading\u2026" : "Sending\u2026";
     });
-    addEventListener("pageshow", () => status.remove());
+    const unlock = () => {
+      if (status.isConnected) main.inert = false;
+      status.remove();
+    };
+    addEventListener("pageshow", (event) => event.persisted && unlock());
+    addEventListener("keydown", (event) => {
+      if (event.key !== "Escape" || !status.isConnected) return;
+      stop();
+      unlock();
+    });
   }
 
   // Mark edited cells, move down on Enter, and warn before changes are lost that drafts.js could not keep.
   function watchChanges(form) {
     let unsent = "unsent" in form.dataset;
     let submitted = false;
-    const isAtRisk = () => unsent && !("kept" in form.dataset);
+    const isAtRisk = () => (unsent && !("kept" in form.dataset)) || Boolean(form.elements.comment?.value);
     form.addEventListener("input", ({ target }) => {
       const cell = target.closest(".grid td");
+      if (cell || target.name.startsWith("field-")) unsent = true;
       if (!cell) return;
-      unsent = true;
       if (!cell.matches(".remove")) cell.classList.add("marked");
       else if (form.elements.draft) cell.parentElement.classList.toggle("excluded", target.checked);
       const note = form.querySelector("[data-pending]");
@@ -141,14 +148,14 @@
     });
     form.addEventListener("keydown", (event) => {
       const cell = event.target.matches("input, [data-single-line]") && event.target.closest(".grid td");
-      if (event.key !== "Enter" || !cell) return;
+      if (event.key !== "Enter" || event.isComposing || !cell) return;
       event.preventDefault();
       const row = cell.parentElement[event.shiftKey ? "previousElementSibling" : "nextElementSibling"];
       row?.cells[cell.cellIndex].querySelector("input, select, textarea")?.focus();
     });
     addEventListener("submit", (event) => { submitted = !event.defaultPrevented; });
     const warn = (event) => {
-      if (isAtRisk() && !submitted) event.preventDefault();
+      if (isAtRisk() && !submitted && !("reloading" in root.dataset)) event.preventDefault();
       submitted = false;
     };
     addEventListener("beforeunload", warn);
@@ -156,7 +163,7 @@
 
     // Airflow's frame cannot show that warning, and its menu replaces the frame without unloading a page.
     const confirmLeaving = (event) => {
-      const link = event.target.closest("a[href]:not([href^='#'], [target=_blank], [download])");
+      const link = event.target.closest("a[href]:not([href^='#'], [target=_blank], [download], [data-download])");
       // The Requests menu item keeps the frame.
       if (!isAtRisk() || !link || link.pathname.endsWith("/plugin/handoff") || event.ctrlKey || event.metaKey) return;
       submitted = parent.confirm("Leave this page? Your changes are not sent yet, and will be lost.");
@@ -208,15 +215,16 @@
   cleanUrl();
   attempt(followAirflowTheme);
   root.classList.toggle("embedded", embedded);
-  if (embedded) {
-    addEventListener("click", openOutsideFrame);
-    addEventListener("submit", downloadOutsideFrame);
-  }
+  if (embedded) addEventListener("click", openOutsideFrame);
+  addEventListener("click", ignoreStrayClick, { capture: true, once: true });
+  // Until the page is complete, nothing would store an edit, and a form would lack its last controls.
+  root.inert = true;
   addEventListener("keydown", pressOwnButton);
   addEventListener("keydown", (event) => {
     if (event.key === "Enter" && event.target.matches("[data-single-line]")) event.preventDefault();
   });
   addEventListener("DOMContentLoaded", () => {
+    root.inert = "reloading" in root.dataset;
     all("[data-delay]").forEach(countDown);
     all("[data-refresh]").forEach(refreshLater);
     all("form[data-once]").forEach(submitOnce);
@@ -227,5 +235,6 @@
     const first = document.querySelector("tr[autofocus][id] :is(input, select, textarea), #notice");
     (first ?? document.querySelector("[autofocus]:not([popover] *)"))?.focus();
     if (embedded) warnAfterGoingBack();
+    if (embedded && document.querySelector("main.inbox, [data-sent-draft]")) attempt(refreshBadge);
   });
 })();

@@ -11,6 +11,7 @@ from msgspec import UNSET
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import Choice, to_json
+from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
 from airflow_handoff.hitl.review import MAX_REASON_CHARS, Patch, Review
 from airflow_handoff.hitl.values import input_errors
@@ -25,11 +26,6 @@ ACTIONS = ("exclude", "include", "set", "undo")
 
 class NotApplied(Exception):
     """Raised if an action cannot be applied. The draft is unchanged."""
-
-
-def count(rows: int) -> str:
-    """Return a number of rows in words."""
-    return "1 row" if rows == 1 else f"{rows:,} rows"
 
 
 def undo_button(index: TableIndex, column: str | None, keys: Iterable[str]) -> str:
@@ -84,14 +80,18 @@ class Bulk:
         )
         keys = [self.index.keys[position] for position in positions]
         if action == "undo":
+            keys = [key for key in keys if (key, column) not in self.draft.just_edited]
             for key in keys:
                 self.draft.undo(key, column)
-            return f"Undid the change to {count(len(keys))}.", ""
+            return f"Undid the change to {self._count(len(keys))}.", ""
         if action == "set":
             return self._set(keys, column, sent)
         if not self.index.review.table.allow_exclude:
             raise NotApplied("This request does not allow excluding rows.")
         return self._exclude(keys, sent.get("reason", "")) if action == "exclude" else self._include(keys)
+
+    def _count(self, rows: int) -> str:
+        return format_row_count(rows, self.formats)
 
     def _exclude(self, keys: Sequence[str], reason: str) -> tuple[str, str]:
         review = self.index.review
@@ -113,7 +113,7 @@ class Bulk:
         for key in keys:
             self.draft.remember(key, None)
             self.draft.exclude(key, self.current, reason)
-        return f"Excluded {count(len(keys))}.", undo_button(self.index, None, keys)
+        return f"Excluded {self._count(len(keys))}.", undo_button(self.index, None, keys)
 
     def _include(self, keys: Sequence[str]) -> tuple[str, str]:
         keys = [key for key in keys if key in self.patch.excluded]
@@ -122,7 +122,7 @@ class Bulk:
         for key in keys:
             self.draft.remember(key, None)
             self.draft.include(key, self.current)
-        return f"Included {count(len(keys))} again.", undo_button(self.index, None, keys)
+        return f"Included {self._count(len(keys))} again.", undo_button(self.index, None, keys)
 
     def _set(self, keys: Sequence[str], column: str | None, sent: forms.Sent) -> tuple[str, str]:
         review = self.index.review
@@ -149,11 +149,11 @@ class Bulk:
         self._check_size(editable, growth, "Narrow the filter")
         changed = [key for key in editable if self._set_cell(key, column, texts, value_of(key))]
         shown = review.text(column, value_of(editable[0]), self.formats)
-        notice = f"Set {label} to {shown} in {count(len(changed))}."
+        notice = f"Set {label} to {shown} in {self._count(len(changed))}."
         if len(changed) < len(editable):
-            notice += f" {count(len(editable) - len(changed))} already had this value."
+            notice += f" {self._count(len(editable) - len(changed))} already had this value."
         if len(editable) < len(keys):
-            notice += f" {count(len(keys) - len(editable))} cannot be changed."
+            notice += f" {self._count(len(keys) - len(editable))} cannot be changed."
         return notice, undo_button(self.index, column, changed) if changed else ""
 
     def _parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
@@ -206,8 +206,9 @@ class Bulk:
                 break  # Later rows can save no more than the size of the present patch.
         if size > MAX_INPUT_BYTES:
             raise NotApplied(
-                f"An answer can hold {MAX_INPUT_BYTES // 1024} KB of changes, so only {fitting:,} of these "
-                f"{len(keys):,} rows fit. {advice}, or reject the request so that its data is corrected."
+                f"An answer can hold {MAX_INPUT_BYTES // 1024} KB of changes, so only "
+                f"{format_count(fitting, self.formats)} of these {self._count(len(keys))} fit. "
+                f"{advice}, or reject the request so that its data is corrected."
             )
 
 

@@ -1,117 +1,135 @@
-"""List the changes to a table for the summary. Rows that were changed in the same way form one group."""
+"""Describe the changes to a table. Rows that one user has changed in the same way form a group."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
+from airflow_handoff.hitl.correction import Action, Change, Correction
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.fields.display import Change
-from airflow_handoff.hitl.review import Patch, Row
-from airflow_handoff.hitl.text import cut
-from airflow_handoff.server.pages.table import bulk, sums, values
+from airflow_handoff.hitl.fields.numbers import format_row_count
+from airflow_handoff.hitl.review import Row
+from airflow_handoff.hitl.text import cut, visible
+from airflow_handoff.server.pages.table import common_values, sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 
 class Step(NamedTuple):
-    """What was done to a row.
+    """What a user has done to a row.
 
     :param text: The new value of *column*, or the reason for an exclusion.
     """
 
-    action: Literal["changed", "excluded", "included"]
-    column: str | None = None
-    text: str = ""
+    by: str | None
+    action: Action
+    column: str | None
+    text: str
 
 
-@dataclass
-class ChangedRow:
-    """A row in the summary.
+class ChangedRow(NamedTuple):
+    """A row of a group.
 
     :param about: The cells by which users recognize it.
-    :param step: Its exclusion or inclusion, unless a group has that.
-    :param input: The name of the input for its reason.
     """
 
     key: str
     name: str
     about: str
     amount: str
-    cells: list[Change] = field(default_factory=list)
-    step: Step | None = None
-    input: str = ""
+    cell: Change | None
 
 
 @dataclass
-class Group:
-    """Several rows with the same change.
+class ChangeGroup:
+    """One line of the description. It reads as its author, *verb*, and *subject* or its only row.
 
-    :param label: The heading of the changed column.
-    :param undo: The value of the button that undoes the change.
+    :param earlier_totals: The sums before the change, if they differ from *totals*.
+    :param undo: In the summary, the value of the button that undoes the change.
+    :param input: In the summary, the name of the input for the reason.
     """
 
     step: Step
-    label: str
+    verb: str
     rows: list[ChangedRow]
-    totals: list[sums.FormattedSum]
-    undo: str
+    subject: str = ""
+    totals: Sequence[sums.FormattedSum] = ()
+    earlier_totals: Sequence[sums.FormattedSum] = ()
+    undo: str = ""
     input: str = ""
 
+    @property
+    def reason(self) -> str:
+        """Why the rows are excluded, if they are."""
+        return visible(self.step.text) if self.step.action == "excluded" else ""
 
-def between(before: Patch, after: Rows, formats: Formats) -> tuple[list[Group], list[ChangedRow]]:
-    """Return the groups, and the rows with other changes."""
-    index = after.index
-    review = after.review
-    steps = defaultdict[Step, dict[str, Change | None]](dict)
-    for change in review.changes(before, after.patch):
-        key = change.key
-        column = change.column
-        if column is not None:
-            old, new = (review.text(column, value, formats) for value in (change.before, change.after))
-            steps[Step("changed", column, new)][key] = Change(review.labels[column], old, new)
-        elif key in after.patch.excluded:
-            steps[Step("excluded", text=after.patch.excluded[key])][key] = None
+
+def group_changes(corrections: Iterable[Correction], table: Rows, formats: Formats) -> list[ChangeGroup]:
+    """Describe the corrections that have led to *table*, starting with the largest group."""
+    steps = defaultdict[Step, list[Correction]](list)
+    for correction in corrections:
+        if correction.column is None:
+            text = correction.after or ""
         else:
-            steps[Step("included")][key] = None
-    groups: list[Group] = []
-    singles: dict[str, ChangedRow] = {}
-    for step, cells in steps.items():
-        # Rows that were excluded one by one each need their own reason.
-        if len(cells) > 1 and step != Step("excluded"):
-            groups.append(_group(after, step, cells, formats))
-            continue
-        for key, cell in cells.items():
-            row = singles.setdefault(key, _row(after, key, formats))
-            if cell is None:
-                row.step = step
-            else:
-                row.cells.append(cell)
-    return groups, sorted(singles.values(), key=lambda row: index.positions[row.key])
+            text = table.review.text(correction.column, correction.after, formats)
+        steps[Step(correction.by, correction.action, correction.column, text)].append(correction)
+    groups: list[ChangeGroup] = []
+    for step, members in steps.items():
+        if step.action == "excluded" and not step.text:  # Each of these rows still needs its own reason.
+            groups += [_build_group(step, [member], table, formats) for member in members]
+        else:
+            groups.append(_build_group(step, members, table, formats))
+    return sorted(groups, key=lambda group: (-len(group.rows), table.index.positions[group.rows[0].key]))
 
 
-def _group(table: Rows, step: Step, cells: dict[str, Change | None], formats: Formats) -> Group:
-    index = table.index
-    rows = [_row(table, key, formats, cell) for key, cell in cells.items()]
-    # With ``before``, excluding a row does not remove its amount.
-    has_sums = step.column is None and table.review.before is None
-    totals = sums.sum_rows(table, [index.positions[key] for key in cells]) if has_sums else []
-    label = table.review.labels[step.column] if step.column else ""
-    return Group(
-        step,
-        label,
-        rows,
-        sums.format_sums(index, totals, formats),
-        bulk.undo_button(index, step.column, cells),
-    )
+def _build_group(step: Step, members: Sequence[Correction], table: Rows, formats: Formats) -> ChangeGroup:
+    review = table.review
+    verb = "included" if step.action == "restored" else step.action
+    # With ``before``, an exclusion keeps the old row instead of removing an amount.
+    excludes_differences = step.column is None and review.before is not None
+    if excludes_differences:
+        verb += " the change to" if len(members) == 1 else " the changes to"
+    group = ChangeGroup(step, verb, [_describe_row(member, table, formats) for member in members])
+    if len(members) == 1:
+        return group
+
+    rows = [review.row(member.key, table.patch) for member in members]
+    group.subject = _name_group(group, table.index, rows, formats)
+    if not excludes_differences:
+        group.totals = _total_rows(table, rows, formats)
+    if step.column is not None:
+        old_rows = [{**row, step.column: member.before} for row, member in zip(rows, members, strict=True)]
+        earlier_totals = _total_rows(table, old_rows, formats)
+        if earlier_totals != group.totals:
+            group.earlier_totals = earlier_totals
+    return group
 
 
-def _row(table: Rows, key: str, formats: Formats, cell: Change | None = None) -> ChangedRow:
-    row = table.review.row(key, table.patch)
+def _name_group(group: ChangeGroup, index: TableIndex, rows: Sequence[Row], formats: Formats) -> str:
+    column = group.step.column
+    name = common_values.name_rows(index, rows, [] if column is None else [column], formats)
+    subject = f"{format_row_count(len(rows), formats)} {name}".strip()
+    if column is None:
+        return subject
+    old_values = {row.cell.before for row in group.rows if row.cell}
+    origin = f" from {old_values.pop()}" if len(old_values) == 1 else ""
+    return f"{index.review.labels[column]}{origin} to {group.step.text} in {subject}"
+
+
+def _total_rows(table: Rows, rows: Sequence[Row], formats: Formats) -> list[sums.FormattedSum]:
+    return sums.format_sums(table.index, sums.sum_rows(table, [], rows), formats)
+
+
+def _describe_row(correction: Correction, table: Rows, formats: Formats) -> ChangedRow:
+    review = table.review
+    key = correction.key
+    row = review.row(key, table.patch)
+    cell = None
+    if correction.column is not None:
+        cell = correction.shown(formats)._replace(label=review.labels[correction.column])
     amount = sums.format_row_amounts(table.index, row, formats)
-    return ChangedRow(
-        key, table.review.name(key), about(table.index, row, formats, 2), amount, [cell] if cell else []
-    )
+    return ChangedRow(key, review.name(key), about(table.index, row, formats, 2), amount, cell)
 
 
 def about(index: TableIndex, row: Row, formats: Formats, most: int) -> str:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection
+from contextlib import suppress
+from datetime import tzinfo
 from typing import Any
 
 from starlette.responses import Response
 
 from airflow_handoff import workbook
+from airflow_handoff.hitl.fields.temporal import DateTime
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.table.selection import Selection
 from airflow_handoff.server.services import request_files
@@ -34,13 +37,20 @@ def build_response(selection: Selection, name: str, wanted: str, unsent: Collect
         )
     if unsent:
         notes["(Unsent changes)"] = lambda key: "yes" if key in unsent else None
-    columns = {review.labels[column]: kind.schema.get("format") for column, kind in review.columns.items()}
-    keys = (selection.rows.index.keys[position] for position in selection.matches)
-    rows = (
-        {review.labels[column]: value for column, value in review.row(key, patch).items()}
-        | {heading: note(key) for heading, note in notes.items()}
-        for key in keys
-    )
+    # A CSV file has the UTC offset of each time, but a spreadsheet's cell cannot.
+    zoned = selection.rows.index.zoned_columns if FORMATS[wanted] == "xlsx" else []
+    zone = selection.formats.zone
+    headings = review.labels | {column: f"{review.labels[column]} ({zone})" for column in zoned}
+    columns = {headings[column]: kind.schema.get("format") for column, kind in review.columns.items()}
+
+    def build_row(key: str) -> dict[str, Any]:
+        row = review.row(key, patch)
+        cells = {headings[column]: value for column, value in row.items()}
+        for column in zoned:
+            cells[headings[column]] = _convert_to_local_time(row.get(column), zone)
+        return cells | {heading: note(key) for heading, note in notes.items()}
+
+    rows = (build_row(selection.rows.index.keys[position]) for position in selection.matches)
     write = workbook.as_csv if FORMATS[wanted] == "csv" else workbook.as_xlsx
     suffix = "" if selection.is_everything else "-matches"
     try:
@@ -50,3 +60,12 @@ def build_response(selection: Selection, name: str, wanted: str, unsent: Collect
         text = "The API server cannot write temporary files. Download the rows as CSV instead."
         raise ApiError(503, text) from None
     return request_files.download(f"{name}{suffix}.{FORMATS[wanted]}", content)
+
+
+def _convert_to_local_time(value: Any, zone: tzinfo) -> Any:
+    """Return an instant as the clocks in *zone* show it, and any other value unchanged."""
+    with suppress(ValueError, OverflowError):
+        instant = DateTime({}).to_python(value)
+        if instant is not None and instant.tzinfo is not None:
+            return instant.astimezone(zone).replace(tzinfo=None).isoformat()
+    return value

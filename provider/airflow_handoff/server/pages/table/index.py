@@ -10,6 +10,7 @@ import re
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
+from dataclasses import replace
 from datetime import timezone
 from typing import Any, Literal, TypeVar
 
@@ -122,6 +123,17 @@ class TableIndex:
         if cells and all(values.number(one) is not None and not _CODE.match(str(one)) for one in cells):
             return "number"
         return "date" if cells and all(values.day(one, timezone.utc) for one in cells) else "text"
+
+    @functools.cached_property
+    def zoned_columns(self) -> list[str]:
+        """The columns of instants, which pages show in the user's time zone."""
+        names = []
+        for name, kind in self.review.columns.items():
+            if isinstance(kind, DateTime):
+                sample = next(iter(self.filled_cells(name)), None)
+                if not replace(kind, sample=sample).is_naive:
+                    names.append(name)
+        return names
 
     @functools.cached_property
     def differences(self) -> dict[str, list[int]]:

@@ -34,7 +34,9 @@ class Selection:
         shows_errors = bool(invalid) and not action and "download" not in sent
         if action == "row" or shows_errors:
             subset = "errors" if shows_errors else "all"
-        if action in ("row", "clear") or shows_errors:
+        # All first leaves another subset. If it is selected again, it also removes the search and filters.
+        shows_all = action == "filter" and subset == sent.get("filter") == "all"
+        if action in ("row", "clear") or shows_errors or shows_all:
             sent = forms.Sent()
         self.subset = subset if subset in self.subsets else next(iter(self.subsets))
         self.query = sent.get("q", "").strip()[:_MAX_QUERY_CHARS]
@@ -68,6 +70,20 @@ class Selection:
         """A value that changes with the selection, but not with the rows."""
         parts = [self.query, self.sort, self.subset, [one.inputs() for one in self.active]]
         return hashlib.sha256(ascii(parts).encode()).hexdigest()[:16]
+
+    def list_searched_columns(self) -> list[str]:
+        """Return the text columns that a filter names, or in which a match has a word of the search."""
+        filtered = [column_filter.column for column_filter in self.active if column_filter.texts[0]]
+        texts = [name for name, content in self.rows.index.contents.items() if content == "text"]
+        return [name for name in texts if name in filtered or self._has_searched_word(name)]
+
+    def _has_searched_word(self, column: str) -> bool:
+        words = values.folded(self.query).split()
+        if not words or (column,) == self.rows.review.table.key_columns:
+            return False
+        cells = {str(self.rows.index.rows[position].get(column) or "") for position in self.matches}
+        text = values.folded("\n".join(cells))
+        return any(word in text for word in words)
 
     def _sorted(self, positions: Sequence[int]) -> Sequence[int]:
         names = {str(number): name for number, name in enumerate(self.rows.review.columns)}

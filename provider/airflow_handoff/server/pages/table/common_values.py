@@ -1,0 +1,91 @@
+"""Name a set of rows by what they have in common, such as their supplier."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from airflow_handoff.hitl.approvers import listed
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.review import Row
+from airflow_handoff.hitl.text import cut
+from airflow_handoff.server.pages.table import sums, values
+from airflow_handoff.server.pages.table.index import Rows, TableIndex
+
+_MAX_NAMING_VALUES = 3
+_MAX_LISTED_VALUES = 5
+
+
+class MatchedValues(NamedTuple):
+    """The values that a text filter or the search has found in one column.
+
+    :param counts: The most frequent values, each with its number of rows.
+    :param total: The number of different values.
+    """
+
+    label: str
+    counts: list[tuple[str, int]]
+    total: int
+
+
+def count_matched_values(
+    rows: Rows, positions: Sequence[int], column: str, formats: Formats
+) -> MatchedValues:
+    """Count the values of a text column in some rows."""
+    cells = rows.column(column, _read_text)
+    counts = Counter(cells[position] for position in positions)
+    frequent = [
+        (cut(rows.review.text(column, text, formats), 100), count)
+        for text, count in counts.most_common(_MAX_LISTED_VALUES)
+    ]
+    return MatchedValues(rows.review.labels[column], frequent, len(counts))
+
+
+def _read_text(value: object) -> str | None:
+    return None if value is None else to_text(value)
+
+
+def name_rows(index: TableIndex, rows: Sequence[Row], omitted: Collection[str], formats: Formats) -> str:
+    """Return a phrase such as ``of Holm AG`` or ``with Currency CHF``, or an empty string if none fits.
+
+    :param omitted: The columns that must not name the rows.
+    """
+    review = index.review
+    columns = [name for name in review.columns if name not in (*omitted, *review.table.hidden)]
+    ratings = {name: _rate_column(index, rows, name) for name in columns}
+    if not any(ratings.values()):
+        return ""
+    column = max(columns, key=ratings.__getitem__)
+    cells = dict.fromkeys(row[column] for row in rows)
+    names = listed([cut(review.text(column, cell, formats), 100) for cell in cells])
+    if column == _find_name_column(index):
+        return f"of {names}"
+    return f"with {review.labels[column]} {names}"
+
+
+def _find_name_column(index: TableIndex) -> str | None:
+    """Return the first text column, whose values need no label."""
+    omitted = {*index.review.table.key_columns, *sums.list_amount_columns(index)}
+    return next(
+        (name for name, kind in index.contents.items() if kind == "text" and name not in omitted), None
+    )
+
+
+def _rate_column(index: TableIndex, rows: Sequence[Row], column: str) -> float:
+    """Return the share of *rows* among all rows with their values, or 0 if those values do not name them."""
+    cells = [row.get(column) for row in rows]
+    if any(values.is_empty(cell) or values.is_nested(cell) for cell in cells):
+        return 0
+    distinct = list(set(cells))
+    if len(distinct) > _MAX_NAMING_VALUES or len(distinct) == len(rows):
+        return 0
+    alike = sum(row.get(column) in distinct for row in index.rows)
+    if alike == len(index.rows):
+        return 0
+    share = len(rows) / max(alike, len(rows))
+    if len(distinct) == 1 and column == _find_name_column(index):
+        return share
+    # Rows share values such as a currency by chance, unless they are most of the rows that have them.
+    return share if share > 0.5 else 0
