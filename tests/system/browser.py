@@ -1,4 +1,4 @@
-"""A minimal WebDriver client for headless Chromium."""
+"""Start a browser with Selenium, and the steps that page tests share. Emulation requires Chromium."""
 
 from __future__ import annotations
 
@@ -6,18 +6,29 @@ import contextlib
 import json
 import os
 import shutil
+import subprocess
 import tempfile
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from types import TracebackType
 from typing import Any, TypeVar
 
-import httpx
-from dev.processes import Component, end, free_port
+from selenium import webdriver
+from selenium.common.exceptions import TimeoutException
+from selenium.webdriver import ActionChains, Keys
+from selenium.webdriver.common.by import By
+from selenium.webdriver.support.expected_conditions import alert_is_present
+from selenium.webdriver.support.wait import WebDriverWait
 
 T = TypeVar("T")
-TAB, ENTER, SPACE, DOWN = "\ue004", "\ue007", " ", "\ue015"
+TAB, ENTER, SPACE, DOWN = Keys.TAB, Keys.ENTER, " ", Keys.DOWN
+#: The programs that each browser needs. Given a driver's path, Selenium downloads nothing.
+PROGRAMS = {
+    "chromium": ("chromium", "chromedriver"),
+    "firefox": ("firefox-esr", "geckodriver"),
+    "webkit": ("WebKitWebDriver", "Xvfb"),
+}
+#: Debian's launcher on the PATH would leave this program running after the session.
+HEADLESS_SHELL = Path("/usr/lib/chromium/chromium-headless-shell")
 ARGUMENTS = (
     "--headless=new",
     "--no-sandbox",
@@ -34,177 +45,203 @@ ARGUMENTS = (
 )
 
 
+def _start_chromium(env: dict[str, str], downloads: Path, *, prefers_shell: bool) -> webdriver.Remote:
+    options = webdriver.ChromeOptions()
+    if prefers_shell and HEADLESS_SHELL.exists():
+        options.binary_location = str(HEADLESS_SHELL)
+    for argument in ARGUMENTS:
+        options.add_argument(argument)
+    preferences = {
+        "download.default_directory": str(downloads),
+        "profile.default_content_setting_values.automatic_downloads": 1,
+    }
+    options.add_experimental_option("prefs", preferences)
+    return webdriver.Chrome(options, webdriver.ChromeService(shutil.which("chromedriver"), env=env))
+
+
+def _start_firefox(env: dict[str, str]) -> webdriver.Remote:
+    options = webdriver.FirefoxOptions()
+    options.binary_location = shutil.which("firefox-esr")
+    for argument in ("--headless", "--width=1400", "--height=1000"):
+        options.add_argument(argument)
+    return webdriver.Firefox(options, webdriver.FirefoxService(shutil.which("geckodriver"), env=env))
+
+
+def _start_webkit(env: dict[str, str]) -> webdriver.Remote:
+    options = webdriver.WebKitGTKOptions()
+    options.page_load_strategy = "none"  # The driver never stops waiting for a page that replaces itself.
+    options.binary_location = str(next(Path("/usr/lib").glob("*/webkit2gtk-*/MiniBrowser")))
+    for argument in ("--automation", "--geometry=1400x1000"):
+        options.add_argument(argument)
+    env = env | {"WEBKIT_DISABLE_COMPOSITING_MODE": "1"}
+    return webdriver.WebKitGTK(options, webdriver.WebKitGTKService(shutil.which("WebKitWebDriver"), env=env))
+
+
+@contextlib.contextmanager
+def _start_display() -> Iterator[str]:
+    """Yield the name of a virtual screen, because WebKitGTK has no headless mode."""
+    command = ["Xvfb", "-displayfd", "1", "-nolisten", "tcp", "-screen", "0", "1400x1000x24"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            yield f":{server.stdout.readline().strip()}"
+        finally:
+            server.terminate()
+
+
 class Browser:
-    """A browser session with a temporary profile."""
+    """A Selenium session with a temporary profile.
+
+    :param name: A key of :data:`PROGRAMS`.
+    :param prefers_shell: Whether to use Chromium's headless shell if it is installed. It needs less CPU time,
+        but saves no downloads.
+    """
+
+    def __init__(self, name: str = "chromium", *, prefers_shell: bool = False) -> None:
+        self.prefers_shell = prefers_shell
+        self.name = name
 
     def __enter__(self) -> Browser:
-        self.home = Path(tempfile.mkdtemp(prefix="handoff-browser-"))
-        port = free_port()
-        command = ["chromedriver", f"--port={port}"]  # --allowed-ips would bind all interfaces.
-        env = {"PATH": os.environ["PATH"], "HOME": str(self.home), "LANG": "C.UTF-8"}
-        log = self.home / "driver.log"
-        self._driver = Component("chromedriver", command, env=env, log=log, cwd=self.home)
-        self._http = httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=120, trust_env=False)
-        try:
-            self.until("chromedriver", self._ready)
-            options: dict[str, Any] = {"args": [*ARGUMENTS, f"--user-data-dir={self.home / 'profile'}"]}
-            self.downloads = self.home / "downloads"
-            options["prefs"] = {
-                "download.default_directory": str(self.downloads),
-                "profile.default_content_setting_values.automatic_downloads": 1,
-            }
-            wanted = {"alwaysMatch": {"browserName": "chrome", "goog:chromeOptions": options}}
-            self._session = "/session/" + self._call("POST", "/session", capabilities=wanted)["sessionId"]
-        except BaseException:
-            self.__exit__(None, None, None)
-            raise
+        with contextlib.ExitStack() as stack:
+            folder = tempfile.TemporaryDirectory(prefix="handoff-browser-", ignore_cleanup_errors=True)
+            home = stack.enter_context(folder)
+            self.downloads = Path(home, "downloads")
+            env = {"PATH": os.environ["PATH"], "HOME": home, "LANG": "C.UTF-8"}
+            if self.name == "chromium":
+                self.driver = _start_chromium(env, self.downloads, prefers_shell=self.prefers_shell)
+            elif self.name == "firefox":
+                self.driver = _start_firefox(env)
+            else:
+                self.driver = _start_webkit(env | {"DISPLAY": stack.enter_context(_start_display())})
+            stack.callback(self.driver.quit)
+            self.driver.set_script_timeout(110)
+            self._cleanup = stack.pop_all()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        try:
-            if hasattr(self, "_session"):
-                self._call("DELETE", self._session)
-        finally:
-            self._http.close()
-            end([self._driver])
-            shutil.rmtree(self.home, ignore_errors=True)
-
-    def _ready(self) -> bool:
-        try:
-            return bool(self._call("GET", "/status")["ready"])
-        except httpx.HTTPError:
-            return False
-
-    def _call(self, method: str, path: str, **body: Any) -> Any:
-        answer = self._http.request(method, path, json=body if method == "POST" else None)
-        value = answer.json()["value"]
-        if answer.status_code >= 400:
-            raise RuntimeError(f"{path}: {value['error']}: {value['message'][:500]}")
-        return value
+    def __exit__(self, *_exception: object) -> None:
+        self._cleanup.close()
 
     def open(self, url: str) -> None:
-        """Open a URL and wait for the load event."""
-        self._call("POST", f"{self._session}/url", url=url)
+        """Open a URL and, except in WebKit, wait for the load event."""
+        self.driver.get(url)
 
     def tab(self) -> str:
         """Return the handle of the active tab."""
-        return str(self._call("GET", f"{self._session}/window"))
+        return self.driver.current_window_handle
 
     def new_tab(self) -> str:
         """Open and activate a tab, and return its handle."""
-        handle = str(self._call("POST", f"{self._session}/window/new", type="tab")["handle"])
-        self.switch(handle)
-        return handle
+        self.driver.switch_to.new_window("tab")
+        return self.tab()
 
     def switch(self, handle: str) -> None:
         """Activate another tab."""
-        self._call("POST", f"{self._session}/window", handle=handle)
+        self.driver.switch_to.window(handle)
 
     def close_tab(self) -> None:
         """Close the active tab, and activate a new one."""
-        old, new = self.tab(), self.new_tab()
+        old = self.tab()
+        new = self.new_tab()
         self.switch(old)
-        self._call("DELETE", f"{self._session}/window")
+        self.driver.close()
         self.switch(new)
 
     def enter_frame(self) -> None:
         """Direct all further commands to the page's first frame."""
-        self._call("POST", f"{self._session}/frame", id=0)
+        self.driver.switch_to.frame(0)
+
+    def find(self, selector: str) -> Any:
+        """Return the first element that matches a CSS selector."""
+        return self.driver.find_element(By.CSS_SELECTOR, selector)
 
     def click(self, selector: str) -> None:
         """Click an element with the mouse, which requires that a user could."""
-        found = self._call("POST", f"{self._session}/element", using="css selector", value=selector)
-        self._call("POST", f"{self._session}/element/{next(iter(found.values()))}/click")
+        self.find(selector).click()
 
     def downloaded(self, pattern: str) -> bytes:
         """Wait for a download whose name matches a glob pattern, and return its content."""
-        return self.until(pattern, lambda: next(self.downloads.glob(pattern), None)).read_bytes()
+
+        def read_download() -> bytes:
+            return next((path.read_bytes() for path in self.downloads.glob(pattern)), b"")
+
+        return self.until(pattern, read_download)
 
     def cookie(self, name: str, value: str) -> None:
         """Set a cookie for the host of the page that is open."""
-        self._call("POST", f"{self._session}/cookie", cookie={"name": name, "value": value, "path": "/"})
+        self.driver.add_cookie({"name": name, "value": value, "path": "/"})
 
     def run(self, script: str, *arguments: Any) -> Any:
         """Run JavaScript in the page and return what it returns."""
-        return self._call("POST", f"{self._session}/execute/sync", script=script, args=list(arguments))
+        return self.driver.execute_script(script, *arguments)
 
     def run_async(self, script: str, *arguments: Any) -> Any:
         """Run JavaScript and return the value that it passes to its callback, the last argument."""
-        return self._call("POST", f"{self._session}/execute/async", script=script, args=list(arguments))
+        return self.driver.execute_async_script(script, *arguments)
 
     def resize(self, width: int, height: int) -> None:
         """Emulate a screen size."""
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
-        self._devtools("Emulation.setDeviceMetricsOverride", metrics)
+        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
 
     def prefer(self, scheme: str) -> None:
         """Ask pages for a color scheme: ``light`` or ``dark``."""
         feature = {"name": "prefers-color-scheme", "value": scheme}
-        self._devtools("Emulation.setEmulatedMedia", {"features": [feature]})
+        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [feature]})
 
     def live_in(self, zone: str) -> None:
         """Emulate an IANA time zone."""
-        self._devtools("Emulation.setTimezoneOverride", {"timezoneId": zone})
+        self.driver.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": zone})
 
     def use_language(self, tag: str) -> None:
         """Send a language tag such as ``de-DE`` in Accept-Language."""
         agent = self.run("return navigator.userAgent")
-        self._devtools("Emulation.setUserAgentOverride", {"userAgent": agent, "acceptLanguage": tag})
+        self.driver.execute_cdp_cmd(
+            "Emulation.setUserAgentOverride", {"userAgent": agent, "acceptLanguage": tag}
+        )
 
     def reload(self) -> None:
         """Reload the page."""
-        self._call("POST", f"{self._session}/refresh")
+        self.driver.refresh()
 
     def picture(self) -> str:
         """Return a base64 screenshot."""
-        return str(self._devtools("Page.captureScreenshot", {"format": "png"})["data"])
+        return str(self.driver.execute_cdp_cmd("Page.captureScreenshot", {"format": "png"})["data"])
 
     def press(self, *keys: str) -> None:
         """Send key presses to the focused element."""
-        strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
-        self._call(
-            "POST", f"{self._session}/actions", actions=[{"type": "key", "id": "keys", "actions": strokes}]
-        )
+        ActionChains(self.driver).send_keys(*keys).perform()
 
     def answer_dialog(self, *, accept: bool) -> str:
         """Wait for a confirmation dialog, close it, and return its text."""
-
-        def text() -> str | None:
-            with contextlib.suppress(RuntimeError):
-                return self._call("GET", f"{self._session}/alert/text")
-
-        found = self.until("dialog", text)
-        self._call("POST", f"{self._session}/alert/{'accept' if accept else 'dismiss'}")
-        return found
+        dialog = WebDriverWait(self.driver, 60).until(alert_is_present())
+        text = dialog.text
+        if accept:
+            dialog.accept()
+        else:
+            dialog.dismiss()
+        return text
 
     def scripts(self, *, run: bool) -> None:
         """Enable or disable page scripts. The test's own scripts still run."""
-        self._devtools("Emulation.setScriptExecutionDisabled", {"value": not run})
+        self.driver.execute_cdp_cmd("Emulation.setScriptExecutionDisabled", {"value": not run})
 
     def block_storage(self, path: str) -> None:
         """Deny localStorage to subsequent pages whose path ends with *path*, as a privacy setting does."""
         source = f"""if (location.pathname.endsWith({json.dumps(path)}))
           Object.defineProperty(window, 'localStorage', {{get() {{ throw new Error('Denied'); }}}})"""
-        self._devtools("Page.addScriptToEvaluateOnNewDocument", {"source": source})
+        self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": source})
 
     def forget(self) -> None:
         """Remove all cookies of the page's host."""
-        self._call("DELETE", f"{self._session}/cookie")
+        self.driver.delete_all_cookies()
 
     def ignore_policies(self) -> None:
         """Bypass the Content-Security-Policy of subsequent pages."""
-        self._devtools("Page.setBypassCSP", {"enabled": True})
-
-    def _devtools(self, command: str, parameters: dict[str, Any]) -> Any:
-        path = f"{self._session}/goog/cdp/execute"
-        return self._call("POST", path, cmd=command, params=parameters)
+        self.driver.execute_cdp_cmd("Page.setBypassCSP", {"enabled": True})
 
     @property
     def url(self) -> str:
         """The current URL."""
-        return str(self._call("GET", f"{self._session}/url"))
+        return self.driver.current_url
 
     def text(self) -> str:
         """Return the visible text."""
@@ -215,13 +252,10 @@ class Browser:
 
         :raises AssertionError: with what the page shows instead.
         """
-        deadline = time.monotonic() + timeout
-        while not (found := probe()):
-            if time.monotonic() > deadline:
-                shown = self.text() if hasattr(self, "_session") else ""
-                raise AssertionError(f"no {what} after {timeout:.0f} s; the page shows:\n{shown}")
-            time.sleep(0.2)
-        return found
+        try:
+            return WebDriverWait(self.driver, timeout, poll_frequency=0.1).until(lambda _: probe())
+        except TimeoutException:
+            raise AssertionError(f"no {what} after {timeout:.0f} s; the page shows:\n{self.text()}") from None
 
 
 def fields(browser: Browser) -> dict[str, Any]:

@@ -65,7 +65,7 @@ class Site(Stack):
     def log_in(self, user, path="/handoff/inbox"):
         """Open a page while logged out, log in, and expect to arrive at that page."""
         browser = self.browser
-        browser._devtools("Network.clearBrowserCookies", {})
+        browser.driver.execute_cdp_cmd("Network.clearBrowserCookies", {})
         browser.open(self.url + path)
         if not browser.url.startswith(self.provider.url):
             browser.run("document.querySelector('#btn-signin-keycloak').click()")
@@ -75,7 +75,7 @@ class Site(Stack):
             *(USERNAMES[user], self.provider.password),
         )
         browser.until(path, lambda: browser.url == self.url + path)
-        cookies = {one["name"]: one["value"] for one in browser._call("GET", f"{browser._session}/cookie")}
+        cookies = {one["name"]: one["value"] for one in browser.driver.get_cookies()}
         self._clients[user] = httpx.Client(base_url=self.url, cookies=cookies, timeout=120, trust_env=False)
 
     def client(self, user="admin"):
@@ -103,7 +103,7 @@ class Site(Stack):
 
     def approve_by_link(self, run_id, user):
         """Approve without a login, and wait until the vote is counted."""
-        self.browser._devtools("Network.clearBrowserCookies", {})
+        self.browser.driver.execute_cdp_cmd("Network.clearBrowserCookies", {})
         self.browser.open(self.links(run_id)[user])
         self.press_approve()
         path = f"/handoff/v1/dags/{DAG}/runs/{run_id}/requests/ask"

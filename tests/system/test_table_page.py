@@ -165,6 +165,7 @@ def test_unsent_changes_survive_back_a_reload_and_a_closed_tab(run):
         assert stored(browser) == []
 
 
+@pytest.mark.journey
 @pytest.mark.compat
 @pytest.mark.run("table_payments")
 def test_downloads_and_unsent_changes_in_airflows_frame(run):

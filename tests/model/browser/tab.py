@@ -1,0 +1,133 @@
+"""Use a request page with the mouse and the keyboard."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+
+from selenium.common.exceptions import WebDriverException
+from selenium.webdriver import ActionChains, Keys
+from tests.model.browser.proxy import ELSEWHERE
+
+_MARKS = itertools.count()
+# A page that restores changes, or that fetches its link's token, is about to be replaced.
+_HAS_ARRIVED = """
+  const root = document.documentElement;
+  if (window.mark === arguments[0] || document.readyState !== 'complete') return false;
+  if ('reloading' in root.dataset || document.querySelector('main')?.inert) return false;
+  return !('link' in root.dataset && document.querySelector('.empty'))"""
+_IS_REACHABLE = """
+  const target = document.querySelector(arguments[0]);
+  target.scrollIntoView({block: 'center'});
+  const box = target.getBoundingClientRect();
+  const topmost = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
+  return target.contains(topmost) && target"""
+# Drivers wait for a page that is loading, so this step is a script. It can reach only what a user can.
+_TYPE_WHILE_LOADING = """
+  const [button, control, text] = arguments;
+  button.click();
+  control.focus();
+  if (document.activeElement !== control) return false;
+  control.select();
+  return document.execCommand('insertText', false, text)"""
+
+
+def by_label(label):
+    """Return the selector for an accessible name."""
+    return f'[aria-label="{label}"]'
+
+
+class Tab:
+    """A browser tab for one request."""
+
+    def __init__(self, browser, site, path):
+        self.browser = browser
+        self.site = site
+        self.url = site.url + path
+        self.leave()
+        self.open()
+
+    @contextlib.contextmanager
+    def expect_page(self):
+        """Wait for the page to which the block leads."""
+        mark = next(_MARKS)
+        self.browser.run("window.mark = arguments[0]", mark)
+        yield
+
+        def has_arrived():
+            with contextlib.suppress(WebDriverException):  # The page was replaced during the script.
+                return self.browser.run(_HAS_ARRIVED, mark)
+
+        self.browser.until("next page", has_arrived)
+
+    def leave(self):
+        """Go to a page that is not Handoff's."""
+        with self.expect_page():
+            self.browser.open(self.site.url + ELSEWHERE)
+
+    def open(self):
+        """Enter the request's URL."""
+        with self.expect_page():
+            self.browser.run("location.assign(arguments[0])", self.url)
+
+    def reload(self):
+        """Reload the page."""
+        with self.expect_page():
+            self.browser.run("location.reload()")
+
+    def go_back(self):
+        """Use the Back button. If that leaves the request, open it again."""
+        with self.expect_page():
+            self.browser.run("history.back()")
+        if not self.has("#answer"):
+            self.open()
+
+    def reopen(self):
+        """Close the tab, and open the request in a new one."""
+        self.browser.close_tab()
+        self.leave()
+        self.open()
+
+    def has(self, selector):
+        """Return whether the page has such an element."""
+        return self.browser.run("return document.querySelector(arguments[0]) !== null", selector)
+
+    def read_texts(self, selector):
+        """Return the text of each such element, even if it is collapsed."""
+        script = "return [...document.querySelectorAll(arguments[0])].map(element => element.textContent)"
+        return [" ".join(text.split()) for text in self.browser.run(script, selector)]
+
+    def read_value(self, selector):
+        """Return the content of a control."""
+        return self.browser.find(selector).get_property("value")
+
+    def click(self, selector, *, twice=False):
+        """Click an element, once nothing covers it."""
+        element = self.browser.until(selector, lambda: self.browser.run(_IS_REACHABLE, selector))
+        mouse = ActionChains(self.browser.driver, duration=0)
+        if twice:
+            mouse.double_click(element)
+        else:
+            mouse.click(element)
+        mouse.perform()
+
+    def submit(self, selector, *, twice=False):
+        """Click a button that leads to another page."""
+        with self.expect_page():
+            self.click(selector, twice=twice)
+
+    def type(self, selector, text):
+        """Replace the content of a control."""
+        script = "const control = document.querySelector(arguments[0]); control.focus(); control.select()"
+        self.browser.run(script, selector)
+        self.browser.press(text or Keys.BACKSPACE)
+
+    def press_enter(self):
+        """Press Enter in a control in which that leads to another page."""
+        with self.expect_page():
+            self.browser.press(Keys.RETURN)
+
+    def type_while_loading(self, button, control, text):
+        """Press a button and type at once. Return whether the page has accepted the text."""
+        with self.expect_page():
+            return self.browser.run(_TYPE_WHILE_LOADING, *map(self.browser.find, (button, control)), text)

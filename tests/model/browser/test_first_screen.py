@@ -1,0 +1,62 @@
+"""What approvers see of a large corrected table without scrolling. Screenshots are saved in ``.shots``."""
+
+# ruff: noqa: D103 - the test names state the expected behavior
+
+from __future__ import annotations
+
+import pandas as pd
+import pytest
+from dev import supplier_invoices
+from tests.model.browser.tab import Tab, by_label
+from tests.model.browser.users import APPROVE
+from tests.model.reviews import Review
+from tests.system.browser import PROGRAMS, Browser
+from tests.system.conftest import axe  # noqa: F401 - a fixture
+from tests.system.pages import faults, keep
+
+pytestmark = [pytest.mark.full, pytest.mark.needs(*PROGRAMS["chromium"])]
+
+
+def test_two_bulk_changes_do_not_hide_a_tenfold_amount(airflow, running_site, request):
+    frame = pd.DataFrame([row.model_dump() for row in supplier_invoices.invoices(20_000)])
+    frame = frame.assign(amount=frame["amount"].astype(float), due=pd.to_datetime(frame["due"]))
+    disputed = frame["number"][frame["supplier"] == "Müller Logistik GmbH"]
+    moved = frame["number"][frame["due"] == "2027-01-29"]
+    raised = frame.iloc[15_000]
+    changes = {key: {"due": "2027-02-15T00:00:00"} for key in moved}
+    changes[raised["number"]] = {"amount": round(raised["amount"] * 10, 2)}
+    options = {"row_key": "number", "edit": ["due", "amount"], "allow_exclude": True, "required_approvals": 2}
+    run = Review(airflow, frame, **options)
+    run.approve(
+        "ada", row_changes=changes, excluded_rows=dict.fromkeys(disputed, "Bank details under review")
+    )
+
+    def check_page(name):
+        keep(browser, name, height=900)
+        assert faults(browser, request.getfixturevalue("axe"), minor=True) == []
+
+    running_site.user = "bob"
+    with Browser(prefers_shell=True) as browser:
+        tab = Tab(browser, running_site, run.url)
+        check_page("second-approver")
+        dates, exclusions, amount = tab.read_texts(".corrections > ul > li")
+        assert f"Due from Jan 29, 2027 to Feb 15, 2027 in {len(moved)} rows" in dates
+        assert f"excluded {len(disputed)} rows of Müller Logistik GmbH: Bank details" in exclusions
+        assert f"{raised['amount']:,.2f} → {raised['amount'] * 10:,.2f}" in amount
+        assert browser.find(".corrections").rect["y"] < browser.find(".grid").rect["y"] < 450
+
+        tab.click("button" + by_label("Filter Supplier"))
+        tab.type(by_label("Filter value for Supplier"), "Holm Bau")
+        tab.press_enter()
+        tab.click(".change-all")
+        check_page("second-approver-change-all")
+        browser.run("document.querySelector('#change-all').hidePopover()")
+        tab.submit(APPROVE)
+        check_page("second-approver-summary")
+        tab.submit(APPROVE)
+        tab.leave()
+        with running_site.lock:
+            airflow.advance(run.dag_id)
+        tab.open()
+        check_page("second-approver-finished")
+        assert f"Released {20_000 - len(disputed):,} of 20,000 rows" in browser.text()
