@@ -80,10 +80,13 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
     sources = sdk_sources("go")
     dependencies = re.findall(r"(\S+ v\d\S+)", (sources / "go.mod").read_text(encoding="utf-8"))
     indirect = "".join(f"\t{dependency} // indirect\n" for dependency in sorted(dependencies))
+    location = str(sdk)
+    if not re.fullmatch(r"[\w./-]+", location):  # Go requires quotes around spaces and brackets.
+        location = json.dumps(location, ensure_ascii=False)
     # The module path has a prefix because Go reserves some names, such as "go".
     (folder / "go.mod").write_text(
         f"module tasks/{project}\n\ngo 1.22\n\nrequire airflowhandoff v0.2.0\n\n"
-        f"require (\n{indirect})\n\nreplace airflowhandoff => {sdk}\n",
+        f"require (\n{indirect})\n\nreplace airflowhandoff => {location}\n",
         encoding="utf-8",
     )
     return [folder / "go.mod", shutil.copyfile(sources / "go.sum", folder / "go.sum")]

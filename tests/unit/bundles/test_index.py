@@ -210,7 +210,7 @@ def find_all(root: Path, cache: Path, ready: object, dags: list[str], out: objec
     out.put([str(catalogue.find(dag_id).path) for dag_id in dags])  # type: ignore[attr-defined]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_concurrent_indexing(tmp_path: Path) -> None:
     """Both processes find all 2,000 bundles and leave a valid cache."""
     binary = b"#!/bin/sh\nexit 0\n"

@@ -41,6 +41,12 @@ def test_gofmt_and_vet_report_nothing():
     assert run("gofmt", "-l", ".") == run("go", "vet", "./...") == ""
 
 
+def test_sdk_path_can_contain_a_space(tmp_path):
+    """Go reads the generated go.mod."""
+    write_go_module(tmp_path, "sales", "../My Projécts/sdk")
+    assert '"Path": "../My Projécts/sdk"' in run("go", "mod", "edit", "-json", folder=tmp_path)
+
+
 def test_programs_for_version_0_1_compile(tmp_path):
     """Only their go.mod and go.sum need the SDK's dependencies."""
     folder = shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "go", tmp_path / "old")

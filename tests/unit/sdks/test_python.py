@@ -65,7 +65,7 @@ def test_the_wheel_of_the_provider_runs_tasks_without_the_checkout(tmp_path):
     assert "sdks_python" in yaml.safe_load(done.stdout)["dags"]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(not BUILDS, reason="wheels are built in the default environment only")
 def test_the_installed_wheel_starts_a_task(tmp_path, monkeypatch):
     """pip puts the provider's wheel into a fresh environment, and a supervisor runs a task out of it."""
@@ -115,7 +115,7 @@ def test_the_packages_build(tmp_path):
     assert len(list(tmp_path.glob("*.tar.gz"))) == 1
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(not BUILDS, reason="the suite brings its own interpreters: once is enough")
 def test_the_suite_passes_in_every_interpreter(capsys):
     """The SDK's own suite passes in every CPython from 3.8 on that the machine has; it prints which."""
@@ -130,6 +130,19 @@ def test_the_suite_passes_in_every_interpreter(capsys):
     assert [version for version, _ in report] == [f"3.{minor}" for _, minor in sorted(found)]
     assert min(int(count) for _, count in report) > 70
     assert sys.version_info[:2] in found
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not BUILDS, reason="the suite brings its own interpreters: once is enough")
+def test_the_suite_passes_in_the_oldest_interpreter():
+    """That is the one most likely to lack something that the SDK uses."""
+    script = runpy.run_path(str(SDK / "tests" / "run_all.py"))
+    interpreters = script["interpreters"]()
+    python, _ = interpreters[min(interpreters)]
+    exit_code, lines = script["run_suite"](python)
+    output = "\n".join(lines)
+    assert exit_code == 0, output
+    assert int(re.search(r"Ran (\d+) tests", output)[1]) > 70
 
 
 def test_the_start_imports_nothing_that_is_not_needed():

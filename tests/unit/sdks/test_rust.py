@@ -43,6 +43,7 @@ def cargo(*arguments: str, **environment: str) -> str:
     return done.stdout
 
 
+@pytest.mark.full
 def test_the_suite_passes():
     """Unit tests, captured frames, the README and the example against a scripted supervisor."""
     results = re.findall(r"test result: ok\. (\d+) passed; (\d+) failed", cargo("test", "--all-features"))
@@ -56,12 +57,14 @@ def test_values_with_arbitrary_precision():
     assert "test result: ok" in cargo("test", "--test=values", "--features=serde_json/arbitrary_precision")
 
 
+@pytest.mark.full
 def test_rustfmt_and_clippy_report_nothing():
     """Examples and tests are included."""
     assert cargo("fmt", "--check") == ""
     cargo("clippy", "--all-targets", "--all-features", "--", "-D", "warnings")
 
 
+@pytest.mark.full
 def test_programs_for_version_0_1_compile(tmp_path):
     """The ``tokio`` feature is enabled, because its additional signatures could break type inference."""
     shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "rust", tmp_path / "src" / "bin")

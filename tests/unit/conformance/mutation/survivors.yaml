@@ -48,9 +48,10 @@ beyond_the_target:
   - \w+.(key|name|uri|dag_id|task_id|conn_id|conn_type|classpath|next_method|fileloc):(ascii|255-characters|trim)
   - \w+.(options|subject|body|tasks|rendered_map_index|logger|who):(drop-if-falsy|ascii|255-characters|trim)
   The task has this value as a constant.:
+  - DagFileParsingResult.serialized_dags:ascii  # It can change only the path of the checkout, in `location`.
   - (CreateHITLDetailPayload.params|DagFileParsingResult.serialized_dags|SucceedTask.outlet_events):.*
   - DeferTask.(trigger_kwargs|trigger_timeout|next_kwargs):.*
-  - (GetXCom.map_index|LogRecord.rows|RetryTask.retry_delay_seconds):(drop-if-falsy|int8|float32|15-digits)
+  - (GetXCom.map_index|LogRecord.rows|RetryTask.retry_delay_seconds):(drop-if-falsy|int8|int32|float32|15-digits)
   An SDK may put its own words around an error message.:
   - (LogRecord.event|RetryTask.retry_reason):(drop-if-falsy|trim)
   The task handles only integers here. The value of the key `gone` is not specified.:
