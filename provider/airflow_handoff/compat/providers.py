@@ -1,9 +1,11 @@
-"""Import optional providers."""
+"""Use optional providers, in the versions that Airflow's constraints allow."""
 
 from __future__ import annotations
 
 import contextlib
+import inspect
 from collections.abc import Iterator
+from typing import Any
 
 from airflow_handoff.exceptions import EnvironmentUnfit, describe_import_error
 
@@ -25,3 +27,11 @@ def require_provider(name: str) -> Iterator[None]:
             f"The {name} provider cannot be loaded because {describe_import_error(error)}. Install or "
             "upgrade the package that has this module."
         ) from error
+
+
+def configure_apprise(hook: Any, services: Any) -> None:
+    """Add the services of an Apprise hook's connection. Before provider 2.2, the hook reads it by itself."""
+    if "conn" in inspect.signature(hook.set_config_from_conn).parameters:
+        hook.set_config_from_conn(hook.get_connection(hook.apprise_conn_id), services)
+    else:
+        hook.set_config_from_conn(services)

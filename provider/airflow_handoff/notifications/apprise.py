@@ -7,7 +7,7 @@ import sys
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.compat.providers import require_provider
+from airflow_handoff.compat.providers import configure_apprise, require_provider
 from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import NotifierArguments, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
@@ -75,7 +75,7 @@ class RequestAppriseMessage(RequestNotifier):
             from apprise import Apprise
         hook = AppriseHook(apprise_conn_id=self.apprise_conn_id)
         services = Apprise()
-        hook.set_config_from_conn(hook.get_connection(self.apprise_conn_id), services)
+        configure_apprise(hook, services)
         return services
 
     def _reason(self, services: Apprise, tag: str, match_always: bool) -> str:

@@ -76,6 +76,7 @@ def test_amounts_round_trip_in_every_locale(amount: Decimal, locale: str) -> Non
     assert Decimal(kind.parse(kind.edit(str(amount), formats), formats)) == amount
 
 
+@pytest.mark.slow
 def test_case_thousands_point() -> None:
     """In every locale, each convention's spelling is read as its writer meant it, or refused."""
     amounts = [
@@ -94,7 +95,8 @@ def test_case_thousands_point() -> None:
                 assert Decimal(kind.parse(text, Formats(locale))) == amount, (locale, text)
             except InvalidInput:
                 is_ambiguous = any(other == text and meant != amount for other, meant in every)
-                must_pass = text.isdecimal() or (text, amount) in own
+                # Older versions of Babel put the minus sign last in Syriac.
+                must_pass = text.isdecimal() or ((text, amount) in own and not text.endswith("-"))
                 assert is_ambiguous or not must_pass or abs(amount) == Decimal("12.345"), (locale, text)
 
 

@@ -77,6 +77,7 @@ def test_weak_and_missing_keys_are_reported() -> None:
     assert "key-new" not in repr(KEYS)
 
 
+@pytest.mark.slow
 def test_invalid_tokens_are_rejected() -> None:
     """Ten thousand forged, altered, expired or swapped tokens fail verification."""
     genuine = KEYS.sign(claim())

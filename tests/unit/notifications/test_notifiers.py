@@ -258,6 +258,7 @@ def test_a_slack_message_has_a_button_for_each_link(monkeypatch: pytest.MonkeyPa
     assert not bob["unfurl_links"]
 
 
+@pytest.mark.compat
 def test_apprise_message_uses_the_recipient_tag(monkeypatch: pytest.MonkeyPatch) -> None:
     """Airflow's hook sends it to a local JSON service."""
     pytest.importorskip("airflow.providers.apprise")

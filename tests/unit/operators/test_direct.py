@@ -11,6 +11,7 @@ from airflow.providers.standard.exceptions import HITLRejectException, HITLTimeo
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
 from airflow.sdk.definitions.param import ParamsDict
+from tests.standard_provider import needs_current_standard_provider
 
 from airflow_handoff.compat.errors import AirflowFailException, DownstreamTasksSkipped
 from airflow_handoff.compat.params import ParamValidationError
@@ -55,6 +56,7 @@ ANSWERED = [
 
 
 @pytest.mark.parametrize(("name", "arguments", "answer"), ANSWERED)
+@needs_current_standard_provider
 def test_execute_complete_matches_the_standard_operator(
     name: str, arguments: dict[str, Any], answer: dict[str, Any]
 ) -> None:
@@ -91,6 +93,7 @@ REFUSED = [
 
 @MODULES
 @pytest.mark.parametrize(("name", "arguments", "answer", "error", "text"), REFUSED)
+@needs_current_standard_provider
 def test_execute_complete_raises_the_standard_errors(
     module: Any, name: str, arguments: dict[str, Any], answer: Any, error: type[Exception], text: str
 ) -> None:

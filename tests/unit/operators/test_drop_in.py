@@ -12,6 +12,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
 from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, event
+from tests.standard_provider import needs_current_standard_provider
 
 from airflow_handoff.operators import hitl as ours
 
@@ -78,6 +79,7 @@ def test_public_attributes_and_methods_match(name: str) -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize("more", [{}, {"response_timeout": timedelta(hours=1)}], ids=["plain", "timed"])
+@needs_current_standard_provider
 def test_initial_summary_matches(name: str, more: dict[str, Any]) -> None:
     """All keys and values match before execution."""
     theirs, mine = made(standard, name, **more).hitl_summary, made(ours, name, **more).hitl_summary
@@ -101,6 +103,7 @@ def test_invalid_default_has_the_standard_message() -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
+@needs_current_standard_provider
 def test_the_summary_after_an_answer_has_every_standard_key(name: str, driver: Driver) -> None:
     """The return value also matches, with ``timedout`` added."""
     option = {"ApprovalOperator": "Approve", "HITLBranchOperator": "x", "HITLEntryOperator": "OK"}.get(
@@ -175,6 +178,7 @@ def test_subclass_validation_reopens_the_request(driver: Driver) -> None:
     assert driver.resume(task, third, event("a", n=14)).state == "success"
 
 
+@needs_current_standard_provider
 def test_the_standard_providers_own_example_parses_with_only_the_import_changed() -> None:
     """The tasks, dependencies and arguments stay the same."""
     (folder,) = airflow.providers.standard.__path__

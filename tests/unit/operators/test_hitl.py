@@ -795,6 +795,7 @@ def test_notifier_error_is_logged(driver: Driver, capfd: pytest.CaptureFixture[s
     assert "no mail" in log
 
 
+@pytest.mark.filterwarnings("ignore:Using execution_timeout")
 def test_hanging_notifier_times_out(
     driver: Driver, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -64,6 +64,7 @@ def test_task_checks_assignees_if_the_row_is_outdated(driver: Driver) -> None:
 
 @pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow needs no trigger")
 @pytest.mark.parametrize("resumes", [True, False])
+@pytest.mark.compat
 def test_the_trigger_knows_whether_the_api_server_resumes(driver: Driver, resumes: bool) -> None:
     """It then polls less often. The form is unchanged."""
     driver.supervisor.reported_params = {"handoff:resumes": {"value": True}} if resumes else {}

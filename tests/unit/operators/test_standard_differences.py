@@ -11,6 +11,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
 from dev.harness import SINCE_32, SUSPENDED, event, supervised
+from tests.standard_provider import needs_current_standard_provider
 from tests.unit.operators.test_standard_surface import Case, computing, observe, subclass
 
 from airflow_handoff.operators import hitl as ours
@@ -126,6 +127,7 @@ def test_every_row_has_a_test():
 
 
 @pytest.mark.parametrize("row", ROWS)
+@needs_current_standard_provider
 def test_listed_difference(row):
     """Each case gives the listed value with each provider."""
     for case, read, theirs, mine in ROWS[row]:
@@ -155,6 +157,7 @@ def test_dag_params_are_not_form_fields():
             assert driver.supervisor.xcom("ask")["params_input"] == sent
 
 
+@needs_current_standard_provider
 def test_empty_defaults_are_no_defaults():
     """Airflow answers with the defaults of the row unless they are null."""
     for module, stored, expected in ((standard, [], "success"), (ours, None, "failed")):

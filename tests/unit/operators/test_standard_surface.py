@@ -13,6 +13,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
 from dev.harness import SUSPENDED, TIMEOUT, event, supervised
+from tests.standard_provider import needs_current_standard_provider
 
 from airflow_handoff.compat.params import ParamValidationError
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_SDK_SERDE
@@ -369,6 +370,7 @@ if HAS_SDK_SERDE and not HAS_AWAITING_INPUT:
 
 
 @pytest.mark.parametrize("name", CASES)
+@needs_current_standard_provider
 def test_same_result_with_either_import(name):
     """The standard provider must accept the case, so that two failures do not count as agreement."""
     expected = observe(standard, CASES[name])

@@ -23,6 +23,7 @@ class Deferred(Exception):
 
 
 @pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow suspends without deferring")
+@pytest.mark.compat
 def test_a_patched_defer_sees_the_trigger(driver: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """On 3.1 and 3.2 the operator leaves through ``defer``, with the trigger and the method by name."""
     seen: dict[str, Any] = {}

@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+from dateutil.parser import isoparse
 from dev import invoices
 
 from airflow_handoff._request import recovery
@@ -69,7 +70,7 @@ def lost(stored: Any, read: Any, place: str = "") -> Iterator[str]:
 
 def _time(value: Any) -> datetime | None:
     try:
-        return datetime.fromisoformat(str(value).replace("Z", "+00:00"))
+        return isoparse(str(value))  # Python 3.10 cannot parse PostgreSQL's offsets.
     except ValueError:
         return None
 

@@ -23,6 +23,9 @@ def manager(monkeypatch):
     """The auth manager of the running application; a test replaces its rule through ``monkeypatch``."""
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
 
+    if not hasattr(SimpleAuthManager, "is_authorized_hitl_task"):
+        pytest.skip("Before Airflow 3.1.6, the auth manager does not decide who is an assignee.")
+
     def rule(decide):
         monkeypatch.setattr(
             SimpleAuthManager, "is_authorized_hitl_task", lambda self, **asked: decide(**asked)
@@ -32,6 +35,7 @@ def manager(monkeypatch):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
+@pytest.mark.usefixtures("manager")
 async def test_case_auth_manager_decides_for_everybody(api, dag_id, channel, monkeypatch):
     """With ``simple_auth_manager_all_admins``, unassigned users can answer."""
     monkeypatch.setenv("AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS", "True")
