@@ -1,11 +1,11 @@
-"""Test Airflow releases that have no constraint file.
+"""Install Handoff's wheel under the packages of each Airflow release, and run one journey.
 
-    python scripts/other_airflows.py newest          # the newest release or pre-release, without constraints
-    python scripts/other_airflows.py patches         # the guards on every patch release from 3.1.0
-    python scripts/other_airflows.py 3.2.0 3.3.0     # the guards on these releases
+    python scripts/other_airflows.py                 # every release
+    python scripts/other_airflows.py 3.2.0 3.3.0     # only these releases
+    python scripts/other_airflows.py newest          # the newest release or pre-release, with more tests
 
-Each release is installed in a temporary environment. The exit code is 1 if one fails, or conflicts with
-Handoff's requirements.
+Except with `newest`, the results replace their rows in docs/reference/airflow-versions.md. The exit code is 1
+if a release fails, or conflicts with Handoff's requirements.
 """
 
 from __future__ import annotations
@@ -16,131 +16,145 @@ import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from scripts.environment import EXTRAS, PINS, ROOT, ask_uv
+from scripts.airflow_releases import RELEASE_DAYS, get_resolver_options, resolve_airflow
+from scripts.environment import CURRENT_PYTHON, ENVIRONMENTS, NEWEST, read_package_versions
+from scripts.installer import ROOT, TOOLS, InstallError, find_python, run_uv
 
-CORE = "apache-airflow-core"
-OLDEST = (3, 1, 0)
-#: Refused marks and clears, and the start check.
-GUARD_TESTS = ["tests/model/test_refusals.py", "tests/model/test_doctor.py::test_dag_proves_the_start_check"]
+MANUAL = ROOT / "docs" / "reference" / "airflow-versions.md"
+#: All extras except ``mcp``, which needs a newer Starlette than Airflow 3.1 allows.
+EXTRAS = "airflow,apprise,client,holidays,pandas,server,slack,smtp,teams,testing,webhook"
+JOURNEY = (
+    "tests/model/test_installation.py",
+    "tests/model/test_refusals.py",
+    "tests/model/test_doctor.py::test_dag_proves_the_start_check",
+    "tests/unit/compat/test_imported_names.py",
+)
 #: These also cover votes, retries and every endpoint that can change a task.
-NEWEST_TESTS = [
-    *GUARD_TESTS,
+NEWEST_TESTS = (
+    *JOURNEY,
     "tests/model/test_partial_clears.py",
     "tests/model/test_start_check.py",
     "tests/model/test_recovery.py",
     "tests/model/test_generated.py",
-]
-_SHOWN_LINES = 40
+)
+#: The packages that have a column in the manual.
+COLUMNS = ("sqlalchemy", "apache-airflow-providers-fab", "pandas")
+PASSED = "passed"
+FAILED = "failed"
+UNAVAILABLE = "not run: Airflow could not be installed"
+
+
+@dataclass(frozen=True)
+class Installation:
+    """An Airflow release with the packages of one day, or the latest ones if *day* is ``None``."""
+
+    release: str
+    python: str
+    day: str | None = None
+    bounds: Sequence[str] = ()
+
+
+def list_installations() -> list[Installation]:
+    """Return each release on its oldest Python and its release day, and two with the latest packages."""
+    installations = []
+    for release, day in RELEASE_DAYS.items():
+        python = "3.10" if release.startswith(("3.1.", "3.2.", "3.3.")) else "3.11"
+        installations.append(Installation(release, python, day))
+    # Airflow 3.1 cannot load a Fernet key with later versions of cryptography.
+    installations.append(Installation("3.1.8", "3.11", bounds=["cryptography<51"]))
+    installations.append(Installation(ENVIRONMENTS[NEWEST].airflow, "3.14"))
+    return installations
+
+
+def list_published_releases() -> list[str]:
+    """Return the versions of Airflow on the package index, newest first, including pre-releases."""
+    command = [sys.executable, "-m", "pip", "index", "versions", "--pre", "apache-airflow-core"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    versions = re.search(r"Available versions: (.+)", result.stdout)
+    if versions is None:
+        sys.exit(f"Cannot list the versions of Airflow:\n{result.stderr}")
+    return versions[1].split(", ")
+
+
+def check_installation(
+    installation: Installation, wheel: Path, tests: Sequence[str]
+) -> tuple[str, dict[str, str]]:
+    """Install and test a release beside the wheel. Return the outcome and the versions of all packages."""
+    print(f"Testing Airflow {installation.release} on Python {installation.python}", flush=True)
+    try:
+        pins = resolve_airflow(
+            installation.release, installation.python, installation.day, installation.bounds
+        )
+    except InstallError as error:
+        print(error, file=sys.stderr)
+        return UNAVAILABLE, {}
+    requirements = wheel.with_name("requirements.txt")
+    requirements.write_text(pins)
+    # Releases share an environment, so that unchanged packages are not compiled again.
+    venv = wheel.with_name(f"python-{installation.python}")
+    try:
+        run_uv("venv", "--allow-existing", "--python", find_python(installation.python), venv)
+        # This fails if Handoff needs another version of any of Airflow's packages.
+        run_uv(
+            *("pip", "install", "--exact", "--python", venv, "--requirement", requirements),
+            *(f"{wheel}[{EXTRAS}]", "--group", "fab", *get_resolver_options(installation.release)),
+        )
+    except InstallError as error:
+        print(error, file=sys.stderr)
+        return FAILED, {}
+    options = ("-q", "--tb=short", "--show-capture=no", "--disable-warnings")
+    command = [venv / "bin" / "python", "-m", "pytest", *options, *tests]
+    exit_code = subprocess.call(command, cwd=ROOT, env={"HANDOFF_DATABASE": "sqlite", **os.environ})
+    return FAILED if exit_code else PASSED, read_package_versions(venv)
+
+
+def record_result(installation: Installation, outcome: str, versions: dict[str, str]) -> None:
+    """Print the result, and add or replace its row in the manual."""
+    key = f"| {installation.release} | {installation.day or 'latest'} |"
+    cells = [installation.python, *(versions.get(name, "") for name in COLUMNS), outcome]
+    row = f"{key} {' | '.join(cells)} |"
+    print(row, flush=True)
+    before, table, after = re.split(r"<!-- releases:(?:begin|end) -->", MANUAL.read_text(encoding="utf-8"))
+    heading, separator, *rows = table.strip().splitlines()
+    rows = sorted([row, *(other for other in rows if not other.startswith(key))])
+    table = "\n".join([heading, separator, *rows])
+    MANUAL.write_text(f"{before}<!-- releases:begin -->\n\n{table}\n\n<!-- releases:end -->{after}", "utf-8")
+
+
+def check_newest(wheel: Path) -> str:
+    """Test the newest release that can be installed. Its packages are published one by one."""
+    for release in list_published_releases():
+        outcome, _ = check_installation(Installation(release, CURRENT_PYTHON), wheel, NEWEST_TESTS)
+        if outcome != UNAVAILABLE:
+            return outcome
+    return UNAVAILABLE
 
 
 def main() -> int:
-    """Test the releases on the command line, one at a time, and print a line for each."""
+    """Test the releases on the command line, one at a time."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("releases", nargs="+", help="newest, patches, or versions")
-    names = parser.parse_args().releases
-    is_newest = names == ["newest"]
-    if is_newest:
-        versions = published()
-    elif names == ["patches"]:
-        versions = [one for one in reversed(published()) if is_supported_patch(one)]
-    else:
-        versions = names
-    results = []
-    # One environment serves all releases, so that unchanged packages are not compiled again.
+    parser.add_argument("releases", nargs="*", default=list(RELEASE_DAYS), help="versions, or newest")
+    releases = parser.parse_args().releases
+    if unknown := set(releases) - {"newest", *RELEASE_DAYS}:
+        parser.error(f"add the release day of {', '.join(sorted(unknown))} to scripts/airflow_releases.py")
+    outcomes = []
+    TOOLS.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="handoff-airflow-") as folder:
-        for version in versions:
-            if not is_complete(version, Path(folder)):
-                print(f"Airflow {version}: skipped (the index lacks a package that it requires)", flush=True)
-                continue
-            passed, output = check_release(version, Path(folder), is_newest=is_newest)
-            lines = output.strip().splitlines()
-            if not passed:
-                print("\n".join(lines[-_SHOWN_LINES:]), file=sys.stderr, flush=True)
-            print(f"Airflow {version}: {'ok' if passed else 'FAILED'} ({lines[-1]})", flush=True)
-            results.append(passed)
-            if is_newest:
-                break
-    return 0 if results and all(results) else 1
-
-
-def published() -> list[str]:
-    """Return the versions of Airflow on the package index, newest first, including pre-releases."""
-    command = [sys.executable, "-m", "pip", "index", "versions", "--pre", CORE]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if (found := re.search(r"Available versions: (.+)", done.stdout)) is None:
-        sys.exit(f"Cannot list the versions of {CORE}:\n{done.stderr}")
-    return found[1].split(", ")
-
-
-def is_supported_patch(version: str) -> bool:
-    """Return whether a version is a final release from 3.1.0 on."""
-    return bool(re.fullmatch(r"[\d.]+", version)) and tuple(map(int, version.split("."))) >= OLDEST
-
-
-def check_release(version: str, folder: Path, *, is_newest: bool) -> tuple[bool, str]:
-    """Install a release, run the doctor and the tests, and return whether they passed, with their output."""
-    if problem := install(version, folder, bounds=[] if is_newest else bounds_of(version)):
-        return False, f"{problem}\ncannot be installed"
-    programs = folder / "venv" / "bin"
-    environment = {**os.environ, "AIRFLOW_HOME": str(folder / version), "HANDOFF_DATABASE": "sqlite"}
-
-    def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-
-    doctor = run(programs / "handoff", "doctor", "--no-probe")
-    tests = NEWEST_TESTS if is_newest else GUARD_TESTS
-    options = ("-q", "-m", "not full", "--tb=short", "--show-capture=no", "--maxfail=3", "--disable-warnings")
-    pytest = run(programs / "python", "-m", "pytest", *options, *dict.fromkeys(tests))
-    if doctor.returncode or "unreviewed-route" in doctor.stdout:
-        return False, f"{pytest.stdout}{doctor.stdout}{doctor.stderr}\nthe doctor found an incompatibility"
-    return pytest.returncode == 0, pytest.stderr + pytest.stdout
-
-
-def bounds_of(version: str) -> list[str]:
-    """Return the upper bounds without which an older release does not start."""
-    minor = ".".join(version.split(".")[:2])
-    pins = PINS.get(minor, [])
-    if minor == "3.1" and version not in ("3.1.7", "3.1.8"):
-        # These releases fail with the PyJWT that later versions of flask-jwt-extended need.
-        pins = [*PINS["3.1.0"], "flask-jwt-extended<4.7.2"]
-    elif version == "3.1.7":
-        pins = [pin for pin in PINS["3.1.0"] if not pin.startswith("pyjwt")]
-    return [pin for pin in pins if not pin.startswith("apache-airflow")]
-
-
-def is_complete(version: str, folder: Path) -> bool:
-    """Return whether a release can be installed without Handoff. Its packages are published one by one."""
-    options = resolver_options(version, folder)
-    return ask_uv("pip", "compile", "-", *options, typed=f"{CORE}=={version}").returncode == 0
-
-
-def resolver_options(version: str, folder: Path) -> list[str | Path]:
-    """Return the options with which uv can resolve a release."""
-    # The metapackage is sometimes published after the others.
-    has_metapackage = not ask_uv(
-        "pip", "compile", "-", "--no-deps", typed=f"apache-airflow=={version}"
-    ).returncode
-    override = folder / "override.txt"
-    override.write_text("" if has_metapackage else "apache-airflow; python_full_version < '3'\n")
-    # A pre-release pins other pre-releases, which uv accepts only if all are allowed.
-    prereleases = [] if is_supported_patch(version) else ["--prerelease", "allow"]
-    return ["--override", override, *prereleases]
-
-
-def install(version: str, folder: Path, *, bounds: list[str]) -> str | None:
-    """Create or update ``venv`` in a folder, and return the error if that fails."""
-    venv = folder / "venv"
-    created = ask_uv("venv", "--allow-existing", "--python", sys.executable, venv)
-    if created.returncode:
-        return created.stderr
-    done = ask_uv(
-        *("pip", "install", "--exact", "--upgrade", "--python", venv, *resolver_options(version, folder)),
-        *("--editable", f".[{','.join(EXTRAS)}]", "--group", "fab", f"{CORE}=={version}", *bounds),
-    )
-    return done.stderr if done.returncode else None
+        run_uv("build", "--wheel", "--out-dir", folder)
+        (wheel,) = Path(folder).glob("*.whl")
+        if "newest" in releases:
+            outcomes.append(check_newest(wheel))
+        for installation in list_installations():
+            if installation.release in releases:
+                outcome, versions = check_installation(installation, wheel, JOURNEY)
+                record_result(installation, outcome, versions)
+                outcomes.append(outcome)
+    return 0 if PASSED in outcomes and FAILED not in outcomes else 1
 
 
 if __name__ == "__main__":

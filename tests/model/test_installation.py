@@ -10,6 +10,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 import pytest
+from airflow.providers.standard.operators import hitl as standard
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Param, task
 from dev.payments import Payments, pay, step
@@ -86,6 +87,18 @@ def test_four_operators_take_their_answers(airflow):
     ((choice, form),) = run.paid
     assert (choice["chosen_options"], form["params_input"]) == (["South"], {"days": 30})
     assert (run.state("wire"), run.state("cheque")) == ("success", "skipped")
+
+
+def test_request_of_the_standard_provider_is_shown_and_answered(airflow):
+    """Older versions store the values of a form without their schemas."""
+
+    def build():
+        pay(standard.HITLEntryOperator(task_id="ask", subject="Days?", params={"days": 14}).output)
+
+    run = Payments(airflow, build)
+    assert 'value="14"' in get_page(airflow, f"answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
+    run.answer("ask", "OK", days=30)
+    assert run.paid[0]["params_input"] == {"days": 30}
 
 
 def test_emailed_link_approves(airflow):

@@ -53,8 +53,8 @@ _SERIOUS = ("warning", "error", "critical")
 
 def observe(stack: Stack) -> set[str]:
     """Return one line for each fact, without the values that differ between any two deployments."""
-    lines = [*_use(stack), *_read(stack), *_stored(stack)]
-    for name in stack.component_names:
+    lines = [*_use(stack), *_read(stack), *_backfill(stack), *_stored(stack)]
+    for name in stack.pids:
         stack.stop(name)
     text = "\n".join([*lines, *_logged(stack)]).replace(str(stack.home), "HOME").replace(stack.url, "URL")
     text = text.replace(str(stack.venv), "VENV")
@@ -112,6 +112,16 @@ def _use(stack: Stack) -> Iterator[str]:
         yield f"run {dag_id}: {stack.wait_run(dag_id, RUN)}"
         yield from (f"task {dag_id}.{key}: {state}" for key, state in stack.states(dag_id, RUN).items())
     yield f"XComs that were read back: {stack.xcom('lookalikes', RUN, 'same_xcom_keys')}"
+
+
+def _backfill(stack: Stack) -> Iterator[str]:
+    """Create three runs, each in a savepoint. The scheduler would change them while they are compared."""
+    stack.stop("scheduler")
+    body = {"dag_id": "daily", "from_date": "2025-03-01T00:00:00Z", "to_date": "2025-03-03T00:00:00Z"}
+    yield from _response("backfill", stack.client().post("/api/v2/backfills", json=body))
+    runs = stack.get("dags/daily/dagRuns")
+    assert runs["total_entries"] == 3
+    yield from _flattened("backfilled runs ", runs)
 
 
 def _read(stack: Stack) -> Iterator[str]:
