@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import date
 from typing import Any
 from urllib.parse import quote
 
@@ -15,6 +16,9 @@ from airflow_handoff.client.errors import InvalidUse, RequestNotFound
 from airflow_handoff.client.reference import RequestRef
 
 PATH = "/handoff/v1/delegations"
+
+#: For the examples, because a delegation must end in the future.
+_NEXT_YEAR = date.today().year + 1
 
 
 def list_delegations() -> Operation[list[dict[str, Any]]]:
@@ -58,10 +62,10 @@ def reassign_request(
 
 @click.command(
     epilog=epilog(
-        """\
-  handoff delegate --to bob --until 2026-12-24
-  handoff delegate --to bob --start 2026-12-20 --until 2026-12-24
-  handoff delegate --from ada --to bob --until 2026-12-24T18:00+01:00
+        f"""\
+  handoff delegate --to bob --until {_NEXT_YEAR}-08-24
+  handoff delegate --to bob --start {_NEXT_YEAR}-08-20 --until {_NEXT_YEAR}-08-24
+  handoff delegate --from ada --to bob --until {_NEXT_YEAR}-08-24T18:00+01:00
   handoff delegate --to bob --revoke
   handoff delegate --list --json
 """
