@@ -1,238 +1,257 @@
 # Each target creates the virtual environments that it needs, unless they are up to date.
 PYTHON ?= python3
-# There is one constraints file per Airflow version.
-VERSIONS := $(patsubst constraints/airflow-%.txt,%,$(filter-out %-fab.txt %-executors.txt %-3.1.0.txt,$(sort $(wildcard constraints/airflow-*.txt))))
-NEWEST := $(lastword $(VERSIONS))
-OLDER := $(filter-out $(NEWEST),$(VERSIONS))
-OLDEST := $(firstword $(VERSIONS))
+OLDEST := 3.1
+OLDER := 3.1 3.2 3.3
+NEWEST := 3.4
+VERSIONS := $(OLDER) $(NEWEST)
 AIRFLOW ?= $(NEWEST)
 LANGUAGE ?=
 # Extra pytest arguments, for example: make unit ARGS="-k quorum"
 ARGS ?=
 
-ready = $(1:%=.venv-%/ready)
-ALL := $(call ready,$(VERSIONS))
-FAB := $(call ready,$(VERSIONS:%=%-fab))
-MINIMUM := $(call ready,3.1.0)
-MANAGED := $(call ready,3.3.1-fab)
-EXECUTORS := $(call ready,$(NEWEST)-executors)
+# Without cached bytecode, each of Airflow's processes would take several seconds longer to start.
+unexport PYTHONDONTWRITEBYTECODE
+
 BIN := .venv-$(NEWEST)/bin
-# Tests run in random order; the output shows the seed.
-TESTS = -m pytest -q -p randomly $(ARGS)
-# All tests on the latest Airflow, and only compatibility tests on older versions.
-DIFFERS = not full and (compat or not older)
-QUICK = not slow and not full
-# Run up to N targets in parallel, printing the output of each when it finishes.
-TOGETHER = $(MAKE) --no-print-directory --keep-going -j$(1) $(and $(filter output-sync,$(.FEATURES)),--output-sync=target)
-BUDGET := $(BIN)/python scripts/budget.py
+FAB_BIN := .venv-$(NEWEST)-fab/bin
+PYTEST = -m pytest -q -p randomly $(ARGS)
+POSTGRESQL = HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql}
+# Run two targets at a time. GNU Make 4 prints the output of each when it finishes.
+PARALLEL := --no-print-directory --keep-going -j2 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
+	@sed -nE 's/^([a-z-]+):.*## /\1	/p' Makefile | expand -t 18
 
-# -- environments
+# -- Environments
 
-$(ALL) $(FAB) $(MINIMUM) $(MANAGED) $(EXECUTORS): .venv-%/ready: pyproject.toml constraints/airflow-%.txt scripts/environment.py scripts/version.py
-	@$(PYTHON) scripts/environment.py $*
+DEMO_ENV := .venv-$(NEWEST)/ready-demo
+TEST_ENV := .venv-$(NEWEST)/ready-test
+DEV_ENV := .venv-$(NEWEST)/ready
+FAB_ENV := .venv-$(NEWEST)-fab/ready
+VERSION_ENVS := $(VERSIONS:%=.venv-%/ready)
+ALL_ENVS := $(patsubst constraints/airflow-%.txt,.venv-%/ready,$(wildcard constraints/airflow-*.txt))
+ENV_SOURCES := pyproject.toml scripts/environment.py scripts/version.py
 
-venv: $(call ready,$(AIRFLOW)) ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
+$(ALL_ENVS): .venv-%/ready: constraints/airflow-%.txt $(ENV_SOURCES)
+	@"$(PYTHON)" scripts/environment.py $*
 
-environments: $(ALL) ## Create the environments for all Airflow versions
+$(DEMO_ENV) $(TEST_ENV): .venv-$(NEWEST)/ready-%: constraints/airflow-$(NEWEST).txt $(ENV_SOURCES)
+	@"$(PYTHON)" scripts/environment.py --only $*
+
+venv: .venv-$(AIRFLOW)/ready ## Create the environment for one Airflow version, such as AIRFLOW=3.1 (default: latest)
+
+environments: $(VERSION_ENVS) ## Create the environments for all Airflow versions
 
 constraints: ## Regenerate constraints/airflow-*.txt
-	@$(PYTHON) scripts/environment.py --compile
+	@"$(PYTHON)" scripts/environment.py --compile $(ARGS)
 
-tools: # PostgreSQL, Redis, Chromium
-	@scripts/install-tools.sh
+tools: ## Install PostgreSQL, browsers and other system packages for the tests (Debian)
+	@scripts/install-tools.sh --full
 
-executors: $(EXECUTORS) ## Install what the tests of KubernetesExecutor and EdgeExecutor need
+executors: .venv-$(NEWEST)-executors/ready ## Install what the tests of KubernetesExecutor and EdgeExecutor need
 	@scripts/install-kubernetes.sh
 
 clean: ## Remove environments, caches and build results
 	rm -rf .venv .venv-* .tools .airflow build dist docs/_build .*_cache
 
-# -- checks; the budgets are CPU seconds
+.PHONY: help venv environments constraints tools executors clean
 
-test: $(call ready,$(OLDEST) $(NEWEST)) ## Run linters, type checks, unit tests and one system test (a few minutes)
-	@$(BUDGET) "make test" 500 $(call TOGETHER,3) unit smoke types compat-$(OLDEST) inprocess lint
+# -- Tier 1: tests without the markers slow and full
 
-test-system: environments $(call ready,$(NEWEST)-fab) tools executors ## Run system, compatibility and SDK tests
-	@$(BUDGET) "make test-system" 3800 $(call TOGETHER,2) $(addprefix timed-,system-shared model-regressions \
-		system-separate slow model-generated fab $(filter-out compat-$(OLDEST),$(COMPAT)))
+QUICK := -m "not slow and not full"
+WORKERS := -n auto --maxprocesses 4 --dist loadgroup
 
-# Run a target and print its CPU time, as in `make timed-model`. Make would not hold back the output of a recipe
-# that names $(MAKE) itself.
-ALONE = env -u MAKEFLAGS $(MAKE) --no-print-directory
-timed-%:
-	@$(BUDGET) "make $*" inf $(ALONE) $*
+demo: $(DEMO_ENV) ## Run the demo on a temporary Airflow (KEEP=1 leaves it running)
+	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
 
-test-full: environments $(FAB) $(MINIMUM) tools executors ## Run all tests on all versions, databases and executors
-	@scripts/install-tools.sh --full
-	@scripts/install-mysql.sh
-	@$(call TOGETHER,3) full-system full-deployments full-unit-$(NEWEST) mysql full-unit full-model managed
+# In-process tests reconfigure Airflow permanently, so they never share a process with the unit tests.
+test: unit ## Run the quick tests, and one run on a real Airflow
+	@echo "Running Dags in process and on a real Airflow"
+	@$(BIN)/python $(PYTEST) $(QUICK) $(WORKERS) --junitxml build/tests/dags.xml tests/inprocess tests/system/test_demo.py
+	@$(BIN)/python scripts/print_totals.py build/tests/unit.xml build/tests/dags.xml
 
-test-newest: $(call ready,$(NEWEST)) ## Test the newest Airflow on the index, even a pre-release, without constraints
-	@$(BIN)/python scripts/other_airflows.py newest
+unit: $(TEST_ENV) ## Run the quick unit tests
+	@echo "Running the unit tests"
+	@$(BIN)/python $(PYTEST) $(QUICK) $(WORKERS) --junitxml build/tests/unit.xml tests/unit
 
-patch-releases: $(call ready,$(NEWEST)) ## Test the guards on every patch release of Airflow from 3.1.0
-	@$(BIN)/python scripts/other_airflows.py patches
+inprocess: $(TEST_ENV) ## Run the quick in-process Dag tests
+	@$(BIN)/python $(PYTEST) $(QUICK) tests/inprocess
 
-test-language: environments ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
-	@$(BIN)/python $(TESTS) tests -k $(LANGUAGE)
+smoke: $(TEST_ENV) ## Run one approval on a real Airflow
+	@$(BIN)/python $(PYTEST) -m smoke tests/system/test_demo.py
 
-# -- individual checks
+.PHONY: demo test unit inprocess smoke
 
-lint: $(call ready,$(NEWEST)) ## Check style, imports, capability manifests and generated files
+# -- Tier 2: what CI adds
+
+SLOW := -m "slow and not full"
+COMPAT := $(OLDER:%=compat-%)
+
+# The longest jobs come first.
+test-system: $(VERSION_ENVS) $(FAB_ENV) .venv-$(OLDEST)-fab/ready ## Run what CI adds to make test
+	@$(MAKE) $(PARALLEL) model system slow-unit slow-inprocess oldest $(COMPAT) types lint fab
+
+lint: $(DEV_ENV) ## Check style, imports, capability manifests and generated files
 	@$(BIN)/prek run --all-files --quiet
 
-types: $(call ready,$(NEWEST)) ## Type-check the provider and the Python SDK
+types: $(DEV_ENV) ## Type-check the provider and the Python SDK
 	@$(BIN)/mypy
-	@cd sdks/python && $(CURDIR)/$(BIN)/mypy
+	@cd sdks/python && ../../$(BIN)/mypy
 
-unit: $(call ready,$(NEWEST)) ## Run unit tests on the latest Airflow
-	@$(BIN)/python $(TESTS) -n 3 -m "$(QUICK)" tests/unit tests/integration
+slow: slow-unit slow-inprocess ## Run the slow unit, integration and in-process tests
 
-COMPAT := $(OLDER:%=compat-%)
-compat: $(COMPAT) ## Run compatibility unit tests on older Airflow versions
-# A test that skips itself on newer versions must run here. The oldest version also has an older pandas.
+slow-unit: $(DEV_ENV)
+	@$(BIN)/python $(PYTEST) $(SLOW) tests/unit tests/integration
+
+slow-inprocess: $(DEV_ENV)
+	@$(BIN)/python $(PYTEST) $(SLOW) tests/inprocess
+
+compat: $(COMPAT) ## Run the unit tests of version differences on older Airflow versions
+
 $(COMPAT): compat-%: .venv-%/ready
-	@.venv-$*/bin/python $(TESTS) -m "$(QUICK)" tests/unit/compat tests/unit/operators/test_standard_*.py \
-		tests/unit/results/test_frames.py \
-		$$(grep -rl --include=*.py --exclude-dir=compat 'skipif(HAS_' tests/unit)
+	@.venv-$*/bin/python $(PYTEST) -m "compat and not full" tests/unit
 
-inprocess: $(call ready,$(NEWEST)) ## Run in-process Dag tests
-	@$(BIN)/python $(TESTS) -m "$(QUICK)" tests/inprocess
+oldest: .venv-$(OLDEST)-fab/ready ## Run the journey through the main features on the oldest Airflow
+	@$(POSTGRESQL) .venv-$(OLDEST)-fab/bin/python $(PYTEST) -m "compat and not full" tests/model
 
-smoke: $(call ready,$(NEWEST)) ## Run one approval on a real Airflow
-	@$(BIN)/python $(TESTS) -m "smoke and not older" tests/system
+fab: $(FAB_ENV) ## Test roles and accounts with the FAB auth manager
+	@$(FAB_BIN)/python $(PYTEST) tests/unit/fab
 
-# The tests on the shared deployment and those with their own are separate jobs, to use both cores.
-system: system-shared system-separate
-system-shared: SELECTED = shared
-system-separate: SELECTED = not shared
-# With executors as a prerequisite, a parallel make would start this long target last.
-system-separate: $(EXECUTORS)
-system-separate: PREPARE = scripts/install-kubernetes.sh
-system-shared system-separate: $(ALL)
-	@$(or $(PREPARE),true)
-	@HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m "$(SELECTED) and $(DIFFERS)" tests/system
+model: $(FAB_ENV) ## Run the short model-based tests and their regression tests on PostgreSQL
+	@$(POSTGRESQL) $(FAB_BIN)/python $(PYTEST) $(SLOW) tests/model
 
-# In-process tests reconfigure Airflow permanently, so they need a separate pytest process.
-slow: $(call ready,$(NEWEST))
-	@failed=0; for folders in "tests/unit tests/integration" tests/inprocess; do \
-		$(BIN)/python $(TESTS) -m "slow and not full" $$(grep -rl --include=*.py mark.slow $$folders) || failed=1; \
-	done; exit $$failed
+system: $(VERSION_ENVS) ## Run one journey for each promise and each SDK on a real Airflow
+	@$(POSTGRESQL) $(BIN)/python $(PYTEST) $(SLOW) tests/system
 
-fab: $(call ready,$(NEWEST)-fab) ## Test roles and accounts with the FAB auth manager
-	@.venv-$(NEWEST)-fab/bin/python $(TESTS) tests/unit/fab
+.PHONY: test-system lint types slow slow-unit slow-inprocess compat $(COMPAT) oldest fab model system
 
-mysql: $(call ready,$(NEWEST)-fab) ## Run the model-based tests on MySQL
-	@scripts/install-mysql.sh
-	@HANDOFF_DATABASE=mysql .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" tests/model
-
-# Airflow 3.3.1 is also the patch release on which the guards need a workaround.
-managed: $(call ready,$(NEWEST)) $(MANAGED) tools ## Test a configuration like Amazon MWAA's, behind nginx
-	@failed=0; $(BIN)/python $(TESTS) tests/system/test_managed.py || failed=1; \
-	.venv-3.3.1-fab/bin/python $(TESTS) tests/model/test_refusals.py || failed=1; exit $$failed
-
-COVERED = -m coverage run $(TESTS)
-coverage: $(call ready,$(NEWEST)) ## Measure the coverage of the quick unit and in-process tests
-	@$(BIN)/coverage erase
-	@$(BIN)/python $(COVERED) -m "$(QUICK)" tests/unit
-	@$(BIN)/python $(COVERED) -m "$(QUICK)" tests/inprocess
-	@$(BIN)/coverage combine --quiet && $(BIN)/coverage html --quiet --directory build/coverage/html
-	@for package in hitl _request server; do \
-		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done
-
-# `make test-system` runs the generated tests and the regression tests as separate jobs, to use both cores.
-GENERATED := $(wildcard tests/model/test_*generated*.py) tests/model/test_reference.py
-model: ## Run the short model-based tests and their regression tests on PostgreSQL
-model: MODEL = tests/model
-model-generated: MODEL = $(GENERATED)
-model-regressions: MODEL = tests/model $(GENERATED:%=--ignore=%)
-# With tools as a prerequisite, a parallel make would start these long targets last.
-model model-generated model-regressions: $(call ready,$(NEWEST)-fab)
-	@scripts/install-tools.sh
-	@HANDOFF_DATABASE=$${HANDOFF_DATABASE:-postgresql} .venv-$(NEWEST)-fab/bin/python $(TESTS) -m "not full" $(MODEL)
-
-model-long: $(call ready,$(NEWEST)-fab) tools ## Run generated histories with a new seed for an hour (ARGS="--help")
-	@.venv-$(NEWEST)-fab/bin/python -m tests.model.generated $(ARGS)
-
-compare: $(call ready,$(NEWEST)-fab) tools ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
-	@.venv-$(NEWEST)-fab/bin/python -m tests.model.reference $(ARGS)
-
-model-mutations: $(call ready,$(NEWEST)-fab) tools ## Report which deliberate bugs the tests find (ARGS="--help")
-	@.venv-$(NEWEST)-fab/bin/python scripts/mutations.py $(ARGS)
-
-chaos: $(call ready,$(NEWEST)) tools ## Kill components at random while requests run (ARGS="--help")
-	@$(BIN)/python -m tests.chaos $(ARGS)
+# -- Tier 3: everything
 
 FULL_UNIT := $(VERSIONS:%=full-unit-%)
+FULL_INPROCESS := $(VERSIONS:%=full-inprocess-%)
+FULL_FAB := $(VERSIONS:%=full-fab-%)
+FULL_MODEL := $(VERSIONS:%=full-model-%)
+
+test-full: $(ALL_ENVS) ## Run all tests on all versions, databases and executors
+	@$(MAKE) $(PARALLEL) full-system full-deployments full-unit full-model mysql managed browsers newcomer types lint
+
+full-unit: $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB)
+
 # The tests of the SDKs themselves run only once.
 SDK_TESTS := conformance/test_sdks.py sdks/test_go.py sdks/test_python.py sdks/test_rust.py
-full-unit: $(FULL_UNIT)
-$(FULL_UNIT): UNIT = tests/unit $(SDK_TESTS:%=--ignore=tests/unit/%)
-full-unit-$(NEWEST): UNIT = tests/unit tests/integration
+$(OLDER:%=full-unit-%): full-unit-%: $(VERSION_ENVS)
+	@.venv-$*/bin/python $(PYTEST) tests/unit $(SDK_TESTS:%=--ignore=tests/unit/%)
 
-# Run every part even if an earlier one fails.
-$(FULL_UNIT): full-unit-%: $(ALL) $(FAB)
-	@failed=0; \
-	.venv-$*/bin/python $(TESTS) $(UNIT) || failed=1; \
-	.venv-$*/bin/python $(TESTS) tests/inprocess || failed=1; \
-	.venv-$*-fab/bin/python $(TESTS) tests/unit/fab || failed=1; exit $$failed
+full-unit-$(NEWEST): $(VERSION_ENVS)
+	@$(BIN)/python $(PYTEST) tests/unit tests/integration
 
-full-system: $(ALL)
-	@failed=0; \
-	HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor \
-		$(BIN)/python $(TESTS) -m "shared and not full and not older" tests/system || failed=1; \
-	$(BIN)/python $(TESTS) -m "shared and $(DIFFERS)" tests/system || failed=1; \
-	HANDOFF_DATABASE=postgresql $(BIN)/python $(TESTS) -m shared tests/system || failed=1; exit $$failed
+$(FULL_INPROCESS): full-inprocess-%: .venv-%/ready
+	@.venv-$*/bin/python $(PYTEST) tests/inprocess
 
-# Each version runs these tests once: the oldest and the latest on PostgreSQL, and the others on SQLite.
-FULL_MODEL := $(VERSIONS:%=full-model-%)
+$(FULL_FAB): full-fab-%: .venv-%-fab/ready
+	@.venv-$*-fab/bin/python $(PYTEST) tests/unit/fab
+
 full-model: $(FULL_MODEL)
 $(FULL_MODEL): DATABASE = sqlite
 full-model-$(OLDEST) full-model-$(NEWEST): DATABASE = postgresql
 $(FULL_MODEL): full-model-%: .venv-%-fab/ready
-	@HANDOFF_DATABASE=$(DATABASE) .venv-$*-fab/bin/python $(TESTS) tests/model
+	@HANDOFF_DATABASE=$(DATABASE) .venv-$*-fab/bin/python $(PYTEST) tests/model --ignore tests/model/browser
 
-# These tests choose their own database and executor. As above, executors must not be a prerequisite.
-full-deployments: $(ALL) $(FAB) $(MINIMUM) $(EXECUTORS)
-	@scripts/install-kubernetes.sh
-	@$(BIN)/python $(TESTS) -m "not shared" --ignore tests/system/test_managed.py tests/system
+browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit and Firefox
+	@scripts/install-geckodriver.sh
+	@PATH="$$PATH:$$PWD/.tools/geckodriver/bin" $(FAB_BIN)/python $(PYTEST) tests/model/browser
 
-# -- docs, releases and benchmarks
+full-system: full-postgresql full-sqlite full-celery
 
-docs: $(call ready,$(NEWEST)) ## Build docs/_build/html; warnings are errors
+full-postgresql: $(VERSION_ENVS)
+	@HANDOFF_DATABASE=postgresql $(BIN)/python $(PYTEST) -m shared tests/system
+
+full-sqlite: $(VERSION_ENVS)
+	@$(BIN)/python $(PYTEST) -m "portable and (compat or not older)" tests/system
+
+full-celery: $(DEV_ENV)
+	@HANDOFF_DATABASE=postgresql HANDOFF_EXECUTOR=CeleryExecutor \
+		$(BIN)/python $(PYTEST) -m "portable and not older" tests/system
+
+# These tests choose their own database and executor.
+full-deployments: $(ALL_ENVS) executors
+	@$(BIN)/python $(PYTEST) -m "not shared" --ignore tests/system/test_managed.py tests/system
+
+mysql: $(FAB_ENV) ## Run the model-based tests on MySQL
+	@scripts/install-mysql.sh
+	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) tests/model --ignore tests/model/browser
+
+# Airflow 3.3.1 is also the patch release on which the guards need a workaround.
+managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MWAA's, behind nginx
+	@.venv-3.3.1-fab/bin/python $(PYTEST) tests/model/test_refusals.py
+	@$(BIN)/python $(PYTEST) tests/system/test_managed.py
+
+newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Python
+	@"$(PYTHON)" scripts/newcomer.py
+
+.PHONY: test-full full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
+	full-postgresql full-sqlite full-celery full-deployments mysql managed browsers newcomer
+
+# -- Other checks
+
+patch-releases: ## Run one journey on every release of Airflow, and update the manual's table (ARGS="--help")
+	@"$(PYTHON)" scripts/other_airflows.py $(ARGS)
+
+test-newest: ## Test the newest Airflow on the index, even a pre-release, without constraints
+	@"$(PYTHON)" scripts/other_airflows.py newest
+
+test-language: $(VERSION_ENVS) ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
+	@$(BIN)/python $(PYTEST) tests -k $(LANGUAGE)
+
+coverage: $(DEV_ENV) ## Measure the coverage of the quick unit and in-process tests
+	@$(BIN)/coverage erase
+	@$(BIN)/coverage run $(PYTEST) $(QUICK) tests/unit
+	@$(BIN)/coverage run $(PYTEST) $(QUICK) tests/inprocess
+	@$(BIN)/coverage combine --quiet && $(BIN)/coverage html --quiet --directory build/coverage/html
+	@for package in hitl _request server; do \
+		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done
+
+model-long: $(FAB_ENV) ## Run generated histories with a new seed for an hour (ARGS="--help")
+	@$(FAB_BIN)/python -m tests.model.generated $(ARGS)
+
+compare: $(FAB_ENV) ## Compare with the standard provider (ARGS="--minutes 30 --seed 7")
+	@$(FAB_BIN)/python -m tests.model.reference $(ARGS)
+
+model-mutations: $(FAB_ENV) ## Report which deliberate bugs the tests find (ARGS="--help")
+	@$(FAB_BIN)/python scripts/mutations.py $(ARGS)
+
+chaos: $(DEV_ENV) ## Kill components at random while requests run (ARGS="--help")
+	@$(BIN)/python -m tests.chaos $(ARGS)
+
+.PHONY: patch-releases test-newest test-language coverage model-long compare model-mutations chaos
+
+# -- Documentation, releases and benchmarks
+
+docs: $(DEV_ENV) ## Build docs/_build/html; warnings are errors
 	@$(BIN)/python -m sphinx -W --keep-going -q -b html docs docs/_build/html
 
-release: $(call ready,$(NEWEST)) ## Build dist/ and test it with the oldest and latest Airflow
+release: $(DEV_ENV) ## Build dist/ and test it with the oldest and latest Airflow
 	@$(BIN)/python scripts/release.py $(if $(GO_MODULE),--go-module $(GO_MODULE))
 
 check-tag: # Fails unless the commit has the tag of the next release.
-	@$(PYTHON) -c "from scripts.version import NEXT, version; \
+	@"$(PYTHON)" -c "from scripts.version import NEXT, version; \
 		raise SystemExit(0 if version() == NEXT else f'Expected the tag v{NEXT} on this commit.')"
 
-demo: $(call ready,$(NEWEST)) ## Run an approval demo (KEEP=1 leaves Airflow running)
-	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
-
-features: environments ## Record feature test results for each Airflow version and update the tables
-	@$(BIN)/python $(TESTS) tests/system -m proves --record-features
+features: $(VERSION_ENVS) ## Record feature test results for each Airflow version and update the tables
+	@$(BIN)/python $(PYTEST) tests/system -m proves --record-features
 	@$(BIN)/handoff capabilities matrix
 
-evidence: $(call ready,$(NEWEST)) ## Record the conformance results of the SDKs and update the tables
-	@HANDOFF_WRITE_EVIDENCE=1 $(BIN)/python $(TESTS) tests/unit/conformance/test_sdks.py -k sdk_conforms
+evidence: $(DEV_ENV) ## Record the conformance results of the SDKs and update the tables
+	@HANDOFF_WRITE_EVIDENCE=1 $(BIN)/python $(PYTEST) tests/unit/conformance/test_sdks.py -k sdk_conforms
 	@$(BIN)/handoff capabilities matrix
 
 BENCHMARKS := bench-hitl bench-language bench-sdks bench-capabilities bench-taskflow bench-runtime bench-telemetry \
 	bench-native-dags bench-inbox bench-tables bench-table-page bench-table-release bench-export bench-scale bench-middleware
-$(BENCHMARKS): environments
-	@$(BIN)/python benchmarks/$(subst -,_,$(@:bench-%=%)).py
+$(BENCHMARKS): bench-%: $(VERSION_ENVS)
+	@$(BIN)/python benchmarks/$(subst -,_,$*).py
 
-bench-answers: environments ## Benchmark answers; see benchmarks/README.md for all bench-* targets
+bench-answers: $(VERSION_ENVS) ## Benchmark answers; see benchmarks/README.md for all bench-* targets
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
 		standalone policy batch votes; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
-.PHONY: help venv environments constraints tools executors clean test test-system test-full test-language lint types unit \
-	compat $(COMPAT) inprocess smoke system system-shared system-separate slow fab model model-generated model-regressions \
-	model-long model-mutations managed test-newest patch-releases compare coverage mysql chaos full-unit $(FULL_UNIT) full-system full-deployments full-model $(FULL_MODEL) docs release check-tag demo features evidence \
-	$(BENCHMARKS) bench-answers
+.PHONY: docs release check-tag features evidence $(BENCHMARKS) bench-answers

@@ -21,7 +21,7 @@ class ToolMissing(RuntimeError):
     """An optional tool of the test suite is not installed."""
 
     def __init__(self, tool: str) -> None:
-        super().__init__(f"{tool} is not installed: run scripts/install-tools.sh")
+        super().__init__(f"{tool} is not installed: run `make tools`")
         self.tool = tool
 
 

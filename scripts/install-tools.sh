@@ -1,6 +1,5 @@
 #!/bin/sh
-# Install the optional tools of the full test suite from Debian's packages:
-# PostgreSQL and Redis (servers the system tests start privately) and Chromium with its driver.
+# Install the Debian packages that CI needs, or with --full those of `make test-full`.
 # A tool that cannot be installed causes a warning, or an error if CI=true.
 set -u
 
@@ -8,16 +7,20 @@ have() { command -v "$1" >/dev/null 2>&1; }
 
 wanted=""
 [ -n "$(ls -d /usr/lib/postgresql/*/bin/initdb 2>/dev/null)" ] || have initdb || wanted="$wanted postgresql"
-have redis-server || wanted="$wanted redis-server"
-have mvn || wanted="$wanted maven"  # Downloads Keycloak, and brings the Java that runs it.
 have ps || wanted="$wanted procps"
 have promtool || wanted="$wanted prometheus"  # Evaluates the dashboard's queries.
 have chromium || wanted="$wanted chromium"
+have chromium-headless-shell || wanted="$wanted chromium-headless-shell"
 have chromedriver || wanted="$wanted chromium-driver"
 have ssconvert || wanted="$wanted gnumeric"  # Opens the XLSX export.
-have nginx || [ -x /usr/sbin/nginx ] || wanted="$wanted nginx-light"  # The proxy of dev/managed.py.
 Rscript -e 'library(jsonlite)' >/dev/null 2>&1 || wanted="$wanted r-base-core r-cran-jsonlite"  # The R recipe.
 if [ "${1:-}" = "--full" ]; then  # Only `make test-full` needs these.
+    have redis-server || wanted="$wanted redis-server"
+    have mvn || wanted="$wanted maven"  # Downloads Keycloak, and brings the Java that runs it.
+    have nginx || [ -x /usr/sbin/nginx ] || wanted="$wanted nginx-light"  # The proxy of dev/managed.py.
+    have WebKitWebDriver || wanted="$wanted webkit2gtk-driver"
+    have Xvfb || wanted="$wanted xvfb xauth"
+    have firefox-esr || wanted="$wanted firefox-esr"
     have soffice || wanted="$wanted libreoffice-calc"
 fi
 [ -n "$wanted" ] || exit 0

@@ -74,10 +74,10 @@ MUTATIONS = {
 _TABLES = ("tests/unit/guards",)
 _STARTS = ("tests/model/test_start_check.py", "-k")
 _FAILURES = ("tests/model/test_guard_failures.py", "-k")
-_ROWS = ("tests/model/test_generated_tables.py", "-m", "not full")
-_CLASSES = ("tests/unit/results/test_generated_rows.py", "-m", "not full")
-_FRAMES = ("tests/unit/results/test_frames.py", "-m", "not full", "-k", "as_it_was_shown")
-_EXPORT = ("tests/model/test_export_generated.py", "-m", "not full")
+_ROWS = ("tests/model/test_generated_tables.py",)
+_CLASSES = ("tests/unit/results/test_generated_rows.py",)
+_FRAMES = ("tests/unit/results/test_frames.py", "-k", "as_it_was_shown")
+_EXPORT = ("tests/model/test_export_generated.py",)
 _PROMISE = ("tests/unit/results/test_promise.py",)
 #: Mutations that particular tests must notice, with the arguments for pytest.
 TESTS = {
@@ -96,12 +96,16 @@ TESTS = {
     # The export
     "failed-attempt-releases": ("if ti_id not in self._provisional:", "if True:", _EXPORT),
     "sum-omits-text": (
-        "if isinstance(value, bool) or not isinstance(value, Decimal | int | float):",
-        "if isinstance(cell, str | bool):",
+        "if is_blank(value):\n            return Decimal(0)",
+        "if isinstance(value, str | None):\n            return Decimal(0)",
         _EXPORT,
     ),
     # Results
-    "result-not-compared": ("if difference is not None:", "if False:", _CLASSES),
+    "result-not-compared": (
+        "difference = first_difference(shown, read, path)",
+        "difference = None",
+        _CLASSES,
+    ),
     "alias-not-written": ("if keys.reads_what_it_writes(cls):", "if True:", _CLASSES),
     "serialization-alias-ignored": (
         "return field.serialization_alias or field.alias",
@@ -121,8 +125,8 @@ TESTS = {
         _FRAMES,
     ),
     "frame-keeps-types-of-before": (
-        "restored = self._with_these_types(old)",
-        "restored = old.value.astype(object)",
+        "rows = self._convert_columns(rows)",
+        "rows = rows.astype(object)",
         _FRAMES,
     ),
     "lost-correction-accepted": ("return kind.same(released, old) and", "return False and", _PROMISE),
@@ -258,10 +262,12 @@ def main() -> int:
         "--all-plans", action="store_true", help="also run plans that lack the mutated feature"
     )
     arguments, options = parser.parse_known_args()
+    for name in arguments.mutations:
+        locate(MUTATIONS[name][0])  # Fail at once if a line was reworded.
 
     def command(name: str, *, narrow: bool) -> list[str]:
         if name in TESTS:
-            return ["pytest", "-q", "-x", *TESTS[name][2]]
+            return ["pytest", "-q", "-x", "-m", "not full", *TESTS[name][2]]
         having = RELEVANT.get(name, ()) if narrow and not arguments.all_plans else ()
         histories = ["tests.model.generated", "--seed", "0", "--histories", "50", *options]
         return [*histories, *(("--having", *having) if having else ())]

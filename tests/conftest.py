@@ -15,6 +15,23 @@ for _name in [name for name in os.environ if name.startswith("AIRFLOW_")]:
 _HOME = tempfile.TemporaryDirectory(prefix="handoff-airflow-")
 os.environ["AIRFLOW_HOME"] = _HOME.name
 
+#: The markers that all tests under a path get. A group builds its API server or database only once.
+PATH_MARKERS = {
+    "tests/inprocess/": pytest.mark.xdist_group("inprocess"),
+    "tests/integration/": pytest.mark.slow,
+    "tests/model/": pytest.mark.slow,
+    "tests/unit/compat/": pytest.mark.compat,
+    "tests/unit/operators/test_standard_": pytest.mark.compat,
+    "tests/unit/server/": pytest.mark.xdist_group("server"),
+}
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Apply :data:`PATH_MARKERS`."""
+    for prefix, marker in PATH_MARKERS.items():
+        if item.nodeid.startswith(prefix):
+            item.add_marker(marker)
+
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Apply the marker ``needs``."""

@@ -21,7 +21,7 @@ jobs:
       fail-fast: false
       matrix:
         # The parts of make test-full.
-        target: [full-system, full-deployments, full-unit, full-model, mysql, managed]
+        target: [full-system, full-deployments, full-unit, full-model, mysql, managed, browsers, newcomer]
     env:
       TARGET: ${{ matrix.target }}
       # The workspace belongs to the runner's user.
@@ -34,6 +34,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/toolchains
-      - uses: mamba-org/setup-micromamba@v2 # Installs MySQL, etcd and kube-apiserver.
-      - run: scripts/install-tools.sh --full
+      - uses: mamba-org/setup-micromamba@v2 # Installs Python, geckodriver, MySQL, etcd and kube-apiserver.
+      - run: make tools
       - run: make --keep-going environments "$TARGET"

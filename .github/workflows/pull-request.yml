@@ -27,11 +27,7 @@ jobs:
         include:
           - {target: test, python: "3.11"}
           - {target: test, python: "3.14"}
-          # These four are the parts of make test-system.
-          - {target: tools environments timed-system-shared, python: "3.11"}
-          - {target: tools environments timed-system-separate, python: "3.11"}
-          - {target: timed-model, python: "3.11"}
-          - {target: tools environments timed-slow fab compat, python: "3.11"}
+          - {target: test-system, python: "3.11"}
           - {target: release, python: "3.11"}
     env:
       TARGET: ${{ matrix.target }}
@@ -45,7 +41,10 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/toolchains
-      - uses: mamba-org/setup-micromamba@v2 # Installs etcd and kube-apiserver.
-        if: contains(matrix.target, 'system-separate')
-      - run: xargs make <<< "$TARGET"
-        shell: bash
+      - uses: mamba-org/setup-micromamba@v2 # Installs Python 3.10.
+        if: matrix.target != 'test'
+      - run: scripts/install-tools.sh
+        if: matrix.target == 'test-system'
+      - run: make "$TARGET"
+      - name: Check the Python version
+        run: .venv/bin/python --version | grep -F "Python ${{ matrix.python }}."

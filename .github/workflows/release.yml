@@ -20,6 +20,7 @@ jobs:
         with:
           python-version: "3.11"
       - uses: ./.github/actions/toolchains
+      - uses: mamba-org/setup-micromamba@v2 # Installs Python 3.10.
       - run: make check-tag release
       - uses: actions/upload-artifact@v6
         with:

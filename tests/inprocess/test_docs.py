@@ -6,7 +6,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import sqlite3
 import subprocess
 import sys
@@ -217,9 +216,7 @@ def test_llm_review_example(human: Human, tmp_path: Path) -> None:
     assert human.run(path).xcom("send") == "Refunded."
 
 
-@pytest.mark.skipif(
-    not shutil.which("Rscript") and os.environ.get("CI") != "true", reason="R is not installed"
-)
+@pytest.mark.needs("Rscript")
 def test_r_recipe_returns_a_table_unchanged(tmp_path: Path, human: Human) -> None:
     """Accents, dates, decimals, floats and missing values survive, and the approver can exclude a row."""
     for name, text in files_of("language-sdks/without-an-sdk.md").items():

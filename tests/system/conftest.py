@@ -36,6 +36,7 @@ from dev.rest import StackError, TaskKey
 from dev.services import has_tool
 from dev.slack_workspace import SIGNING_SECRET
 from dev.stack import NEWEST, ROOT, VERSIONS, Stack
+from scripts.environment import OLDEST
 
 from tests.collector import Collector, collecting
 from tests.system import languages
@@ -44,8 +45,6 @@ from tests.system.keys import LINK_KEY
 from tests.system.languages import available
 from tests.system.together import Together, takes_part
 
-#: Behaves like 3.1 for programs and requests. Unit tests cover the differences.
-LIKE_THE_ONE_BEFORE = "3.2"
 #: The resume delay in seconds. The API server delays earlier answers.
 SETTLE = 9.0
 #: How many tests of a campaign run at the same time, by its database.
@@ -115,18 +114,25 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Run a test that uses an Airflow once per version; that of an older one gets the mark ``older``."""
     if not {"stack", "airflow_version"} & set(metafunc.fixturenames):
         return
-    marks = {NEWEST: [], LIKE_THE_ONE_BEFORE: [pytest.mark.older, pytest.mark.full]}
     versions = [
-        pytest.param(version, marks=marks.get(version, [pytest.mark.older]))
+        pytest.param(version, marks=() if version == NEWEST else pytest.mark.older)
         for version in selected_versions()
     ]
     metafunc.parametrize("airflow_version", versions, scope="session")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the tests that depend on ``HANDOFF_DATABASE`` and ``HANDOFF_EXECUTOR``."""
+    """Add the markers by which the Makefile selects tests."""
+    markers = {mark.name for mark in item.iter_markers()}
     if "stack" in getattr(item, "fixturenames", ()):
         item.add_marker(pytest.mark.shared)
+        if "full" not in markers:
+            item.add_marker(pytest.mark.portable)
+    versions_in_ci = {None, NEWEST, OLDEST} if "compat" in markers else {None, NEWEST}
+    if "journey" in markers and version_of(item) in versions_in_ci:
+        item.add_marker(pytest.mark.slow)
+    elif "smoke" not in markers:
+        item.add_marker(pytest.mark.full)
 
 
 def version_of(item: pytest.Item) -> str | None:
@@ -312,7 +318,7 @@ def stack(
     }
     PROGRAMS.mkdir(parents=True, exist_ok=True)
     with Stack(airflow_version, (*DAGS, PROGRAMS), env=env, dag_files=dag_files(mine), **place) as running:
-        if "triggerer" not in running.pids and not all(item.get_closest_marker("smoke") for item in mine):
+        if "triggerer" not in running.pids:
             running.start("triggerer")  # Only deferring programs need it.
         yield running
 

@@ -16,6 +16,7 @@ import pytest
 from dev.node import NODE
 
 from tests.system.coordinator_settings import CACHE, SOURCES
+from tests.tools import skip_or_fail
 
 SCHEMA = "2026-06-16"
 GO_SDK = "github.com/apache/airflow/go-sdk"
@@ -207,4 +208,4 @@ def available(step: Callable[[], None]) -> None:
     except NotPublished as refusal:
         pytest.skip(f"not to be had here: {refusal}")
     except (Unavailable, subprocess.TimeoutExpired) as error:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(f"{step.__name__}: {error}")
+        skip_or_fail(f"{step.__name__}: {error}")

@@ -67,6 +67,7 @@ def kinds(run: Any) -> dict[str, str]:
 
 
 @pytest.mark.run(DAG)
+@pytest.mark.journey
 def test_callbacks(run: Any) -> None:
     """Covers progress, success, escalated fatal results, early callbacks and invalid ones."""
     run.stack.until("the first task", lambda: run.states().get("start") == "success")

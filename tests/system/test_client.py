@@ -62,6 +62,7 @@ def test_a_form_is_answered_from_the_terminal(run: Any) -> None:
 
 
 @pytest.mark.run("client_gate")
+@pytest.mark.journey
 def test_approval_is_rejected_by_key_and_audited(run: Any) -> None:
     """The audit log has the user, option, comment and channel."""
     done = handoff(run.stack, "reject", run.run_id, "gate", "--comment", "no receipt")

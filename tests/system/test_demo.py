@@ -82,6 +82,7 @@ def terminal(*command: str) -> Iterator[Terminal]:
         os.close(opened.screen)
 
 
+@pytest.mark.smoke
 def test_without_a_terminal_it_approves_and_ends_well():
     """The demo goes from the question to the end by itself and exits 0."""
     done = subprocess.run(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 import yaml
 from dev.stack import ROOT
 
@@ -14,6 +15,7 @@ from tests.system.differential.observe import observe
 EXPECTED = yaml.safe_load((Path(__file__).parent / "differential" / "expected.yaml").read_text())
 
 
+@pytest.mark.journey
 def test_only_listed_differences(airflow_version: str, tmp_path: Path) -> None:
     """The same steps give the same Dags, states, responses, audit log and warnings."""
     installed, seen = ROOT / f".venv-{airflow_version}", []

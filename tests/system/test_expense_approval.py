@@ -13,7 +13,7 @@ import pytest
 from dev.stack import ROOT, Stack
 
 
-@pytest.mark.smoke
+@pytest.mark.journey
 @pytest.mark.proves("waiting", "resume")
 @pytest.mark.run("expense_approval")
 def test_approval_pauses_a_run(run: Any) -> None:

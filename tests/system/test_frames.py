@@ -21,6 +21,7 @@ SECOND = {
 
 
 @pytest.mark.run("frames_weather", conf={"folder": str(FOLDER)})
+@pytest.mark.journey
 def test_two_approvers_correct_a_frame_across_a_retry(run):
     """The last task compares the frame with ``assert_frame_equal``."""
 

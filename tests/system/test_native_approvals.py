@@ -35,6 +35,7 @@ def deploy() -> None:
 pytestmark = [pytest.mark.since("3.4"), pytest.mark.run("native_policy", writes=deploy)]
 
 
+@pytest.mark.journey
 def test_policy_is_enforced(run: Any) -> None:
     """Self-approval and Mark Success are denied, and two approvals resume the Dag run."""
     assert [request["subject"] for request in run.hitl()] == ["Publish 3?"]

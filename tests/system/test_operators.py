@@ -40,6 +40,7 @@ def test_a_form_with_dynamic_options_and_a_broken_notifier(run: Any) -> None:
 
 @pytest.mark.compat
 @pytest.mark.run("operators_timeouts", until={})
+@pytest.mark.journey
 def test_timeouts_with_and_without_defaults(run: Any) -> None:
     """A timeout applies the defaults, or fails the task without a retry."""
     assert run.wait_run() == "failed"

@@ -65,6 +65,7 @@ def until_body(run: Any, words: str, task_id: str = "ask") -> None:
 
 
 @pytest.mark.run("policies_quorum")
+@pytest.mark.journey
 def test_two_of_three(run: Any) -> None:
     """Self-approval, unassigned users and duplicate votes get errors, and progress is shown."""
     until_body(run, "0 of 2: no votes yet. Needs two more.")

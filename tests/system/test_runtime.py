@@ -64,6 +64,7 @@ def test_nothing_of_a_program_outlives_its_task(run: Any) -> None:
 
 
 @pytest.mark.run("runtime_values")
+@pytest.mark.journey
 def test_values_of_a_program_are_values_of_a_task(run: Any) -> None:
     """Covers ``multiple_outputs``, mapped arguments, expanding over a result, and asset events.
 

@@ -29,6 +29,7 @@ def choose(run: Any, *options: str, user: str = "admin", **body: Any) -> Any:
 
 @pytest.mark.compat
 @pytest.mark.run("server_expense")
+@pytest.mark.journey
 def test_rejected_by_curl_is_failed_with_human_rejected(run: Any) -> None:
     """Interrupted, with metadata only; then approved false; the second answer gets 409; audited."""
     status, found = by_curl(run, f"/handoff/v1/runs/{run.run_id}")
@@ -142,6 +143,7 @@ def test_only_the_current_question_is_shown_and_answered(run: Any) -> None:
 @pytest.mark.database("postgresql")  # on SQLite the triggerer resumes what is answered
 @pytest.mark.alone
 @pytest.mark.run("server_choice")
+@pytest.mark.journey
 def test_an_answered_task_resumes_without_the_triggerer(run: Any) -> None:
     """The API server resumes the task exactly once."""
     run.stack.stop("triggerer")

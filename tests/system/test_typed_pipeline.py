@@ -31,6 +31,7 @@ def build() -> None:
 
 
 @pytest.mark.run("invoices", build=build, until={})
+@pytest.mark.journey
 def test_python_rust_go_python(run):
     """Dataclasses with dates and decimals come back equal, and tasks that time out clean up."""
     run.wait_run()

@@ -8,6 +8,7 @@ pytestmark = pytest.mark.compat
 
 
 @pytest.mark.run("unapproved_mapped")
+@pytest.mark.journey
 def test_only_approved_items_are_paid(run):
     """A is rejected twice, B is approved after a revision, and C is approved."""
 
@@ -26,6 +27,7 @@ def test_only_approved_items_are_paid(run):
 
 
 @pytest.mark.run("unapproved_chain")
+@pytest.mark.journey
 def test_user_cannot_get_past_a_pending_approval(run):
     """Clearing the input is refused, and marking the next task fails the payment without retries."""
     alice = run.stack.client("alice")

@@ -25,7 +25,7 @@ USERS = {"admin": "admin", "ada": "user", "grace": "user", "mira": "user"}
         pytest.param("3.1", "3.4", marks=pytest.mark.full),
         pytest.param("3.3", "3.3", marks=[pytest.mark.full, pytest.mark.older]),
         pytest.param("3.2", "3.2", marks=[pytest.mark.full, pytest.mark.older]),
-        pytest.param("3.1", "3.1", marks=[pytest.mark.full, pytest.mark.older]),
+        pytest.param("3.1", "3.1.8", marks=[pytest.mark.full, pytest.mark.older]),
     ],
 )
 def test_requests_of_an_earlier_version_are_finished(recorded: str, version: str, tmp_path: Path) -> None:

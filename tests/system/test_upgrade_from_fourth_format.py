@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.system.restored import database
+from tests.system.restored import database, find_environment
 from tests.upgrade_fixtures.c698f95c9.record import MAPPED, answer, deployment
 
 pytestmark = pytest.mark.full
@@ -16,7 +16,7 @@ def upgraded(airflow_version, tmp_path_factory):
     folder, name = tmp_path_factory.mktemp("upgrade"), f"698f95c9-{airflow_version}"
     if airflow_version not in ("3.1", "3.4"):
         pytest.skip("nothing was recorded on this version")
-    with database(name, folder) as url, deployment(airflow_version, folder, url) as stack:
+    with database(name, folder) as url, deployment(find_environment(name), folder, url) as stack:
         stack.until("a new Dag version", lambda: stack.get("dags/single/dagVersions")["total_entries"] > 1)
         stack.client().post("/api/v2/pools", json={"name": "payments", "slots": 4}).raise_for_status()
         yield stack

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -14,9 +12,7 @@ DASHBOARD = Path(__file__).parents[2] / "docs" / "observability" / "handoff.json
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(
-    not shutil.which("promtool") and os.environ.get("CI") != "true", reason="Requires promtool"
-)
+@pytest.mark.needs("promtool")
 @pytest.mark.parametrize("name", ["requests", "untold", "foreign_tasks"])
 @pytest.mark.parametrize(
     "series",

@@ -43,6 +43,10 @@ def _apart(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example.org")
     monkeypatch.setattr(deployment, "used_queues", dict)
+    # These are slow, and do not depend on the configuration. tests/model/test_installation.py runs them.
+    monkeypatch.setattr(examination, "check_imports", list)
+    monkeypatch.setattr(examination.patches, "check_patches", list)
+    monkeypatch.setattr(examination.patches, "check_routes", list)
 
 
 @pytest.fixture
@@ -162,7 +166,7 @@ def bundle(folder, name="b", body="", dag_id="d"):
     script.write_text(HEAD + body)
     (folder / "root").mkdir(exist_ok=True)
     binary = folder / f"{name}.sh"
-    binary.write_text(f'#!/bin/sh\nexec {sys.executable} {script} "$@"\n')
+    binary.write_text(f'#!/bin/sh\nexec "{sys.executable}" "{script}" "$@"\n')
     from airflow_handoff.bundles.readers import pack_executable
 
     pack_executable(binary, folder / "root" / name, metadata(dag_id), b"")

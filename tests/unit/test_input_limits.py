@@ -54,6 +54,7 @@ def test_limit_is_named(tmp_path, reader, text, reason):
 @pytest.mark.parametrize("reader", READERS)
 @settings(max_examples=300, derandomize=True, deadline=None, database=None)
 @given(pieces=st.lists(PIECES, max_size=12))
+@pytest.mark.slow
 def test_any_text_gives_a_value_or_a_one_line_error(tmp_path_factory, reader, pieces):
     """Any other exception fails the test."""
     read, error = READERS[reader]
@@ -84,6 +85,7 @@ def test_mistake_in_an_answer_file_names_the_fix(tmp_path, text, hint):
 
 @settings(max_examples=100, derandomize=True, deadline=None, database=None)
 @given(VALUES)
+@pytest.mark.slow
 def test_json_is_read_like_the_standard_library(value):
     """Brackets and quotes in strings do not count as nesting."""
     text = json.dumps([value, "[" * 200])

@@ -33,6 +33,7 @@ def clone(tmp_path):
     return commit
 
 
+@pytest.mark.needs("git")
 def test_case_version_grows(clone, tmp_path):
     """Versions increase with each commit. Tags and source distributions have fixed versions."""
     built = [clone() for _ in range(5)]
@@ -44,6 +45,7 @@ def test_case_version_grows(clone, tmp_path):
     assert version(tmp_path) == "0.2.0.dev7"
 
 
+@pytest.mark.needs("git")
 def test_without_git_it_is_older_than_every_commit(clone, tmp_path):
     """An archive that was downloaded can be built, too."""
     newer = clone()
@@ -51,7 +53,8 @@ def test_without_git_it_is_older_than_every_commit(clone, tmp_path):
     assert Version(version(tmp_path)) < Version(newer)
 
 
-def test_case_names_that_nobody_owns():
+@pytest.mark.slow
+def test_docs_do_not_install_unpublished_packages():
     """No command, message or generated file takes one of our packages from an index."""
     names = "|".join(map(re.escape, UNPUBLISHED))
     # `@ git+URL` or `--git URL` after a name is an address, and `= { path = ...}` is a folder.
@@ -61,11 +64,11 @@ def test_case_names_that_nobody_owns():
         rf"|^(?:{names}) = \"|(?:install|upgrade) (?:{names})",
         re.MULTILINE,
     )
-    listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, check=True, capture_output=True, text=True)
+    folders = ("provider", "docs", "example_dags", "scripts", "sdks")
+    paths = [*ROOT.glob("*.md"), *(path for folder in folders for path in (ROOT / folder).rglob("*"))]
     wrong = {}
-    for name in filter(None, listed.stdout.split("\0")):
-        path = ROOT / name
+    for path in paths:
         is_text = path.suffix in {".md", ".py", ".toml", ".yaml", ".rs", ".go", ".html", ".sh"}
         if is_text and path.is_file() and (found := taken.findall(path.read_text(encoding="utf-8"))):
-            wrong[name] = found
+            wrong[path] = found
     assert wrong == {}

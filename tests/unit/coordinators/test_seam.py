@@ -47,6 +47,7 @@ def test_no_code_of_airflows_own_coordinators_runs(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "name", ["ExecutableCoordinator", "JavaCoordinator", "NodeCoordinator", "PythonCoordinator"]
 )
+@pytest.mark.compat
 def test_older_airflow_error(name: str) -> None:
     """On 3.1 and 3.2, the error names the required version and the alternative."""
     import importlib

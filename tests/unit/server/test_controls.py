@@ -145,6 +145,7 @@ MODELS = st.lists(TYPES, min_size=1, max_size=3).flatmap(lambda members: model_o
 
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(MODELS, st.booleans(), st.sampled_from(sorted(locale_identifiers())), st.timezones())
+@pytest.mark.slow
 def test_untouched_form_returns_the_same_value(model: Any, as_dict: bool, locale: str, zone: Any) -> None:
     """For any value, locale and time zone, approving without edits is not a correction."""
     result = model.model_dump() if as_dict else model

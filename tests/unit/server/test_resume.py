@@ -9,7 +9,10 @@ from airflow_handoff._store import answers, records, tickets
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.server.services.answer import RESUMABLE_TRIGGERS
 
-pytestmark = pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow resumes answered tasks itself")
+pytestmark = [
+    pytest.mark.compat,
+    pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow resumes answered tasks itself"),
+]
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import socket
 import subprocess
@@ -15,6 +14,7 @@ from pathlib import Path
 import httpx
 import pytest
 from dev import rows
+from tests.tools import skip_or_fail
 from tests.unit.server.conftest import ROOT_PATH, Api
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -66,8 +66,7 @@ def _described(address: str, dag_id: str) -> dict:
 def test_no_request_causes_500(api, dag_id, address, tmp_path):
     """Schemathesis sends valid and broken requests to every route, with a login."""
     if not SCHEMATHESIS.exists():
-        absent = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
-        absent("schemathesis is missing: `make venv` installs it into .venv")
+        skip_or_fail("schemathesis is missing: `make venv` installs it into .venv")
     for number in range(3):
         rows.add_task(dag_id, "run", "gate", map_index=number)
     described = tmp_path / "openapi.json"

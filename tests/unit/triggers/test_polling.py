@@ -163,6 +163,7 @@ def test_many_requests_are_read_fairly() -> None:
     assert max(counts.values()) <= 2 * min(counts.values())
 
 
+@pytest.mark.slow
 def test_old_requests_do_not_delay_new_one() -> None:
     """A fresh request among 400 that have waited for an hour is read within a few of its intervals."""
     ledger = Ledger()
