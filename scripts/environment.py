@@ -58,8 +58,8 @@ class Environment:
 
 ENVIRONMENTS = {
     "3.1": Environment("3.1.3", {"sqlalchemy": "1.4", "pandas": "2.1"}, python="3.10"),
-    "3.2": Environment("3.2.2", {"sqlalchemy": "2.0"}),
-    "3.3": Environment("3.3.2", {"sqlalchemy": "2.0"}, groups=("test", "git")),
+    "3.2": Environment("3.2.2", {"sqlalchemy": "2.0", "pandas": "3"}),
+    "3.3": Environment("3.3.2", {"sqlalchemy": "2.0", "pandas": "3"}, groups=("test", "git")),
     "3.4": Environment(
         "3.4.0",
         {"sqlalchemy": "2.1", "pandas": "3"},
@@ -72,8 +72,8 @@ OLDEST = VERSIONS[0]
 NEWEST = VERSIONS[-1]
 ENVIRONMENTS |= {
     "3.1-fab": ENVIRONMENTS["3.1"].add_fab("3.0"),
-    "3.2-fab": ENVIRONMENTS["3.2"].add_fab("3"),
-    "3.3-fab": ENVIRONMENTS["3.3"].add_fab("3"),
+    "3.2-fab": ENVIRONMENTS["3.2"].add_fab("3.6"),
+    "3.3-fab": ENVIRONMENTS["3.3"].add_fab("3.9"),
     "3.4-fab": ENVIRONMENTS["3.4"].add_fab("3.12", "sso", "browser"),
     # The oldest supported release, which lacks some APIs of later 3.1 releases.
     "3.1.0": replace(ENVIRONMENTS["3.1"], airflow="3.1.0"),

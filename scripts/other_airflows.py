@@ -23,7 +23,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from scripts.airflow_releases import RELEASE_DAYS, get_resolver_options, resolve_airflow
 from scripts.environment import CURRENT_PYTHON, ENVIRONMENTS, NEWEST, read_package_versions
-from scripts.installer import ROOT, TOOLS, InstallError, find_python, run_uv
+from scripts.installer import ROOT, InstallError, find_python, run_uv
 
 MANUAL = ROOT / "docs" / "reference" / "airflow-versions.md"
 #: All extras except ``mcp``, which needs a newer Starlette than Airflow 3.1 allows.
@@ -143,7 +143,6 @@ def main() -> int:
     if unknown := set(releases) - {"newest", *RELEASE_DAYS}:
         parser.error(f"add the release day of {', '.join(sorted(unknown))} to scripts/airflow_releases.py")
     outcomes = []
-    TOOLS.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="handoff-airflow-") as folder:
         run_uv("build", "--wheel", "--out-dir", folder)
         (wheel,) = Path(folder).glob("*.whl")

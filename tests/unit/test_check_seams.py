@@ -9,8 +9,16 @@ from scripts.check_seams import violations
 @pytest.mark.parametrize(
     "source",
     [
-        *BANNED_BY_RUFF[:4],
-        *BANNED_BY_RUFF[7:],
+        "from airflow import __version__",
+        "import airflow\nnew = airflow.__version__ > '3.2'",
+        "from airflow.version import version",
+        "from airflow.providers.standard.version_compat import AIRFLOW_V_3_1_PLUS",
+        "from airflow.models import TaskInstance",
+        "from airflow.models.hitl import HITLDetail",
+        "from airflow.sdk.execution_time import task_runner",
+        "from airflow.sdk.execution_time.comms import SetXCom",
+        "def late():\n    from airflow.utils.session import create_session",
+        "from airflow.api_fastapi.app import create_app",
         "import importlib\nimportlib.import_module('airflow.models.hitl')",
         "from importlib import metadata\nmetadata.version('apache-airflow')",
         "import airflow.jobs.job",
