@@ -19,6 +19,8 @@ from dev.invoices import PaymentRun
 from sqlalchemy import delete, text
 from tests.model.reviews import INVOICES, Review, link, payments, released
 
+from airflow_handoff.compat import secrets
+from airflow_handoff.compat.masking import Masker
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl import state as states
 from airflow_handoff.hitl.files import packed
@@ -85,7 +87,7 @@ def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
     bob.press("Approve")
     page = run.open("ada")
     for shown in (page.text, page.press("Approve").text):
-        assert shown.index("(bob) changed INV-4109") < shown.index("You changed INV-4100")
+        assert shown.index("(bob) changed INV-4109") < shown.index("You changed Amount to 1.00")
 
 
 def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
@@ -95,7 +97,7 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
     run.approve("ada", excluded_rows={"INV-4100": "Fraud"})
     run.approve("bob", excluded_rows={"INV-4101": "Duplicate"})
     summary = run.open("ada").enter("INV-4102, Amount", "1").press("Approve").text
-    assert "(bob): INV-4100 included again, after an exclusion: Fraud" in summary
+    assert "(bob) included INV-4100 again, after an exclusion: Fraud" in summary
     assert "whatever you change in the rows: Total." in summary
 
 
@@ -289,10 +291,8 @@ def test_a_secret_that_only_the_function_knew_stays_masked(airflow, monkeypatch)
     """The process that applies a correction has not read the connection."""
     rows = [{"id": number, "url": "db://ada:hunter2@db", "size": 1} for number in (1, 2)]
     with monkeypatch.context() as first_process:
-        first_process.setattr(
-            "airflow.sdk._shared.secrets_masker.redact",
-            lambda value: json.loads(json.dumps(value).replace("hunter2", "***")),
-        )
+        masker = Masker(lambda value: json.loads(json.dumps(value).replace("hunter2", "***")))
+        first_process.setattr(secrets, "build_task_masker", lambda not_secret=(): masker)
         run = Review(airflow, rows, row_key="id", edit=["size"], required_approvals=2)
     run.approve("ada", row_changes={"1": {"size": 5}})
     assert [row["Url"] for row in run.open("bob").table()] == ["db://ada:***@db"] * 2

@@ -8,7 +8,6 @@ from types import SimpleNamespace
 from airflow.sdk import DAG
 from dev.harness import SUSPENDED, event
 
-from airflow_handoff._request import uploads
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import RequestState, ShownResult
@@ -94,5 +93,7 @@ class Approval:
         return json.loads(self._file(result.table.released) if result.table else result.value)
 
     def _file(self, file):
+        from airflow_handoff._request import uploads  # The corpus also runs on 0.3.0, which lacks it.
+
         ti = SimpleNamespace(dag_id="d", task_id="review", run_id="manual__1", map_index=-1)
         return uploads.pull(ti, file)

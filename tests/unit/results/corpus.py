@@ -27,6 +27,7 @@ from pydantic import BaseModel, RootModel
 from tests.unit.results.approvals import Approval
 
 import airflow_handoff
+from airflow_handoff.exceptions import InvalidQuestion
 
 ORDERS = """\
 id,shop,day,units,amount,note
@@ -203,15 +204,26 @@ def pass_plainly(driver, case):
         return None
 
 
+def release_result(case, arguments):
+    """Approve a result, and describe what is released. Return ``None`` if nothing is."""
+    with supervised() as driver:
+        try:
+            approval = Approval(driver, case.function, case.returns, **arguments)
+        except InvalidQuestion:  # An earlier release does not accept these arguments.
+            return None
+        if approval.is_open and approval.approve().outcome.state == "success":
+            return describe_value(approval.released)
+    return None
+
+
 def release_corpus():
-    """Approve each result, and describe those that are released."""
+    """Describe the results that are released, with and without their arguments."""
     released = {}
     for name, case in CORPUS.items():
-        with supervised() as driver:
-            approval = Approval(driver, case.function, case.returns, **case.arguments)
-            if approval.is_open and approval.approve().outcome.state == "success":
-                released[name] = describe_value(approval.released)
-    return released
+        released[name] = release_result(case, case.arguments)
+        if case.arguments:
+            released[f"{name}, without arguments"] = release_result(case, {})
+    return {name: description for name, description in released.items() if description is not None}
 
 
 if __name__ == "__main__":

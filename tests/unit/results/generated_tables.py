@@ -88,7 +88,8 @@ class GeneratedTable:
         for key in {**self.proposed, **old}:
             if key == corrected or self._choose.random() < 0.5:
                 continue
-            self.excluded.append(str(key))
+            is_float = self.kind == "frame by key" and key not in self.proposed
+            self.excluded.append(str(float(key) if is_float else key))
             if key in old:
                 self.expected[key] = old[key]
             else:
