@@ -160,7 +160,7 @@ def _build_error_cases() -> Cases:
     """Use the message of an error, which is the only input that a target's tasks write to the log."""
     # Airflow stores 500 characters of a retry reason.
     message = " ".join(["boundary-values:", *values.PLAIN_STRINGS, *map(str, values.FLOATS)]).ljust(300, "x")
-    common = {
+    common: Definition = {
         "task": "retry_policy",
         "start": {"should_retry": True, "max_tries": 2},
         "has": {"variables": {"error": message}},

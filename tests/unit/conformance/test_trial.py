@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import pytest
 import json
 import sys
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner
 from tests.unit.conformance.miniatures import MINIATURES, REFERENCE
 
