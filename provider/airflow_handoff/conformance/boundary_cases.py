@@ -188,7 +188,7 @@ def _build_error_cases() -> Cases:
 def _build_instance_cases() -> Cases:
     for name, instance in {"first": values.FIRST_INSTANCE, "last": values.LAST_INSTANCE}.items():
         identity = ["conformance", "identity", values.RUN_ID, instance["try_number"], instance["map_index"]]
-        case = {
+        case: Definition = {
             "why": "The task gets its run ID, try number and map index unchanged. 0 is a valid index.",
             "spec": "reference/messages.md#task-instances",
             "proves": "mixed-lang-stub-target",
