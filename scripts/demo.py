@@ -39,6 +39,10 @@ from airflow_handoff.hitl.token import LinkClaim, LinkKeys  # noqa: E402
 APPROVE, REJECT = "Approve", "Reject"
 #: A new signing key for each run of the demo.
 LINK_KEY = secrets.token_hex(32)
+#: How the tasks that are not written in Python run.
+LANGUAGES = {"receipt": "JavaScript, as a stub task", "copy": "JavaScript, from a Python task"}
+MATRIX = Path("docs/language-sdks/compatibility-matrix.md")
+MATRIX_ROWS = ("Dimension", "success", "awaiting_input", "xcom-read-write")
 
 
 @dataclass(frozen=True)
@@ -121,7 +125,7 @@ class Clock:
 
 
 class Progress:
-    """Prints each change of a task's state once."""
+    """Prints when a task starts to wait, and when it ends."""
 
     def __init__(self, stack: Stack, run_id: str, clock: Clock) -> None:
         self.stack, self.run_id, self.clock = stack, run_id, clock
@@ -131,8 +135,9 @@ class Progress:
         """Print the states that changed, and return all states."""
         for instance in self.stack.task_instances(DEMO.dag_id, self.run_id):
             name, state = instance["task_id"], instance["state"]
-            if self.seen.get(name) != state and state is not None:
-                self.clock.log(f"{name}: {state}")
+            if self.seen.get(name) != state and state not in (None, "scheduled", "queued", "running"):
+                language = f" ({LANGUAGES[name]})" if name in LANGUAGES else ""
+                self.clock.log(f"{name}: {state}{language}")
             self.seen[name] = state
         return self.seen
 
@@ -146,7 +151,9 @@ def run_demo(stack: Stack, clock: Clock) -> bool:
         stack.until("the question", lambda: _suspended(stack, progress))
     (request,) = stack.hitl(DEMO.dag_id, run_id)
     with clock.phase("wait for the answer"):
-        show(stack, run_id, request, clock)
+        print_request(request, clock)
+        if sys.stdin.isatty():
+            print_ways_to_answer(stack, run_id, request)
         chosen = decide(stack, run_id, clock)
     with clock.phase("finish the run"):
         if chosen is not None:
@@ -179,11 +186,8 @@ def _form(request: Mapping[str, Any]) -> dict[str, Any]:
     return {name: field["value"] for name, field in fields.items() if field.get("value") is not None}
 
 
-def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) -> None:
-    """Print the question, the page's link, and the commands that answer it."""
-    user = _respondent(stack, request)
-    page = answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
-    path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
+def print_request(request: Mapping[str, Any], clock: Clock) -> None:
+    """Print the question."""
     clock.log("the run is waiting for approval without using a worker slot\n")
     print(f"  {request['subject']}")
     for line in as_text(request.get("body")).partition("\n\nFiles\n")[0].splitlines():
@@ -193,6 +197,13 @@ def show(stack: Stack, run_id: str, request: Mapping[str, Any], clock: Clock) ->
         if name not in PATCH_FIELDS:
             print(f"  form:    {name} = {value!r}")
     print()
+
+
+def print_ways_to_answer(stack: Stack, run_id: str, request: Mapping[str, Any]) -> None:
+    """Print the page's link, and the commands that answer the request."""
+    user = _respondent(stack, request)
+    page = answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
+    path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
     print(f"  page:    {page}\n           log in as {user}, password {stack.passwords[user]}")
     if KEEPS:
         print(f"  link:    {signed_link(stack, run_id, user)}")
@@ -279,6 +290,18 @@ def report(stack: Stack, run_id: str, clock: Clock) -> bool:
     return good
 
 
+def print_matrix_excerpt() -> None:
+    """Print a few rows of the SDK compatibility matrix."""
+    print(f"\nWhat each SDK supports, from its capability manifest (see {MATRIX}):\n")
+    text = (ROOT / MATRIX).read_text(encoding="utf-8")
+    table = text.partition("<!-- handoff:begin matrix -->")[2].partition("<!-- handoff:end -->")[0]
+    for line in table.splitlines():
+        name, *cells = (cell.strip(" `") for cell in line.strip("|").split("|"))
+        if name in MATRIX_ROWS:
+            print(f"  {name:<17}{''.join(f'{cell:<13}' for cell in cells[1:])}".rstrip())
+    print("\n  ✓ verified by the conformance suite   ? claimed   — not supported", flush=True)
+
+
 def keep(stack: Stack) -> None:
     """Keep Airflow running until Ctrl-C."""
     print(f"\nAirflow is running at {stack.url}")
@@ -319,6 +342,7 @@ def main() -> int:
             clock.log(f"Airflow {options.version} is up at {stack.url}: {', '.join(stack.component_names)}")
             good = run_demo(stack, clock)
             if options.keep:
+                print_matrix_excerpt()
                 keep(stack)
     except KeyboardInterrupt:
         print("\nStopped all processes.", flush=True)
@@ -329,6 +353,8 @@ def main() -> int:
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     print("  " + ", ".join(f"{name} {seconds:.0f} s" for name, seconds in clock.phases))
+    if good:
+        print_matrix_excerpt()
     return 0 if good else 1
 
 

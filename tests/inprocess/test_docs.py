@@ -84,6 +84,19 @@ def test_documented_table(tmp_path: Path) -> None:
     assert "1 passed" in done.stdout, done.stdout + done.stderr
 
 
+def test_readme_operators_lead_to_the_selected_task(human: Human, tmp_path: Path) -> None:
+    """Each of the four requests is answered."""
+    (source,) = [
+        text for _, text in FENCE.findall((ROOT / "README.md").read_text()) if "HITLOperator" in text
+    ]
+    path = tmp_path / "release.py"
+    path.write_text(source)
+    for task_id, option in {"region": "EU", "notes": "OK", "approve": "Approve", "route": "announce"}.items():
+        human.will(task_id, option)
+    states = human.run(path).states
+    assert (states["announce"], states["wait"]) == ("success", "skipped")
+
+
 def test_documented_frame(human: Human, tmp_path: Path) -> None:
     """An empty cell is filled in."""
     (path := tmp_path / "readings.py").write_text(files_of("hitl/data-review.md")["readings.py"])

@@ -91,10 +91,9 @@ def test_without_a_terminal_it_approves_and_ends_well():
     assert done.returncode == 0, done.stdout + done.stderr
     assert "waiting for approval" in done.stdout
     assert re.search(r"Train to Hamburg +Jan 11, 2027 +54.90", done.stdout)
-    assert "/handoff/answer?dag_id=expense_receipt&run_id=demo&task_id=manager_approval" in done.stdout
-    assert "handoff approve demo manager_approval" in done.stdout
-    assert "curl -X PATCH" in done.stdout
-    assert "receipt: success" in done.stdout
+    assert not re.search("curl|TOKEN|password", done.stdout)
+    assert re.search(r"awaiting_input +✓ +✓ +✓", done.stdout)
+    assert "receipt: success (JavaScript" in done.stdout
     # The same program, from a Python task.
     assert "copy: success" in done.stdout
     assert "accounting_post: success" in done.stdout
@@ -106,6 +105,9 @@ def test_without_a_terminal_it_approves_and_ends_well():
 def test_a_link_answers_and_airflow_stays_up_until_ctrl_c():
     """``make demo KEEP=1`` prompts again after invalid input, and its link and login work."""
     with terminal("make", "demo", "KEEP=1") as demo:
+        assert "/handoff/answer?dag_id=expense_receipt&run_id=demo&task_id=manager_approval" in demo.shown
+        assert "handoff approve demo manager_approval" in demo.shown
+        assert "curl -X PATCH" in demo.shown
         demo.type("maybe\n")
         demo.until("y or n?")
         link = re.search(r"link: +(http://127\.0\.0\.1:\d+/handoff/link\?token=[\w.-]+)", demo.shown)[1]

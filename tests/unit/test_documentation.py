@@ -67,6 +67,17 @@ def test_the_dag_of_the_readme_parses():
     assert set(namespace["made"].task_ids) == {"review", "pay"}
 
 
+def test_readme_excerpts_are_current():
+    """Its manifest and its matrix consist of lines of the real ones."""
+    readme = (ROOT / "README.md").read_text()
+    section = readme.partition("\n## Compatibility matrix\n")[2].partition("\n## ")[0]
+    manifest = (ROOT / "sdks/go/capabilities.yaml").read_text()
+    assert set(FENCE.search(section)[2].splitlines()) <= set(manifest.splitlines())
+    rows = re.findall(r"^\|.*", section, re.MULTILINE)
+    assert rows
+    assert set(rows) <= set((ROOT / "docs/language-sdks/compatibility-matrix.md").read_text().splitlines())
+
+
 def shell_lines() -> Iterator[pytest.param]:
     """Yield each command of each shell block."""
     for block in blocks("shell", "bash", "console"):
