@@ -299,8 +299,8 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "model-xcoms",
             ("compat.taskflow",),
-            "Allows deserialization of the Pydantic models that HITL tasks use, in addition to `[core] "
-            "allowed_deserialization_classes`, and gives them a stable module name.",
+            "Allows deserialization of the Pydantic models and dataclasses that HITL tasks use, in "
+            "addition to `[core] allowed_deserialization_classes`, and gives them a stable module name.",
             "Lets downstream tasks read typed answers.",
             requires=(f"{_SERDE}:_extra_allowed",),
         ),
