@@ -18,7 +18,7 @@ from unittest import mock
 import pytest
 import time_machine
 from airflow import settings
-from airflow.models import DagModel, DagRun, TaskInstance, Variable
+from airflow.models import DagModel, DagRun, Log, TaskInstance, Variable
 from airflow.models.dag_version import DagVersion
 from airflow.models.dagbag import DBDagBag
 from airflow.models.hitl import HITLDetail
@@ -172,6 +172,14 @@ class Deployment:
         with create_session(scoped=False) as session:
             found = [ti for ti in session.scalars(query) if getattr(ti, "working_set", True)]
         return sorted(found, key=lambda ti: (ti.run_id, ti.task_id, ti.map_index))
+
+    def read_audit_log(self, dag_id):
+        """Return the details of a Dag's entries as text.
+
+        The endpoint of Airflow 3.1.3 fills its page with copies of an entry, one for each task of that name.
+        """
+        with create_session(scoped=False) as session:
+            return "\n".join(filter(None, session.scalars(select(Log.extra).filter_by(dag_id=dag_id))))
 
     def task_instance(self, dag_id, task_id, map_index=None, run_id=None):
         """Return the current attempt of a task, by default the first instance, or ``None``."""

@@ -59,7 +59,7 @@ def test_escalated_payload_is_not_audited(airflow, target):
     run.advance()
     run.ok("ada", "POST", f"{run.handoff_path}/answer/{target}", options=["Approve"])
     run.advance()
-    log = airflow.call("admin", "GET", "/api/v2/eventLogs", params={"dag_id": run.dag_id}).text
+    log = airflow.read_audit_log(run.dag_id)
     assert "payload omitted" in log
     assert "quantity" not in log
 

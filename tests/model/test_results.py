@@ -233,7 +233,7 @@ def test_secrets_and_snapshots(airflow, teams, capsys, monkeypatch):
     seen = run.views(capsys) | run.messages(teams)
     assert {("db1" in text, "hunter2" in text) for text in seen.values()} == {(True, False)}
     run.answer("ask", "Approve")
-    assert "db1" not in run.get(f"/api/v2/eventLogs?dag_id={run.dag_id}", "admin").text
+    assert "db1" not in airflow.read_audit_log(run.dag_id)
     assert (run.paid, "db1" in run.page()) == ([value], True)
 
 
@@ -242,7 +242,7 @@ def test_without_snapshots_a_correction_records_only_the_submitted_value(airflow
     monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "false")
     run = Approval(airflow, {"host": "old-host"}, edit=True)
     run.answer("ask", "Approve", host="new-host")
-    logged = run.get(f"/api/v2/eventLogs?dag_id={run.dag_id}", "admin").text
+    logged = airflow.read_audit_log(run.dag_id)
     assert ("old-host" in logged, "new-host" in logged) == (False, True)
 
 
