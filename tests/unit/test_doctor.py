@@ -47,6 +47,7 @@ def _apart(tmp_path, monkeypatch):
     monkeypatch.setattr(examination, "check_imports", list)
     monkeypatch.setattr(examination.patches, "check_patches", list)
     monkeypatch.setattr(examination.patches, "check_routes", list)
+    monkeypatch.setattr(examination.exercises, "exercise_features", list)
 
 
 @pytest.fixture

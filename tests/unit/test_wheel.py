@@ -17,9 +17,13 @@ import tomli
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "provider" / "airflow_handoff"
 
-pytestmark = pytest.mark.skipif(
-    importlib.util.find_spec("hatchling") is None, reason="the wheel is built in the default environment only"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        importlib.util.find_spec("hatchling") is None,
+        reason="the wheel is built in the default environment only",
+    ),
+]
 
 
 @pytest.fixture(scope="module")

@@ -71,6 +71,7 @@ def test_help_lists_applicable_exit_codes(
     assert {int(code) for code in re.findall(r"^ +(\d+)  ", reported, re.MULTILINE)} == met
 
 
+@pytest.mark.slow
 def test_the_agents_tools_are_listed_without_a_server(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

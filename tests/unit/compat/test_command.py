@@ -23,6 +23,7 @@ CASES = (
 @pytest.mark.parametrize(
     ("arguments", "shown"), [*(pytest.param(*case, marks=pytest.mark.slow) for case in CASES[:-1]), CASES[-1]]
 )
+@pytest.mark.slow
 def test_airflow_handoff_forwards_arguments(arguments, shown, tmp_path):
     """Options are forwarded unchanged too."""
     program = "from airflow.__main__ import main; main()"

@@ -15,6 +15,8 @@ from airflow.dag_processing.bundles import manager
 
 from airflow_handoff._airflow.supervisor.dagbundles import opened
 
+pytestmark = pytest.mark.slow
+
 
 def commit(repository: Path, word: str) -> str:
     """Commit a file with one word and return the commit."""

@@ -38,6 +38,7 @@ def test_registry_lists_modules_that_patch_airflow() -> None:
     assert patching - registered <= {"client.slack_relay", "coordinators.base", "hitl.markdown"}
 
 
+@pytest.mark.slow
 def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) -> None:
     """The installed Airflow passes until a required member is removed."""
     assert [finding for finding in check_patches() if finding.level != "ok"] == []

@@ -29,6 +29,7 @@ READ = "from airflow_handoff.compat.secrets import link_keys; print(link_keys())
         pytest.param({}, "", marks=pytest.mark.slow),
     ],
 )
+@pytest.mark.slow
 def test_secret_key_sources(tmp_path: Path, option: dict[str, str], expected: str) -> None:
     """This runs in a subprocess, because Airflow reads its configuration once."""
     (tmp_path / "vault.py").write_text(BACKEND)

@@ -68,6 +68,7 @@ def test_every_value_is_visible(value):
 
 
 @pytest.mark.parametrize("reader", READERS)
+@pytest.mark.slow
 def test_different_results_look_different(reader):
     """Each short text is compared with every other one, and with the values that it could imitate."""
     pairs = ["".join(pair) for pair in product(results.PIECES[::2], results.PIECES[1::3])]

@@ -163,6 +163,7 @@ def test_invalid_default_is_never_used(field: FormField) -> None:
     st.lists(st.sampled_from(["a", "b", "c", ""]), max_size=3),
     st.dictionaries(st.text(max_size=3), st.text()),
 )
+@pytest.mark.slow
 def test_validation_never_raises(options: list[str], params: dict[str, str]) -> None:
     """Any input produces a verdict."""
     assert isinstance(validate_answer(state(COUNT), answer(*options, **params)), (Accepted, Refused))

@@ -896,6 +896,7 @@ with DAG("d"):
 
 
 @pytest.mark.parametrize("ours_first", [True, False])
+@pytest.mark.slow
 def test_operators_are_virtual_subclasses(ours_first: bool) -> None:
     """``isinstance`` with the standard operator works in either import order."""
     ours = "from airflow_handoff.operators import hitl as ours"

@@ -371,6 +371,7 @@ if HAS_SDK_SERDE and not HAS_AWAITING_INPUT:
 
 @pytest.mark.parametrize("name", CASES)
 @needs_current_standard_provider
+@pytest.mark.slow
 def test_same_result_with_either_import(name):
     """The standard provider must accept the case, so that two failures do not count as agreement."""
     expected = observe(standard, CASES[name])

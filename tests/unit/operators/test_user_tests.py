@@ -41,6 +41,7 @@ def test_a_patched_defer_sees_the_trigger(driver: Driver, monkeypatch: pytest.Mo
     assert seen["trigger"].options == ["a", "b"]
 
 
+@pytest.mark.slow
 def test_a_dag_with_every_decorator_is_imported_without_a_database(tmp_path: Path) -> None:
     """This is how Dag import tests run in CI."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("AIRFLOW__")}

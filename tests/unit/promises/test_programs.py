@@ -61,6 +61,7 @@ def _stricter(before: Signature, now: Signature) -> Iterator[str]:
 
 
 @pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="once is enough: with the newest Airflow")
+@pytest.mark.slow
 def test_nothing_public_is_missing() -> None:
     """Every entry in ``public.txt`` still applies, apart from the listed exceptions."""
     before = surface.promised()

@@ -105,6 +105,8 @@ def assert_rows(shown, rows):
 @pytest.mark.parametrize(
     "seed", [pytest.param(n, marks=pytest.mark.full if n >= 30 else ()) for n in range(300)]
 )
+@pytest.mark.slow
+@pytest.mark.compat
 def test_a_frame_is_released_as_it_was_shown(driver, seed):
     """Half of the frames replace earlier rows."""
     choose = random.Random(seed)

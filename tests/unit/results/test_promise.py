@@ -327,6 +327,7 @@ def test_the_column_decides_whether_a_time_has_a_zone(driver, zone):
 
 
 @pytest.mark.parametrize("edit", [True, False])
+@pytest.mark.slow
 def test_a_long_list_without_a_key_is_a_numbered_table(driver, edit):
     """As one form field, it would not fit an answer."""
     rows = invoices.rows(3000)

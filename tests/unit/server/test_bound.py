@@ -61,6 +61,7 @@ async def test_signed_user_answers_once(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
+@pytest.mark.slow
 async def test_one_of_fifty_concurrent_answers_wins(api: Api, dag_id: str) -> None:
     """The errors name the respondent."""
     rows.add_task(dag_id, "run", "ask")

@@ -175,6 +175,7 @@ def test_base_path_is_stripped(root, path, expected):
     assert guard_module._inner_path({"path": path, "root_path": root}) == expected
 
 
+@pytest.mark.slow
 def test_loading_the_plugin_imports_nothing_heavy():
     """Every Airflow process loads the plugin."""
     code = (

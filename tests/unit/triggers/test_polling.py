@@ -154,6 +154,7 @@ def test_slow_reads_reduce_the_rate_only_above_100_requests(kind, count, per_sec
     assert len(ledger.times()) == pytest.approx(per_second * 30, rel=0.05)
 
 
+@pytest.mark.slow
 def test_many_requests_are_read_fairly() -> None:
     """No request is polled twice as often as another of the same age."""
     ledger = Ledger()
@@ -451,6 +452,7 @@ def test_fallback_polling_speeds_up_after_missed_answer() -> None:
     run(scenario())
 
 
+@pytest.mark.slow
 def test_fallback_polling_has_separate_rate_limit() -> None:
     """Its cost does not grow with the number of requests, and it does not delay other polls."""
 

@@ -249,6 +249,7 @@ def test_message_types_match_airflow() -> None:
 
 @needs_schema
 @pytest.mark.parametrize("name", sorted(ours()))
+@pytest.mark.slow
 def test_message_fields_match_airflow(name: str) -> None:
     """Names, types, defaults and required flags match. Fields from later schemas are marked."""
     theirs, mine = installed(), ours()
