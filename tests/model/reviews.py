@@ -205,7 +205,7 @@ class Page(HTMLParser):
         if button.get("name") == "option":
             self.run.airflow.advance(self.run.dag_id)
         if response.is_redirect:
-            response = call(self.user, "GET", response.headers["location"])
+            response = call(self.user, "GET", response.headers["location"], follow_redirects=True)
         return Page(self.run, self.user, response)
 
     def table(self):

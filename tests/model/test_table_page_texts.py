@@ -15,6 +15,8 @@ from dev.payments import Payments
 from tests.model.reviews import Page, Review, link
 from tests.unit.spreadsheets import read_sheets, records
 
+from airflow_handoff.client import present
+from airflow_handoff.client.request import Request
 from airflow_handoff.operators.hitl import HITLBranchOperator
 
 SUPPLIERS = ("Müller GmbH", "Müller GmbH & Co. KG", "Holm AG")
@@ -93,7 +95,7 @@ def test_a_table_from_the_inbox_stays_open_with_a_receipt(airflow, monkeypatch):
 def test_the_page_after_another_request_says_who_is_next_and_links_back(airflow):
     run = Review(airflow, "Office chairs", **TWO)
     url = find_link(run.open("ada", f"/handoff/inbox?dag={run.dag_id}"), "Approve the payment")
-    page = run.open("ada", run.open("ada", url).press("Approve").response.headers["location"])
+    page = run.open("ada", url).press("Approve")
     assert "You approved “Approve the payment run of 4 January”. Waiting for Bob" in page.text
     assert "Office chairs" in run.open("ada", find_link(page, "View that request")).text
 
@@ -118,6 +120,16 @@ def test_airflows_tab_has_a_link_and_the_rows_but_no_json(airflow):
     assert not re.search(r"SHA-256|\.json|Rows:", detail["body"])
     run.answer("review", "Approve", user="bob")
     assert run.paid == [ROWS[1:]]
+
+
+def test_the_terminal_offers_the_options_that_keep_earlier_corrections(airflow, capsys):
+    run = Review(airflow, ROWS, **TABLE, **TWO)
+    request = Request.from_detail(airflow.call("ada", "GET", f"{run.api}/requests/review").json())
+    capsys.readouterr()
+    present.detail(request, "http://airflow.example")
+    text = capsys.readouterr().out
+    assert "Editable columns: due, amount\n  --exclude ROW REASON" in text
+    assert ("--set" in text, text.count("0 of 2")) == (False, 1)
 
 
 def test_a_frame_has_equal_decimals_and_plain_dates(airflow):

@@ -75,12 +75,15 @@ def plain(text: str) -> str:
 
 def detail(request: Request, url: str) -> None:
     """Print the details of a request."""
+    status = (request.progress or {}).get("sentence")
+    # The body ends with the status, for the Airflow UI.
+    body = as_text(request.body, None).removesuffix(status or "").rstrip()
     rows: list[tuple[str, Any]] = [
         ("request", request.ref),
         ("state", f"{request.state}, try {request.try_number}"),
         ("digest", request.digest),
         ("subject", request.subject),
-        ("body", as_text(request.body, None) or None),
+        ("body", body or None),
         ("options", " | ".join(request.options) + (" (several allowed)" if request.multiple else "")),
         ("defaults", " | ".join(request.defaults or ()) or None),
         (
@@ -88,7 +91,7 @@ def detail(request: Request, url: str) -> None:
             ", ".join(str(p.get("name") or p.get("id")) for p in request.assigned_users) or "anyone",
         ),
         ("created", times.local(request.asked_at)),
-        ("status", (request.progress or {}).get("sentence")),
+        ("status", status),
         *(("vote", vote) for vote in _votes(request)),
         ("you", _capital(request.voted)),
         ("level", _level(request)),

@@ -14,6 +14,7 @@ _MARKS = itertools.count()
 _HAS_ARRIVED = """
   const root = document.documentElement;
   if (window.mark === arguments[0] || document.readyState !== 'complete') return false;
+  if (!document.querySelector('main, #elsewhere')) return false;
   if ('reloading' in root.dataset || document.querySelector('main')?.inert) return false;
   return !('link' in root.dataset && document.querySelector('.empty'))"""
 _IS_REACHABLE = """

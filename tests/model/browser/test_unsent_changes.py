@@ -9,6 +9,7 @@ from selenium.webdriver import Keys
 from tests.model.browser.tab import Tab, by_label
 from tests.model.browser.users import APPROVE, ROWS, SEARCH
 from tests.model.reviews import Review
+from tests.system.browser import PROGRAMS, Browser
 
 from airflow_handoff.decorators import Question
 
@@ -88,3 +89,15 @@ def test_the_value_that_an_excluded_change_releases_is_not_struck_through(airflo
     elements = map(browser.find, ("td.marked", "td.marked del", AMOUNT))
     lines = [element.value_of_css_property("text-decoration-line") for element in elements]
     assert lines == ["none", "none", "line-through"]
+
+
+@pytest.mark.needs(*PROGRAMS["chromium"])
+def test_a_download_has_the_unsent_changes(airflow, running_site):
+    with Browser() as browser:
+        tab = Tab(browser, running_site, Review(airflow, ROWS, **TABLE).url)
+        tab.type(AMOUNT, "7.50")
+        tab.click("[value=rows]")
+        assert b"N10,Acme,open,7.50" in browser.downloaded("review.csv")
+        browser.open(f"{running_site.url}/handoff/history?dag=none")
+        tab.click(".export")
+        assert browser.downloaded("decisions-*.xlsx").startswith(b"PK")

@@ -61,8 +61,8 @@ class ChangeGroup:
 
     @property
     def reason(self) -> str:
-        """Why the rows are excluded, if they are."""
-        return visible(self.step.text) if self.step.action == "excluded" else ""
+        """Why the rows are excluded, or were before they were included again."""
+        return visible(self.step.text) if self.step.column is None else ""
 
 
 def group_changes(corrections: Iterable[Correction], table: Rows, formats: Formats) -> list[ChangeGroup]:
@@ -70,7 +70,7 @@ def group_changes(corrections: Iterable[Correction], table: Rows, formats: Forma
     steps = defaultdict[Step, list[Correction]](list)
     for correction in corrections:
         if correction.column is None:
-            text = correction.after or ""
+            text = correction.reason or ""
         else:
             text = table.review.text(correction.column, correction.after, formats)
         steps[Step(correction.by, correction.action, correction.column, text)].append(correction)
