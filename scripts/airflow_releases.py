@@ -44,6 +44,8 @@ def resolve_airflow(release: str, python: str, day: str | None, packages: Sequen
     if release.startswith("3.1.") and day:
         # Later versions of pandas do not support SQLAlchemy 1.4.
         requirements.append("pandas<2.2; python_version < '3.13'")
+    if release == "3.1.1":
+        requirements.append("structlog<25.5")  # Airflow cannot be imported with this version of the same day.
     options = ["--universal", "--python-version", python, "--no-annotate", "--no-header"]
     if day:
         options += ["--exclude-newer", f"{day}T23:59:59Z"]

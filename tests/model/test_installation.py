@@ -104,7 +104,9 @@ def test_request_of_the_standard_provider_is_shown_and_answered(airflow):
 def test_emailed_link_approves(airflow):
     run = Run(airflow, APPROVAL, assigned_users=["ada"], notifiers=RequestMail())
     run.advance()
-    assert run.answer("ada", channel="link").status_code == 200
+    assert run.links("ada")
+    response = run.answer("ada", channel="link")
+    assert response.status_code == 200, response.text
     run.advance()
     assert run.state("pay") == "success"
 

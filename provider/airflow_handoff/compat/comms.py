@@ -37,6 +37,12 @@ def is_running(context: Any) -> bool:
     return isinstance(context.get("ti"), RuntimeTaskInstance)
 
 
+def update_context_task(context: Any, task: Any) -> None:
+    """Put the running copy of a task in its context. Before Airflow 3.1.3, that has the parsed original."""
+    if is_running(context) and context["ti"].task is task:
+        context["task"] = task
+
+
 def upsert_hitl_detail(
     *,
     ti_id: UUID,

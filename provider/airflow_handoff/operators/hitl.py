@@ -390,6 +390,11 @@ class HITLOperator(BaseOperator):
         if self.kind in ("approval", "branch"):
             dagchecks.warn_about_rejections(self, {**vars(self), **self.policy})
 
+    def render_template_fields(self, context: Context, jinja_env: Any = None) -> None:
+        """Render the templates, and let notifiers and callbacks find this task in the context."""
+        comms.update_context_task(context, self)
+        super().render_template_fields(context, jinja_env)
+
     def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
         """Keep literal options and assignees as they are. Native rendering would make ``"None"`` a null."""
         # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
