@@ -78,7 +78,7 @@ def blanks(detail: dict[str, Any]) -> str | None:
 def open_request(ti_id: str = "ti-2", asked_at: datetime = ASKED_AT, state: Any = True) -> Any:
     """Return what the service knows of the question."""
     record = SimpleNamespace(ti_id=ti_id, try_number=2, row=SimpleNamespace(created_at=asked_at))
-    state = state and SimpleNamespace(result=None, files=(), question=SimpleNamespace(form={}))
+    state = state and SimpleNamespace(result=None, table=None, files=(), question=SimpleNamespace(form={}))
     return SimpleNamespace(record=record, state=state, digest="abc", status=RequestStatus.OPEN)
 
 

@@ -85,7 +85,7 @@ def group_changes(corrections: Iterable[Correction], table: Rows, formats: Forma
 
 def _build_group(step: Step, members: Sequence[Correction], table: Rows, formats: Formats) -> ChangeGroup:
     review = table.review
-    verb = "included" if step.action == "restored" else step.action
+    verb: str = "included" if step.action == "restored" else step.action
     # With ``before``, an exclusion keeps the old row instead of removing an amount.
     excludes_differences = step.column is None and review.before is not None
     if excludes_differences:
