@@ -60,7 +60,8 @@ class Review(Payments):
         """Overwrite the XComs whose keys start with *prefix*, as a user who may edit XComs can."""
         model = getattr(xcom, "XComModelV2", xcom.XComModel)
         with create_session() as session:
-            session.execute(update(model).where(model.key.startswith(prefix)).values(value=value))
+            statement = update(model).where(model.key.startswith(prefix)).values(value=value)
+            session.execute(statement.execution_options(synchronize_session=False))
 
     def request(self):
         """Return Handoff's details of the pending request."""
