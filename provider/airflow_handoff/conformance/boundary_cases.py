@@ -42,7 +42,8 @@ def _build_xcom_cases() -> Cases:
             expect["messages"] = [{"type": "SetXCom", "key": "return_value", "mapped_length": len(value)}]
         case = {
             "why": "XComs and results are stored unchanged. Floats have 64 bits, and only null means that "
-            "there is no value: 0, false and empty values are stored too.",
+            "there is no value: 0, false and empty values are stored too. An empty list has the "
+            "mapped_length 0.",
             "spec": "reference/messages.md#setxcom",
             "proves": "xcom-read-write",
             "task": "xcom_roundtrip",
@@ -89,7 +90,8 @@ def _build_variable_cases() -> Cases:
 
 
 def _build_connection_cases() -> Cases:
-    for name, (text, port) in {"falsy": ("", 0), "largest": (values.TEXT[:450], 65535)}.items():
+    rows = {"falsy": ("", 0), "largest": (values.TEXT[:450], 65535), "encoded": (values.LOOKS_ENCODED, 1)}
+    for name, (text, port) in rows.items():
         fields = {
             "conn_type": "generic", "host": text, "login": text, "password": text, "port": port,
             "schema": text,

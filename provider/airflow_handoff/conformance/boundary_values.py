@@ -26,8 +26,11 @@ PLAIN_STRINGS = [
     "0", "007", "1.10", "false", "null", "NA", "[]", "2026-11-30T10:00:00Z", "100%s {0} $1",
     "Grüße, 世界 \N{ROCKET}",
 ]  # fmt: skip
+#: A URL or HTML decoder would change this.
+LOOKS_ENCODED = "p%40ss+&amp;"
 STRINGS = [
     "", " padded ", *PLAIN_STRINGS, "\"quoted\" \\n 'twice'", "e\N{COMBINING ACUTE ACCENT}",
+    "\N{BYTE ORDER MARK}id", LOOKS_ENCODED,
     "x" * 31, "x" * 32, "x" * 255, "x" * 256, "ü" * 128, "tab\tand\r\nlines\n",
 ]  # fmt: skip
 #: All strings as one, which starts and ends with white space.

@@ -53,6 +53,9 @@ def describe_change(sent: Any, received: Any, path: str) -> str | None:
         return None
     if isinstance(sent, str) and isinstance(received, str):
         same = len(commonprefix([sent, received]))  # noqa: RUF071  # These are not paths.
+        if not (sent[same : same + 1] + received[same : same + 1]).isascii():  # They may look alike.
+            part = slice(same, same + 10)
+            return f"{path}, after {same} characters: sent {sent[part]!a}, got {received[part]!a}"
         if same > _LONGEST // 2:  # The difference would be cut off.
             return f"{path}, after {same} characters: sent {short(sent[same:])}, got {short(received[same:])}"
     return f"{path}: sent {short(sent)}, got {short(received)}"
@@ -97,6 +100,7 @@ def missing_from(
             reasons.append(reason)
         else:
             like = [r for r in reasons if not r.startswith(("type:", "event:"))]
+            like.sort(key=lambda text: text.startswith("key:"))  # Prefer a message with the right key.
             named = [r for r in reasons if r.startswith("event:")]
             return index, (like or named[-1:] or ["nothing similar was received"])[0]
     return None

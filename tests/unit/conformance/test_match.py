@@ -89,6 +89,7 @@ def test_matchers_are_described_in_words():
         ({"a": [0]}, {"a": [False]}, "value.a[0]: sent 0, got false"),
         ({"a": None}, {}, 'value: sent {"a": null}, got {}'),
         ({}, {"a": 1}, 'value: sent {}, got {"a": 1}'),
+        ("\ufeffid", "id", "value, after 0 characters: sent '\\ufeffid', got 'id'"),
         ([], {}, "value: sent [], got {}"),
         ("x" * 300 + "\n", "x" * 300, 'value, after 300 characters: sent "\\n", got ""'),
     ],
