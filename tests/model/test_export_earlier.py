@@ -49,7 +49,7 @@ def restored(airflow, release):
             session.execute(insert(Log.__table__).values(dttm=when, dag_id=prefix + row["dag_id"], **values))
     yield prefix
     with create_session() as session:
-        session.execute(delete(Log).where(Log.dag_id.startswith(prefix)))
+        session.execute(delete(Log.__table__).where(Log.dag_id.startswith(prefix)))
 
 
 def export_of(airflow, prefix):

@@ -7,11 +7,12 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, Param
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
+from tests.standard_provider import needs_current_standard_provider
 
 from airflow_handoff.operators import hitl
 
 
-@pytest.mark.parametrize("provider", [hitl, standard])
+@pytest.mark.parametrize("provider", [hitl, pytest.param(standard, marks=needs_current_standard_provider)])
 def test_accepted_answer_never_fails_the_task(airflow, provider):
     run = Run(airflow, APPROVAL)
     params = {"a": Param(1, type="integer", maximum=5), "b": Param(None, type=["null", "string"])}
