@@ -17,6 +17,7 @@ from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff.client import present
 from airflow_handoff.client.request import Request
+from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import HITLBranchOperator
 
 SUPPLIERS = ("Müller GmbH", "Müller GmbH & Co. KG", "Holm AG")
@@ -201,3 +202,11 @@ def test_equal_titles_are_told_apart_and_the_badge_follows_the_inbox(airflow):
     assert run.open("ada", inbox).text.count("Run started") == 2
     count = re.search(r"For me (\d+)", run.open("ada", "/handoff/inbox").text)[1]
     assert f">{count} waiting" in airflow.call("ada", "GET", "/handoff/badge.svg?fresh=1").text
+
+
+def test_excluded_change_shows_the_amount_that_is_released(airflow):
+    old = {"id": "N0", "api_token": 4711, "supplier": "Holm AG", "amount": Decimal("3.30")}
+    question = Question(result=[{**old, "amount": Decimal("500.00")}], before=[old])
+    run = Review(airflow, question, row_key="id", allow_exclude=True)
+    summary = run.open("ada").enter("Exclude the change to N0", True).press("Approve")
+    assert "N0 Holm AG keeps 3.30" in summary.text

@@ -129,13 +129,16 @@ def _describe_row(correction: Correction, table: Rows, formats: Formats) -> Chan
     if correction.column is not None:
         cell = correction.shown(formats)._replace(label=review.labels[correction.column])
     amount = sums.format_row_amounts(table.index, row, formats)
+    if correction.action == "excluded" and review.before and key in review.before:
+        old_amount = sums.format_row_amounts(table.index, review.before[key], formats)
+        amount = f"keeps {old_amount}" if old_amount else ""
     return ChangedRow(key, review.name(key), about(table.index, row, formats, 2), amount, cell)
 
 
 def about(index: TableIndex, row: Row, formats: Formats, most: int) -> str:
     """Return the first cells of a row apart from its key and its amounts, by which users recognize it."""
     review = index.review
-    omitted = {*review.table.key_columns, *sums.list_amount_columns(index)}
+    omitted = {*review.table.key_columns, *review.table.hidden, *sums.list_amount_columns(index)}
     texts: list[str] = []
     for name in review.columns:
         if len(texts) < most and name not in omitted and not values.is_empty(row.get(name)):
