@@ -63,6 +63,7 @@ def test_user_assigned_by_email_address_has_one_vote(airflow):
 
 
 @pytest.mark.parametrize("channel", [one for one in CHANNELS if one in ("rest", "airflow", "page")])
+@pytest.mark.compat
 def test_only_assignees_with_permission_can_answer(airflow, channel):
     run = Run(airflow, APPROVAL, assigned_users=["ada", "viewer", "cleo"])
     run.advance()

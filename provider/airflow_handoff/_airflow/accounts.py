@@ -59,6 +59,11 @@ def email_of(user: Any) -> str:
     return str(profile.get("email", "")) if profile.get("email_verified") is True else ""
 
 
+def is_deactivated(user: Any) -> bool:
+    """Return whether a user's FAB account is deactivated. Older FAB providers still accept their token."""
+    return _fab_base(type(user)) is not None and getattr(user, "active", None) is False
+
+
 def session_expired(user: Any) -> bool:
     """Return whether Keycloak no longer accepts the access token inside a user's valid Airflow token."""
     if type(user).__module__.startswith(_KEYCLOAK):

@@ -109,6 +109,8 @@ class Viewer:
 
     def dag_denial(self, dag_id: str) -> Denial | None:
         """Return why the user may not answer any request of a Dag."""
+        if accounts.is_deactivated(self.user):
+            return Denial("Your account is deactivated.", None)
         if dag_id not in self._dag_denials:
             if isinstance(self.user, SignedUser):
                 reason = link_denial(self.user, dag_id)
