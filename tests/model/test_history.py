@@ -11,6 +11,7 @@ from airflow.providers.fab.auth_manager.models import Role
 from airflow.sdk import Param
 from airflow.utils.session import create_session
 from sqlalchemy import select
+from tests.model.reviews import Review
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
 
@@ -227,3 +228,9 @@ def test_capped_pages_interleave_existing_and_deleted_runs(airflow, monkeypatch,
         found += set(re.findall(r"dag_id=(\w+)&", markup))
     dag_ids = [run.dag_id for run in runs]
     assert found == {"newest": dag_ids[::-1], "dag": sorted(dag_ids)}.get(order, dag_ids)
+
+
+def test_search_ignores_the_hidden_fields_of_a_table(airflow):
+    run = Review(airflow, [{"id": "N1", "amount": 5}], row_key="id", edit=True, allow_exclude=True)
+    words = ("January", "correct", "excluded", "row_changes")
+    assert [len(rows(run, "inbox", "ada", text=word)) for word in words] == [1, 0, 0, 0]

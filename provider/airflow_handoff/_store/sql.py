@@ -26,6 +26,14 @@ _SYNTAX = (
     *(f'"{key}":' for key in _KEYS),
     *(f'"{name}"' for name in ("string", "integer", "number", "boolean", "array", "object", "null", "task")),
     *(f": {literal}" for literal in ("null", "true", "false")),
+    # The form fields that hold the corrections of a table.
+    *(
+        '"row_changes":',
+        '"excluded_rows":',
+        '"All corrections, as',
+        '"All excluded rows, as',
+        "Editable columns:",
+    ),
 )
 
 
