@@ -100,7 +100,9 @@ class Export:
         for total in released.get("sums") or [{}]:
             cells |= {name: total.get(name) or "" for name in ("column", "currency", "note")}
             cells["sum"] = to_cell(total.get("sum"), "decimal")
-            cells["group"] = ", ".join(f"{name}: {value}" for name, value in total.get("group", {}).items())
+            cells["group"] = ", ".join(
+                f"{name}: {value or '(empty)'}" for name, value in total.get("group", {}).items()
+            )
             self._releases.append(cells[name] for name in RELEASE_COLUMNS)
             cells["rows"] = ""
 
