@@ -24,4 +24,8 @@ def operations(airflow):
 
 def offered_to_users(airflow):
     """Return the IDs of the operations with which the User role can change something."""
-    return {name for name in operations(airflow) if not READ_ONLY.search(name) and not DENIED.search(name)}
+    names = {name for name in operations(airflow) if not READ_ONLY.search(name) and not DENIED.search(name)}
+    # In early 3.1 releases, backfills have their own permission, which only the Op role has.
+    if airflow.call("ada", "POST", "/api/v2/backfills", json={"dag_id": "unknown"}).status_code == 403:
+        return {name for name in names if "backfill" not in name}
+    return names

@@ -10,6 +10,7 @@ import sys
 import zipfile
 from pathlib import Path
 
+import airflow.sdk.log
 import pytest
 from tests.unit.results.approvals import Approval
 from tests.unit.results.corpus import CORPUS, describe_value, pass_plainly, release_corpus
@@ -33,6 +34,7 @@ def test_a_result_is_released_as_a_plain_task_passes_it(driver, name):
 @pytest.mark.full
 @pytest.mark.needs("git")
 @pytest.mark.parametrize("commit", ["12108e0c", "b09d3f48"])
+@pytest.mark.skipif(not hasattr(airflow.sdk.log, "redact"), reason="Those commits fail before Airflow 3.1.6.")
 def test_the_corpus_is_released_as_before(commit, tmp_path):
     """The earlier release runs in a separate process, with the same libraries."""
     command = ["git", "archive", "--format=zip", commit, "provider"]
