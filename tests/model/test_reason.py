@@ -10,6 +10,7 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import Param, task
 from dev.payments import Payments, pay
 from pydantic import BaseModel
+from tests.standard_provider import needs_current_standard_provider
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.operators import hitl
@@ -129,10 +130,11 @@ def test_only_airflows_endpoint_accepts_values_without_a_form(airflow):
         ({"defaults": "Approve", "params": {"n": Param(type="integer")}}, "Approve", "the request expires."),
         ({"on_timeout": "auto_approve"}, "Approve", "the request is approved automatically."),
         ({"cls": hitl.HITLOperator, "options": ["Send", "Hold"], "defaults": "Hold"}, "Hold", "“Hold” is"),
-        (
+        pytest.param(
             {"cls": standard.HITLOperator, "options": ["Send", "Hold"], "defaults": "Hold"},
             "Hold",
             "“Hold” is",
+            marks=needs_current_standard_provider,
         ),
     ],
 )
@@ -146,7 +148,10 @@ def test_the_page_shows_the_default_and_what_happens_at_the_deadline(
     assert (f"If there is no decision by then, {sentence}" in shown) is knows_deadline
 
 
-@pytest.mark.parametrize("cls", [standard.ApprovalOperator, hitl.ApprovalOperator])
+@pytest.mark.parametrize(
+    "cls",
+    [pytest.param(standard.ApprovalOperator, marks=needs_current_standard_provider), hitl.ApprovalOperator],
+)
 def test_a_late_answer(airflow, cls):
     """Airflow 3.4 refuses it for the standard provider too."""
     run = asking(airflow, cls, response_timeout=HOUR)

@@ -11,6 +11,7 @@ import pytest
 from tests.model.reference import differences, search
 from tests.model.reference.actions import ACTIONS
 from tests.model.reference.plans import SHAPES
+from tests.standard_provider import needs_current_standard_provider
 
 SEED = 1
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), len(SHAPES)))
@@ -24,11 +25,13 @@ def result(airflow):
 
 
 @pytest.mark.parametrize("plan", SELECTION, ids=lambda plan: plan.shape)
+@needs_current_standard_provider
 def test_handoff_behaves_like_the_standard_provider(result, plan):
     if result(plan.number).failure:
         pytest.fail(result(plan.number).report, pytrace=False)
 
 
+@needs_current_standard_provider
 def test_the_selection_reaches_every_action_and_checks_items_by_value(result):
     reached = sum((result(plan.number).reached for plan in SELECTION), Counter())
     assert {*ACTIONS, "checked item", "checked rejection"} - reached.keys() == set()
