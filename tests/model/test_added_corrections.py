@@ -14,6 +14,8 @@ from airflow_handoff.client import HandoffClient, cli
 from airflow_handoff.client.errors import InvalidUse, NotOpen
 from airflow_handoff.notifications.smtp import RequestMail
 
+pytestmark = pytest.mark.full
+
 
 def client_of(run, user, before_answer=lambda: None):
     """Return a client that reaches the deployment in this process."""

@@ -10,6 +10,8 @@ from dev.payments import Payments, invoices, pay, review, step
 
 from airflow_handoff.operators.hitl import ApprovalSummaryOperator
 
+pytestmark = pytest.mark.full
+
 ITEMS = ["A", "B", "C"]
 
 

@@ -11,6 +11,8 @@ from tests.model.reviews import INVOICES, Review
 
 from airflow_handoff.notifications.smtp import RequestMail
 
+pytestmark = pytest.mark.full
+
 
 def lines(*amounts):
     return [{"item": f"item-{number}", "amount": amount} for number, amount in enumerate(amounts, 1)]

@@ -18,6 +18,8 @@ from airflow_handoff.decorators import Question, ask
 from airflow_handoff.operators import hitl
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
+pytestmark = pytest.mark.full
+
 HOUR = timedelta(hours=1)
 REFUND = {"amount": Decimal("42.10"), "due": date(2027, 1, 15), "note": None}
 

@@ -12,6 +12,8 @@ from tests.model.test_history import request_page, rows
 from airflow_handoff._results.comparison import first_difference
 from airflow_handoff.decorators import ask, once
 
+pytestmark = pytest.mark.full
+
 ORDERS = ("oldest", "newest", "deadline", "dag", "subject")
 
 

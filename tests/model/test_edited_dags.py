@@ -13,6 +13,8 @@ from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.decorators import ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator, HITLEntryOperator
 
+pytestmark = pytest.mark.full
+
 
 def payment(approval=None):
     """Return a builder of ``total >> form >> pay``, with an approval of this name before ``pay``."""

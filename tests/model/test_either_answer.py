@@ -17,6 +17,8 @@ from airflow_handoff.operators.hitl import (
     HITLOperator,
 )
 
+pytestmark = pytest.mark.full
+
 CONTINUE = {"task_id": "ask", "subject": "Go?", "on_reject": "continue"}
 
 

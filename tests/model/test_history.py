@@ -17,6 +17,8 @@ from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
 
 from airflow_handoff.hitl import callback
 
+pytestmark = pytest.mark.full
+
 
 def text(markup):
     return " ".join(html.unescape(re.sub(r"<[^>]+>", " ", markup)).split())

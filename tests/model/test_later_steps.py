@@ -10,6 +10,8 @@ from dev.payments import Payments, invoices, pay, review
 
 from airflow_handoff.operators.hitl import ApprovalOperator
 
+pytestmark = pytest.mark.full
+
 ONE = "none_failed_min_one_success"
 
 

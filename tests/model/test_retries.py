@@ -23,6 +23,8 @@ from tests.model.test_export import download
 
 from airflow_handoff._store.answers import can_wake
 
+pytestmark = pytest.mark.full
+
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch):
@@ -69,7 +71,6 @@ def test_expired_link_can_retry_only_its_delayed_answer(airflow):
     assert len(run.received) == 1
 
 
-@pytest.mark.full
 def test_page_retries_while_airflow_has_applied_the_defaults(airflow):
     if not can_wake():
         pytest.skip("before Airflow 3.3, the API server cannot resume a task on SQLite")
@@ -100,7 +101,6 @@ def test_retry_does_not_approve_a_correction(airflow, channel, user, expected):
 
 @pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
 @pytest.mark.parametrize("event", ["cleared", "decided"])
-@pytest.mark.full
 def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, channel, user, event):
     monkeypatch.setattr("airflow_handoff.server.services.tickets.RETRY_WITHIN", 0)
     run = counting(airflow)
@@ -110,7 +110,6 @@ def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, ch
     assert ("Your answer was not saved." in text, "Comment: Wrong account" in text) == (True, True), text
 
 
-@pytest.mark.full
 def test_timeline_shows_when_a_delayed_vote_was_sent(airflow):
     run = counting(airflow)
     page = run.answer("bob", channel="page")
@@ -151,7 +150,6 @@ def test_slack_says_once_that_the_answer_is_not_saved_yet_and_then_saves_it(airf
     assert len(run.received) == 1
 
 
-@pytest.mark.full
 def test_slack_does_not_approve_a_correction_that_is_made_while_it_retries(airflow):
     run = counting(airflow, required_approvals=3)
     correction = delayed(run, "cleo", quantity=4, channel="slack")
