@@ -13,9 +13,8 @@ from rich.table import Table
 
 from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl import CALLBACK_ID, channels, typed
+from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS, channels, typed
 from airflow_handoff.hitl.markdown import as_text
-from airflow_handoff.hitl.question import PATCH_FIELDS
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500

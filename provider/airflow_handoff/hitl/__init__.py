@@ -2,3 +2,5 @@
 
 #: The assignee of a callback request. No user has this ID, so no user can answer the request.
 CALLBACK_ID = "handoff:callback"
+#: The form fields that correct the cells of a table and exclude its rows.
+PATCH_FIELDS = ("row_changes", "excluded_rows")

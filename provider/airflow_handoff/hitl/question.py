@@ -27,8 +27,6 @@ RESUMES = "handoff:resumes"
 FORBIDDEN_FIELDS = frozenset({"_options", SEEN, RESUMES})
 #: Keys of a result whose form fields get a prefix. In particular, a result never has the comment.
 RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}
-#: The form fields that correct the cells of a table and exclude its rows.
-PATCH_FIELDS = ("row_changes", "excluded_rows")
 MAX_COMMENT_CHARS = 4_096
 MAX_INPUT_BYTES = 64 * 1024
 MAX_DEPTH = 32
