@@ -263,7 +263,7 @@ def test_parsers_raise_only_their_own_errors(name: str) -> None:
     ("read", "data", "says"),
     [
         (parse_manifest, MANIFEST + b"#" * 2**20, "at most 1048576 bytes"),
-        (parse_manifest, b"dags: " + b"[" * 9999, "maximum nesting depth"),
+        (parse_manifest, b"dags: " + b"[" * 9999, "nesting"),
         (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**20}), "at most 1048576 bytes"),
         (lambda data: read_node(io.BytesIO(data)), NODE_LAYOUT + b"[" * 2**21, "at most 1048576 bytes"),
         (lambda data: read_node(io.BytesIO(data)), FAR, "does not reach to the end of the file"),

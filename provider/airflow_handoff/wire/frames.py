@@ -238,7 +238,8 @@ def decode_payload(frame: Frame) -> list[Any]:
     """
     try:
         content = _decoder.decode(frame.payload)
-    except (msgspec.MsgspecError, RecursionError, ValueError, OverflowError) as error:
+    # Older versions of msgspec raise TypeError if a key is a map.
+    except (msgspec.MsgspecError, RecursionError, ValueError, OverflowError, TypeError) as error:
         raise FrameViolation(f"not MessagePack: {error}", frame.offset, in_sync=True) from error
     if not isinstance(content, list):
         raise _shape(frame, f"expected an array, got {_kind(content)}")
