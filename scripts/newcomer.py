@@ -20,7 +20,10 @@ from scripts.installer import ROOT, install_python
 
 PYTHON = "3.14"
 #: The only programs on ``PATH``, besides Python.
-PROGRAMS = "bash cat chmod cp dirname echo env false ls make mkdir ps realpath rm sed sh sleep true uname"
+PROGRAMS = (
+    "bash cat chmod cp date dirname echo env false grep ls make mkdir mv ps realpath rm sed sh sleep tr "
+    "true uname"
+)
 #: Prefixes of the variables that describe how to reach the package index.
 NETWORK_VARIABLES = ("PIP_CERT", "PIP_INDEX", "UV_", "SSL_", "REQUESTS_", "HTTP_", "HTTPS_", "NO_PROXY")
 

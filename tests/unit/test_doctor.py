@@ -409,6 +409,7 @@ while True:
 """
 
 
+@pytest.mark.needs("setsid", "mv")
 def test_case_guard_killed_with_its_host(configure, tmp_path):
     """An orphaned child process is reported until it is killed."""
     configure({})

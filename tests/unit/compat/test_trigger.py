@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import uuid
 from datetime import datetime, timezone
 from typing import Any
@@ -130,4 +131,4 @@ def test_triggerer_channel_is_awaitable() -> None:
     """Polling needs no thread on any version."""
     from airflow.jobs.triggerer_job_runner import TriggerCommsDecoder
 
-    assert asyncio.iscoroutinefunction(TriggerCommsDecoder.asend)
+    assert inspect.iscoroutinefunction(TriggerCommsDecoder.asend)

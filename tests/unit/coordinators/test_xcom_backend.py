@@ -16,7 +16,10 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.coordinators.base import DirectCoordinator
 from airflow_handoff.wire.requests import SucceedTask
 
-pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
+pytestmark = [
+    pytest.mark.filterwarnings("ignore:This process .* is multi-threaded"),  # pytest-xdist has a thread.
+    pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on"),
+]
 
 OBJECT_STORAGE = "airflow.providers.common.io.xcom.backend.XComObjectStorageBackend"
 DECIMAL = {"__classname__": "decimal.Decimal", "__version__": 1, "__data__": "0.10000000000000000001"}

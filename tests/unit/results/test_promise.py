@@ -203,7 +203,7 @@ class Overdue(BaseModel):
 def test_a_field_that_is_computed_from_today_does_not_reopen_the_request(driver):
     """The export has the value on the day of the release."""
     rows = [Overdue(id=key, due=date(2027, 1, 1)) for key in "AB"]
-    with time_machine.travel(datetime(2027, 1, 11, 12)) as clock:
+    with time_machine.travel(datetime(2027, 1, 11, 12).timestamp()) as clock:
         approval = Approval(driver, rows, list[Overdue], **TABLE)
         assert approval.shown[0]["days_overdue"] == 10
         clock.shift(timedelta(days=1))
