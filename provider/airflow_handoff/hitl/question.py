@@ -12,6 +12,7 @@ from typing import Any, Literal
 import jsonschema
 from pydantic import AliasChoices, BaseModel, ConfigDict, Field, model_validator
 
+from airflow_handoff.hitl import PATCH_FIELDS as PATCH_FIELDS
 from airflow_handoff.hitl.digest import names, of_question
 
 #: Keys reserved by Airflow's serialization. A value that contains one cannot be deserialized.
