@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import pytest
-from scripts import environment
+from scripts.installer import ROOT, run_uv
 
 
 @pytest.mark.slow
 def test_plugin_does_not_break_unrelated_tests_under_pytest_6(tmp_path, monkeypatch):
     """pytest 6 lacks APIs such as ``StashKey``, so the plugin must load without them."""
     (tmp_path / "test_unrelated.py").write_text("def test_sum():\n    assert 1 + 1 == 2\n")
-    monkeypatch.setenv("PYTHONPATH", str(environment.ROOT / "provider"))
+    monkeypatch.setenv("PYTHONPATH", str(ROOT / "provider"))
     old_pytest = ("tool", "run", "pytest@6.2.5")
-    result = environment.ask_uv(*old_pytest, "-p", "airflow_handoff.testing.plugin", tmp_path)
-    assert result.returncode == 0, result.stdout + result.stderr
-    assert "1 passed" in result.stdout
+    output = run_uv(*old_pytest, "-p", "airflow_handoff.testing.plugin", tmp_path)
+    assert "1 passed" in output

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import html
-import re
-from urllib.parse import urljoin
 
 import pytest
 
@@ -28,11 +25,9 @@ def upgraded(tmp_path_factory):
 
 def test_file_in_parts_is_downloaded(upgraded):
     """It was stored in two XComs."""
-    client = upgraded.client("grace")
-    page = client.get("/handoff/answer?dag_id=results&run_id=open&task_id=frame")
-    link = re.search(r'href="([^"]+)"[^>]*>\s*scan\.bin', page.text)[1]
-    download = client.get(urljoin(upgraded.url, html.unescape(link)))
-    assert download.content == hashlib.shake_256(b"scan").digest(80_000)
+    content = hashlib.shake_256(b"scan").digest(80_000)
+    path = f"/handoff/v1/dags/results/runs/open/requests/frame/files/{hashlib.sha256(content).hexdigest()}"
+    assert upgraded.client("grace").get(path).content == content
 
 
 @pytest.mark.parametrize(("task_id", "attempts"), list(zip(TASK_IDS, (1, 2), strict=True)))
