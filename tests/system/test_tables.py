@@ -78,7 +78,7 @@ def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
         run.wait_settled()
         go(alice, "All 2,000", "Total EUR")
         check(alice, "table", axe)
-        assert visible_rows(alice) >= 10
+        assert visible_rows(alice) >= 9  # The description of the changes stands above them.
         go(alice, "Approve…", "Check your changes")
         go(alice, "Approve 1,999 rows", "Answer saved")
         run.wait_settled()
