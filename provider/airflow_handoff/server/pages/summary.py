@@ -58,7 +58,7 @@ def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
         "withheld_sums": sums.explain_withheld_sums(table),
         "sums": sums.compare_sums(requested, before, after, formats),
         "skipped": describe_skipped(
-            sum(one.skipped for one in sums.sum_released_rows(after, range(len(table.keys))))
+            sum(total.skipped for total in sums.sum_released_rows(after, range(len(table.keys))))
         ),
         "outdated_sums": sums.list_calculated_sums(table) if entered.draft.cells else [],
         "typos": [(key, table.review.name(key), text) for key, text in typos.warnings(table, patch)],

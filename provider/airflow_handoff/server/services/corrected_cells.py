@@ -54,7 +54,7 @@ def recorded(line: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
     if line.details.changes_file is None:
         return line.details.changes
     content = request_files.read(line.task_key, snapshots.as_file(line.details.changes_file))
-    return None if content is None else [ChangedValue(**one) for one in entries.load_json(content)]
+    return None if content is None else [ChangedValue(**change) for change in entries.load_json(content)]
 
 
 def list_calculated(review: Review) -> list[ChangedValue]:
