@@ -104,6 +104,7 @@ def test_the_installed_wheel_starts_a_task(tmp_path, monkeypatch):
 
 
 @pytest.mark.skipif(not BUILDS, reason="packages are built in the default environment only")
+@pytest.mark.slow
 def test_the_packages_build(tmp_path):
     """The wheel and sdist contain the modules, but not the capability manifest."""
     build = [sys.executable, "-m", "hatchling", "build", "-d", str(tmp_path)]
