@@ -126,10 +126,11 @@ class Deployment:
             self.edit_user(name, **fields)
         self._original_users.clear()
 
-    def delete_delegations(self):
-        """End all delegations, which apply to every Dag."""
+    def delete_user_settings(self):
+        """Delete the delegations and link revocations, which apply to every Dag."""
+        keys = ["handoff_delegations", "handoff_ended_links"]
         with create_session(scoped=False) as session:
-            session.execute(delete(Variable).where(Variable.key == "handoff_delegations"))
+            session.execute(delete(Variable).where(Variable.key.in_(keys)))
 
     def token(self, user):
         """Return a valid login token."""

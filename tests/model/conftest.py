@@ -28,12 +28,12 @@ def airflow(database_url):
 
 @pytest.fixture(autouse=True)
 def restored_accounts(request):
-    """Keep a test's delegations and changes to accounts from reaching the next test."""
+    """Keep a test's delegations, revocations and changes to accounts from reaching the next test."""
     airflow = request.getfixturevalue("airflow") if "airflow" in request.fixturenames else None
     yield
     if airflow:
         airflow.restore_users()
-        airflow.delete_delegations()
+        airflow.delete_user_settings()
 
 
 @pytest.fixture
