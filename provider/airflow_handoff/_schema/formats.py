@@ -33,7 +33,8 @@ class Format(NamedTuple):
 #: result that it has not shown: one that was revised, or that is not in the body.
 #: Version 4 adds attachments and tables, and is written only for requests that have them.
 #: Version 5 allows several key columns in a table, and is written only for tables that have them.
-REQUEST_STATE = Format("request state", 5)
+#: Version 6 shows the largest fields of a result in an attachment, and is written only for such a result.
+REQUEST_STATE = Format("request state", 6)
 #: Version 2 adds the attempt ID to every entry, and the requester and the question to answers.
 #: The history searches the JSON text, so the spacing of ``json.dumps`` and the key order are part of it:
 #: ``question`` starts with ``subject``, and the text from there to ``responded_at`` is searched.

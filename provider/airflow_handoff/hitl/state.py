@@ -221,6 +221,7 @@ class ShownResult(_Part):
     :param not_secret: The keys and columns that are shown although their name is sensitive.
     :param stored_digest: The digest of the proposed result without its computed fields, which may depend on
         the day. Before 0.4, requests have none, and their result was not compared with its XCom.
+    :param attached: The fields that are in an attachment, because they are too large for *value*.
     """
 
     value: str | None = None
@@ -337,7 +338,9 @@ class RequestState(_Part):
         unset |= {"dag_params": not self.dag_params, "attachments": not self.attachments}
         omitted: dict[str, Any] = {} if self.table else {"result": {"table"}}
         omitted |= {name: True for name in unset if unset[name]}
-        if self.table and len(self.table.key_columns) > 1:
+        if self.result and self.result.attached:
+            version = 6
+        elif self.table and len(self.table.key_columns) > 1:
             version = 5
         elif self.files:
             version = 4
