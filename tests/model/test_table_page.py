@@ -363,6 +363,7 @@ def test_with_before_the_sums_are_those_of_the_released_rows(airflow):
     assert "Amount 4,300.00" in page.text
     summary = page.enter("reason", "No").press("Exclude the changes to 3 rows").press("Approve")
     assert summary.table()[0]["You approve"] == "21.00"
+    assert "No Before: Amount 4,300.00 After: Amount 21.00" in summary.text
     summary.press("Approve")
     assert run.paid == [old]
 

@@ -96,8 +96,10 @@ def _build_group(step: Step, members: Sequence[Correction], table: Rows, formats
 
     rows = [review.row(member.key, table.patch) for member in members]
     group.subject = _name_group(group, table.index, rows, formats)
-    if not excludes_differences:
-        group.totals = _total_rows(table, rows, formats)
+    if excludes_differences:
+        _total_differences(group, table, formats)
+        return group
+    group.totals = _total_rows(table, rows, formats)
     if step.column is not None:
         old_rows = [{**row, step.column: member.before} for row, member in zip(rows, members, strict=True)]
         earlier_totals = _total_rows(table, old_rows, formats)
@@ -119,6 +121,20 @@ def _name_group(group: ChangeGroup, index: TableIndex, rows: Sequence[Row], form
 
 def _total_rows(table: Rows, rows: Sequence[Row], formats: Formats) -> list[sums.FormattedSum]:
     return sums.format_sums(table.index, sums.sum_rows(table, [], rows), formats)
+
+
+def _total_differences(group: ChangeGroup, table: Rows, formats: Formats) -> None:
+    """Set the sums of a group that has switched between the proposed rows and those of ``before``."""
+    review = table.review
+    before = review.before or {}
+    keys = [row.key for row in group.rows]
+    old_rows = [before[key] for key in keys if key in before]
+    new_rows = [review.row(key, table.patch) for key in keys if key in review.proposed]
+    dropped_rows, kept_rows = old_rows, new_rows
+    if group.step.action == "excluded":
+        dropped_rows, kept_rows = new_rows, old_rows
+    group.earlier_totals = _total_rows(table, dropped_rows, formats)
+    group.totals = _total_rows(table, kept_rows, formats)
 
 
 def _describe_row(correction: Correction, table: Rows, formats: Formats) -> ChangedRow:
