@@ -31,10 +31,10 @@ from dev.node import NODE  # noqa: E402
 from dev.rest import StackError  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
-from airflow_handoff.hitl.links import answer_page_url, signed_link_url  # noqa: E402 - after the path is set
-from airflow_handoff.hitl.markdown import as_text  # noqa: E402
+from airflow_handoff.hitl.delivery.links import answer_page_url, signed_link_url  # noqa: E402 - after the path is set
+from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys  # noqa: E402
+from airflow_handoff.hitl.presentation.markdown import as_text  # noqa: E402
 from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent  # noqa: E402
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys  # noqa: E402
 
 APPROVE, REJECT = "Approve", "Reject"
 #: A new signing key for each run of the demo.

@@ -8,9 +8,9 @@ import string
 from collections.abc import Iterator
 from dataclasses import replace
 
-from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address
-from airflow_handoff.hitl.token import LinkKeys
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.callback import Address
+from airflow_handoff.hitl.delivery.token import LinkKeys
 
 _ALPHABET = string.ascii_letters + string.digits + "-_.%/=+ \0é"
 

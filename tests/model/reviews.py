@@ -17,9 +17,9 @@ from sqlalchemy import update
 
 from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store.xcoms import read_xcoms
-from airflow_handoff.hitl.links import signed_link_url
+from airflow_handoff.hitl.delivery.links import signed_link_url
+from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.services.signing import link_keys
 
 INVOICES = {"row_key": "invoices.number", "edit": ["invoices.due", "invoices.amount"], "allow_exclude": True}

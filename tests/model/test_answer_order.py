@@ -70,7 +70,7 @@ def no_call_is_left():
 @pytest.fixture
 def impatient(monkeypatch):
     """A delayed answer gets 425 at once."""
-    monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.answer.AnswerService.max_wait", 0)
 
 
 @pytest.mark.parametrize("channel", [one for one in CHANNELS if one != "link"])
@@ -151,7 +151,7 @@ def test_retry_keeps_its_place(airflow, impatient):
 def test_abandoned_ticket_expires_by_the_clock_of_the_database(
     airflow, impatient, monkeypatch, lifetime, expected
 ):
-    monkeypatch.setattr("airflow_handoff.server.services.tickets.RETRY_WITHIN", lifetime)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.tickets.RETRY_WITHIN", lifetime)
     run = counting(airflow)
     assert run.answer("bob", "Reject").status_code == 425
     run.advance()

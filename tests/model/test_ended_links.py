@@ -8,9 +8,9 @@ import pytest
 from dev import invoices
 from tests.model.reviews import Review
 
-from airflow_handoff.hitl.links import signed_link_url
+from airflow_handoff.hitl.delivery.links import signed_link_url
+from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.pages import link as link_page
 from airflow_handoff.server.services.signing import link_keys
 

@@ -216,7 +216,7 @@ def test_callback_has_its_status_and_hash_but_no_payload(airflow):
 
 def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
     """One run is pending, and in another the amount was corrected."""
-    monkeypatch.setattr("airflow_handoff.server.services.history._BATCH", 1)
+    monkeypatch.setattr("airflow_handoff.server.services.audit.history._BATCH", 1)
     run = Run(airflow, QUORUM, params={"amount": Param(12005, type="integer")})
     votes = {"R": [("ada", 12005)], "S": [("ada", 12005), ("bob", 12005)], "T": [("cleo", 7), ("bob", 7)]}
     for run_id, given in votes.items():

@@ -14,7 +14,7 @@ from tests.model.run import Forms, Run, post_form
 from tests.model.scenarios import APPROVAL, QUORUM
 
 from airflow_handoff.notifications.smtp import RequestMail
-from airflow_handoff.server.services import first_logins
+from airflow_handoff.server.services.users import first_logins
 
 _NUMBERS = itertools.count()
 

@@ -13,7 +13,7 @@ from tests.model.reviews import Review
 from tests.model.test_export_rows import exported, released
 
 from airflow_handoff.decorators import Question
-from airflow_handoff.server.pages import grid
+from airflow_handoff.server.pages.table import grid
 
 START = datetime(2027, 1, 4, tzinfo=timezone.utc)
 #: For each column: a random value, how a user types it, and how the text in its control is read.

@@ -17,7 +17,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import dags, starts
 from airflow_handoff.operators.hitl import ApprovalOperator
 from airflow_handoff.server.middleware import dispatch, fallback
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.lists import approval_keys
 
 
 def guarded(**arguments):

@@ -15,7 +15,7 @@ from tests.model.reviews import Review
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
 
-from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.delivery import callback
 
 pytestmark = pytest.mark.full
 
@@ -217,7 +217,7 @@ def test_quorum_in_paused_dag_stays_in_the_inbox(airflow):
 
 @pytest.mark.parametrize("order", ["newest", "oldest", "dag", "subject"])
 def test_capped_pages_interleave_existing_and_deleted_runs(airflow, monkeypatch, order):
-    monkeypatch.setattr("airflow_handoff.server.services.history.MAX_COUNT", 2)
+    monkeypatch.setattr("airflow_handoff.server.services.audit.history.MAX_COUNT", 2)
     runs = [Run(airflow, APPROVAL, subject=f"paged-by-{order} {number}") for number in range(5)]
     for run in runs:
         run.approve()

@@ -13,7 +13,7 @@ from airflow_handoff._store import dags
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.lists import approval_keys
 
 
 def quoting(operator=ApprovalOperator, **arguments):

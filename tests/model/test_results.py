@@ -22,7 +22,7 @@ from tests.results import Invoice, Line, missing, text_of
 from airflow_handoff.client import mcp, present
 from airflow_handoff.client.request import Request
 from airflow_handoff.decorators import Question
-from airflow_handoff.hitl.markdown import MAX_CHARS, as_html
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, as_html
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.notifications.teams import RequestTeamsMessage

@@ -28,7 +28,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch):
-    monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.answer.AnswerService.max_wait", 0)
 
 
 def send_again(airflow, user, page, **changed):
@@ -102,7 +102,7 @@ def test_retry_does_not_approve_a_correction(airflow, channel, user, expected):
 @pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
 @pytest.mark.parametrize("event", ["cleared", "decided"])
 def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, channel, user, event):
-    monkeypatch.setattr("airflow_handoff.server.services.tickets.RETRY_WITHIN", 0)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.tickets.RETRY_WITHIN", 0)
     run = counting(airflow)
     page = run.answer("bob", "Reject", channel=channel)
     run.clear() if event == "cleared" else run.approve("cleo")

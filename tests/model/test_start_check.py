@@ -19,7 +19,7 @@ from sqlalchemy import delete, func, select, table
 from airflow_handoff._request import skipping
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, HITLOperator
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.lists import approval_keys
 
 pay_any = pay.override(trigger_rule="none_failed_min_one_success")
 

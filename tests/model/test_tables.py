@@ -190,7 +190,7 @@ def test_the_server_refuses_unknown_rows_and_read_only_columns(airflow):
 def test_the_task_refuses_them_too(airflow, monkeypatch):
     """Airflow's endpoint can store an answer without the server's check."""
     monkeypatch.setattr(
-        "airflow_handoff.server.services.tables.checked", lambda _record, _state, answer: answer
+        "airflow_handoff.server.services.answers.tables.checked", lambda _record, _state, answer: answer
     )
     run = payments(airflow, 3)
     run.approve("ada", row_changes={"INV-4100": {"iban": "DE1", "amount": "7.00"}, "INV-1": {"amount": "1"}})

@@ -131,7 +131,7 @@ def test_newer_run_warning(airflow, arguments, warns):
 
 @pytest.mark.parametrize(("paused", "status"), [(False, 425), (True, 409)])
 def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused, status):
-    monkeypatch.setattr("airflow_handoff.server.services.answer.AnswerService.max_wait", 0)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.answer.AnswerService.max_wait", 0)
     run = Run(airflow, QUORUM)
     run.advance()
     dag = f"/api/v2/dags/{run.dag_id}"

@@ -23,11 +23,11 @@ from dev.processes import free_port
 
 from airflow_handoff._request.arguments import form_fields
 from airflow_handoff._results.corrections import correction_params
+from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL
 from airflow_handoff.hitl.fields.rendering import of_value
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from tests.system.keys import LINK_KEY
 from tests.system.pages import EVIL
 from tests.unit.server import conftest

@@ -17,8 +17,8 @@ from urllib.parse import urlencode
 import httpx
 from dev.stack import ROOT, Stack
 
+from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from tests.system.browser import TAB, Browser
 from tests.system.keys import LINK_KEY
 

@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 import pytest
 from dev.stack import ROOT
 
-from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address
-from airflow_handoff.hitl.token import LinkKeys
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.callback import Address
+from airflow_handoff.hitl.delivery.token import LinkKeys
 
 DAG = "callbacks_flows"
 SCRIPT = next(

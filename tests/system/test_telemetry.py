@@ -11,10 +11,10 @@ import httpx
 import pytest
 from dev.rest import StackError
 
-from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.callback import Address
+from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.state import EventName
-from airflow_handoff.hitl.token import LinkKeys
 from tests.collector import Collector, Span
 from tests.system.keys import LINK_KEY
 

@@ -494,7 +494,7 @@ def test_guards_are_checked_with_a_small_dag(monkeypatch, change):
     assert found() == []
     dump = serialization.dump_dag
     if change == "import":
-        monkeypatch.setitem(sys.modules, "airflow_handoff.server.services.starts", None)
+        monkeypatch.setitem(sys.modules, "airflow_handoff.server.services.tasks.starts", None)
     elif change == "version":
         monkeypatch.setattr(serialization, "dump_dag", lambda dag: {**dump(dag), "__version": 4})
     else:

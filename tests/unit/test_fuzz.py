@@ -38,9 +38,9 @@ from airflow_handoff.client.profile import read_profiles
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.times import RangeBound
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim, LinkKeys
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import InvalidLink, LinkClaim, LinkKeys
 from airflow_handoff.testing.answers import AnswersUnreadable, read_answers
 from airflow_handoff.wire.frames import encode_frame
 from airflow_handoff.wire.limits import Limits

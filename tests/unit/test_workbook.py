@@ -17,7 +17,7 @@ from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff import workbook
 from airflow_handoff.hitl.export import COLUMNS, AuditSum
-from airflow_handoff.hitl.sums import AmountColumn, Group, sum_column
+from airflow_handoff.hitl.tables.sums import AmountColumn, Group, sum_column
 from airflow_handoff.workbook import sheets
 
 TEXTS = [

@@ -12,9 +12,9 @@ from typing import Any, TypedDict
 
 from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff.compat import comms
+from airflow_handoff.hitl.delivery.revocations import key_of
+from airflow_handoff.hitl.delivery.token import encoded
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.revocations import key_of
-from airflow_handoff.hitl.token import encoded
 
 
 class AttemptsInfo(TypedDict):

@@ -19,11 +19,11 @@ from airflow_handoff._request.assignees import checked, people, references
 from airflow_handoff.compat.params import has_default, own_params
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl.delivery.links import value_of
 from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.schema import json_types
-from airflow_handoff.hitl.links import value_of
-from airflow_handoff.hitl.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import (
     MAX_COMMENT_CHARS,
     FormField,

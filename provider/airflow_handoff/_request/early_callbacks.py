@@ -14,7 +14,7 @@ from airflow.sdk.timezone import utcnow
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._schema.keys import created_at
 from airflow_handoff._store import variables
-from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.delivery import callback
 
 log = logging.getLogger(__name__)
 

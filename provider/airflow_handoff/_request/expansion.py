@@ -9,9 +9,9 @@ from typing import Any
 from airflow.sdk import XComArg
 
 from airflow_handoff.compat.structure import MappedOperator, expand_inputs
-from airflow_handoff.hitl import indexes
-from airflow_handoff.hitl.indexes import Axis
-from airflow_handoff.hitl.routing import NEED_ONE_SUCCESS
+from airflow_handoff.hitl.guards import indexes
+from airflow_handoff.hitl.guards.indexes import Axis
+from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
 
 
 def mapping_of(task: Any) -> indexes.Mapping:

@@ -9,7 +9,7 @@ from airflow_handoff._request import outcomes, skipping, telemetry
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl import text
+from airflow_handoff.hitl.presentation import text
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState
 

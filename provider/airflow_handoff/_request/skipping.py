@@ -22,8 +22,9 @@ from airflow_handoff.compat import comms
 from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_SAFE_SKIP
-from airflow_handoff.hitl import indexes, text
-from airflow_handoff.hitl.routing import Routing, votes_needed
+from airflow_handoff.hitl.guards import indexes
+from airflow_handoff.hitl.guards.routing import Routing, votes_needed
+from airflow_handoff.hitl.presentation import text
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context

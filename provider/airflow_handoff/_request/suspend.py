@@ -13,8 +13,9 @@ from airflow_handoff.compat.suspension import (
     suspend_task,
     timer_delay,
 )
-from airflow_handoff.hitl import result, text, transitions
+from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.presentation import result, text
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.hitl.state import (
     RequestState,

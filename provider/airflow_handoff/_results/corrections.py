@@ -17,8 +17,8 @@ from airflow_handoff._results.shapes import Shape, members_of
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import FieldType
 from airflow_handoff.hitl.fields.base import to_json
+from airflow_handoff.hitl.presentation.text import titled
 from airflow_handoff.hitl.question import field_name
-from airflow_handoff.hitl.text import titled
 
 _NANOSECONDS = re.compile(r"(\d{4}-\d\d-\d\d.)?\d\d:\d\d:\d\d\.\d{6,20}[1-9]")
 

@@ -15,9 +15,9 @@ from airflow_handoff._results.values import is_frame, to_builtin_class, to_json
 from airflow_handoff.hitl.fields.registry import column_type
 from airflow_handoff.hitl.fields.rendering import fits_control
 from airflow_handoff.hitl.fields.temporal import ZONED
-from airflow_handoff.hitl.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.result import ENGLISH, rendered
 from airflow_handoff.hitl.question import field_name
-from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import AttachedFields, ShownResult, ShownTable
 
 #: The name of the single field that edits a result as a whole.

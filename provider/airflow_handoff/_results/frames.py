@@ -19,7 +19,7 @@ from airflow_handoff._results.rows import Schemas, Selected
 from airflow_handoff._results.values import is_frame, to_json
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import type_of
-from airflow_handoff.hitl.review import Row
+from airflow_handoff.hitl.tables.review import Row
 
 #: A column with more categories gets an ordinary input, and only the task checks a correction.
 _MAX_CHOICES = 200

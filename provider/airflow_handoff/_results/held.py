@@ -20,12 +20,13 @@ from airflow_handoff._results.values import is_frame, to_json
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import authors, digest
+from airflow_handoff.hitl import digest
 from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer
-from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.tables import authors
+from airflow_handoff.hitl.tables.review import Review
 
 if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner

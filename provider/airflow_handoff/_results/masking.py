@@ -7,7 +7,7 @@ from typing import Any
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.review import Row
+from airflow_handoff.hitl.tables.review import Row
 
 MASK = "***"
 #: Follows a masked value that differs from the one in ``before``, which would otherwise look the same.

@@ -12,7 +12,7 @@ from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.question import FormField, field_name
-from airflow_handoff.hitl.review import Patch, Review, Row
+from airflow_handoff.hitl.tables.review import Patch, Review, Row
 from airflow_handoff.hitl.verdict import MAX_REASONS
 
 

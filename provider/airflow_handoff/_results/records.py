@@ -17,7 +17,7 @@ from airflow_handoff._results.shapes import Shape
 from airflow_handoff._results.values import is_frame, to_builtin_class, to_json
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.registry import column_type
-from airflow_handoff.hitl.review import Row
+from airflow_handoff.hitl.tables.review import Row
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from airflow_handoff.hitl.review import Row
+from airflow_handoff.hitl.tables.review import Row
 
 Schemas = dict[str, dict[str, Any]]
 

@@ -6,10 +6,10 @@ import json
 from typing import Any
 
 from airflow_handoff.hitl.fields import rendering
-from airflow_handoff.hitl.result import ENGLISH
-from airflow_handoff.hitl.review import Patch, Review
+from airflow_handoff.hitl.presentation.result import ENGLISH
+from airflow_handoff.hitl.presentation.text import cut
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.text import cut
+from airflow_handoff.hitl.tables.review import Patch, Review
 
 PROPOSED = "proposed.json"
 BEFORE = "before.json"

@@ -21,10 +21,19 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import type_of
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES, MB, File
+from airflow_handoff.hitl.presentation.text import titled
 from airflow_handoff.hitl.question import json_problems
-from airflow_handoff.hitl.review import CHANGES, EXCLUDED, KEY_SEPARATOR, Patch, Review, Row, key_text, keyed
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.text import titled
+from airflow_handoff.hitl.tables.review import (
+    CHANGES,
+    EXCLUDED,
+    KEY_SEPARATOR,
+    Patch,
+    Review,
+    Row,
+    key_text,
+    keyed,
+)
 
 MAX_ROWS = 20_000
 MAX_COLUMNS = 100

@@ -12,8 +12,8 @@ from airflow_handoff._results.rows import Selected
 from airflow_handoff._results.table import Table
 from airflow_handoff.hitl.fields.base import to_json
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.review import Patch, Review, Row, keyed
 from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables.review import Patch, Review, Row, keyed
 
 
 @dataclass(frozen=True, eq=False)

@@ -50,7 +50,7 @@ EARLY_CALLBACKS = Format("queue of early callbacks", 1)
 ONCE_RESULT = Format("result of once()", 1)
 OUTCOME = Format("outcome XCom", 1)
 #: Version 2 replaces ``withholds`` with ``absent``, and is written only if that lists a task.
-#: ``hitl/evidence.py`` derives it for records that lack it.
+#: ``hitl/guards/evidence.py`` derives it for records that lack it.
 ROUTING = Format("routing XCom", 2)
 ITEMS = Format("items XCom", 1)
 #: Version 2 has the number of its ``parts``, of which the others are further XComs. It is written only for a

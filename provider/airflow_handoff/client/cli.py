@@ -25,7 +25,7 @@ from airflow_handoff.client.profile import resolve
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
 from airflow_handoff.client.watch import NewRequests
-from airflow_handoff.hitl import typed
+from airflow_handoff.hitl.fields import command_line
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -347,7 +347,7 @@ def _typed(texts: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
     for name, text in texts.items():
         field = form.get(name) or {}
         try:
-            values[name] = typed.read(text, field.get("schema"), field.get("value"))
+            values[name] = command_line.read(text, field.get("schema"), field.get("value"))
         except ValueError as error:
             raise InvalidUse(f"The value of --set {name} {error}.") from None
     return values
@@ -379,7 +379,7 @@ def _row_changes(pairs: Iterable[tuple[str, str]]) -> dict[str, dict[str, Any]]:
     changes: dict[str, dict[str, Any]] = {}
     for key, text in pairs:
         try:
-            cells = typed.read(text, {"type": "object"})
+            cells = command_line.read(text, {"type": "object"})
         except ValueError:
             cells = None
         if not isinstance(cells, dict) or not cells:

@@ -16,7 +16,7 @@ from airflow_handoff.client.calls import Call, Operation, Pause, Reply
 from airflow_handoff.client.errors import InvalidUse, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl.retry_after import retry_after
+from airflow_handoff.hitl.delivery.retry_after import retry_after
 
 T = TypeVar("T")
 

@@ -20,7 +20,7 @@ from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse, RequestNotFound
 from airflow_handoff.client.profile import Connection, resolve
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.presentation.markdown import as_text
 
 MAX_LIMIT = 200
 INSTALL = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."

@@ -39,7 +39,7 @@ def post(
     if idempotency_key:
         headers["Idempotency-Key"] = idempotency_key
     if secret:
-        from airflow_handoff.hitl.callback import sign
+        from airflow_handoff.hitl.delivery.callback import sign
 
         headers["Handoff-Signature"] = sign(secret, raw, int(time.time()), idempotency_key or "")
     run = quote(run_id, safe="")

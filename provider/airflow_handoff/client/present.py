@@ -13,8 +13,10 @@ from rich.table import Table
 
 from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS, channels, typed
-from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS
+from airflow_handoff.hitl.fields import command_line
+from airflow_handoff.hitl.presentation import channels
+from airflow_handoff.hitl.presentation.markdown import as_text
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
@@ -120,7 +122,7 @@ def _answer(request: Request) -> list[tuple[str, Any]]:
         ("answered", " | ".join(request.chosen_options or ())),
         ("by", who.get("name") or who.get("id") or "default (timed out)"),
         ("at", times.local(request.responded_at)),
-        *(("input", f"{name} = {typed.shown(value)}") for name, value in inputs.items()),
+        *(("input", f"{name} = {command_line.shown(value)}") for name, value in inputs.items()),
     ]
 
 
@@ -131,8 +133,10 @@ def _print_fields(request: Request) -> None:
             continue
         value = field.get("value")
         described = field.get("description") or ""
-        now = "" if value in (None, "") else f"  default {typed.shown(value)}"
-        summary = f"  --set {name}=<{typed.describe_input(field.get('schema'), value)}>{now}  {described}"
+        now = "" if value in (None, "") else f"  default {command_line.shown(value)}"
+        summary = (
+            f"  --set {name}=<{command_line.describe_input(field.get('schema'), value)}>{now}  {described}"
+        )
         click.echo(_on_one_line(summary).rstrip())
     if table:
         _print_table_options(request, table["editable"])

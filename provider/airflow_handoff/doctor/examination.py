@@ -17,7 +17,8 @@ from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.probe import probe
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import delegation, revocations
+from airflow_handoff.hitl import delegation
+from airflow_handoff.hitl.delivery import revocations
 
 _SHORTEST_KEY = 16
 #: The maximum number of bundles to start per runtime.

@@ -22,9 +22,9 @@ from airflow_handoff._airflow.supervisor.probe import incompatibilities
 from airflow_handoff.compat.settings import switch
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import START_CHECK_REMEDY, Finding
-from airflow_handoff.hitl import graph
-from airflow_handoff.hitl.evidence import Decision, Evidence
-from airflow_handoff.hitl.start_check import StartCheck
+from airflow_handoff.hitl.guards import graph
+from airflow_handoff.hitl.guards.evidence import Decision, Evidence
+from airflow_handoff.hitl.guards.start_check import StartCheck
 
 _UPGRADE = "upgrade Handoff, or use a supported Airflow version"
 #: What is possible while each setting is off.

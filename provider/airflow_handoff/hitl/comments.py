@@ -6,8 +6,8 @@ from collections.abc import Collection
 from typing import Literal
 
 from airflow_handoff.hitl.fields import field_type
+from airflow_handoff.hitl.presentation.result import editing_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question
-from airflow_handoff.hitl.result import editing_fields
 from airflow_handoff.hitl.state import RequestState
 
 CommentBox = Literal["declared", "secondary", "shown"]

@@ -12,12 +12,12 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field
 
 from airflow_handoff.hitl.approvers import at_level, level_at, listed
-from airflow_handoff.hitl.correction import in_patch
 from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
+from airflow_handoff.hitl.presentation.result import editing_fields, is_withheld
 from airflow_handoff.hitl.question import APPROVE, PATCH_FIELDS, Respondent, Vote
-from airflow_handoff.hitl.result import editing_fields, is_withheld
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.tables.correction import in_patch
 
 #: The maximum number of corrected fields listed individually.
 _MAX_CHANGES = 5

@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat.providers import configure_apprise, require_provider
-from airflow_handoff.hitl.text import cut
+from airflow_handoff.hitl.presentation.text import cut
 from airflow_handoff.notifications.base import NotifierArguments, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
 

@@ -11,9 +11,9 @@ from airflow.sdk import BaseNotifier
 
 from airflow_handoff.compat.errors import AirflowNotFoundException
 from airflow_handoff.exceptions import HandoffError, describe_import_error
+from airflow_handoff.hitl.presentation.text import cut
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
-from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.builder import Notification, build_notifications, readers, request_of
 from airflow_handoff.notifications.content import INCOMPLETE
 

@@ -14,12 +14,13 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import deadlines, links, markdown, result, text
 from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
+from airflow_handoff.hitl.delivery import links
+from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, rendering
+from airflow_handoff.hitl.presentation import deadlines, markdown, result, text
 from airflow_handoff.hitl.question import APPROVE, REJECT, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from airflow_handoff.notifications import content, undone
 
 if TYPE_CHECKING:
@@ -269,7 +270,7 @@ def build_notifications(
     :param signed: Whether to sign links if the operator allows it.
     :param base_url: Airflow's public URL. Defaults to ``[api] base_url``.
     :raises NothingAsked: If the task has no request.
-    :raises airflow_handoff.hitl.token.NoKey: If a link must be signed and no key is configured.
+    :raises airflow_handoff.hitl.delivery.token.NoKey: If a link must be signed and no key is configured.
     """
     state = request_of(context)
     at = now or datetime.now(timezone.utc)

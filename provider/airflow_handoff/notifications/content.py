@@ -7,12 +7,13 @@ from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl import authors, result
 from airflow_handoff.hitl.approvers import at_level, listed
 from airflow_handoff.hitl.fields import display, field_type
+from airflow_handoff.hitl.presentation import result
+from airflow_handoff.hitl.presentation.text import cut, escaped
 from airflow_handoff.hitl.question import APPROVED, PATCH_FIELDS, Respondent, without_comment
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.text import cut, escaped
+from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.votes import current_votes, progress
 
 if TYPE_CHECKING:

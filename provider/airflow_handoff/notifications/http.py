@@ -11,7 +11,7 @@ from urllib.parse import quote, urlsplit
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.hitl.retry_after import retry_after
+from airflow_handoff.hitl.delivery.retry_after import retry_after
 from airflow_handoff.notifications.base import NotSent
 
 #: The timeout in seconds and the number of attempts for one message. Retries use exponential backoff.

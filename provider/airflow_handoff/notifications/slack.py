@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.providers import require_provider
-from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.delivery import slack
+from airflow_handoff.hitl.delivery.slack import MAX_LABEL, MAX_TEXT, plain, section
+from airflow_handoff.hitl.presentation.result import is_withheld
+from airflow_handoff.hitl.presentation.text import cut
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.hitl.result import is_withheld
-from airflow_handoff.hitl.slack import MAX_LABEL, MAX_TEXT, plain, section
 from airflow_handoff.hitl.state import THREADS, RequestState
-from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import (
     SLACK_MEMBERS,
     TEXT,

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import mail, plugin_calls
-from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.presentation.markdown import as_text
+from airflow_handoff.hitl.presentation.text import cut
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.text import cut
 from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import MAX_BODY, Notification
 from airflow_handoff.notifications.content import INCOMPLETE

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseHook
 
-from airflow_handoff.hitl.text import cut
+from airflow_handoff.hitl.presentation.text import cut
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import Notification

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from airflow_handoff.hitl import correction
+from airflow_handoff.hitl.presentation.text import cut, visible
 from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.text import cut, visible
+from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.votes import current_votes
 
 _MAX_NAMED = 5

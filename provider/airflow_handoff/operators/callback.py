@@ -28,13 +28,13 @@ from airflow_handoff.compat import (
 )
 from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipException
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
-from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address, OnFatal, Post
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.callback import Address, OnFatal, Post
+from airflow_handoff.hitl.delivery.links import callback_path
+from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, rendering
-from airflow_handoff.hitl.links import callback_path
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question
 from airflow_handoff.hitl.state import CallbackSettings, Kind, RequestState
-from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.operators.hitl import HITLOperator, HumanRejected
 from airflow_handoff.operators.pagelink import configured_base_url
 

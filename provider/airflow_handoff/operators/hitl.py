@@ -40,7 +40,8 @@ from airflow_handoff.compat.structure import ParamsDict, checked_partial
 from airflow_handoff.compat.suspension import unusable_answer
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
-from airflow_handoff.hitl.links import required_actions_url
+from airflow_handoff.hitl.delivery.links import required_actions_url
+from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import (
     CONTINUE,
     FIELDS,
@@ -51,7 +52,6 @@ from airflow_handoff.hitl.policy import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, Question
-from airflow_handoff.hitl.routing import Routing
 from airflow_handoff.hitl.values import value_reasons
 from airflow_handoff.operators import overrides
 from airflow_handoff.operators.mapping import UNKNOWN, known_instances

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk import BaseOperatorLink
 
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl.links import answer_page_url
+from airflow_handoff.hitl.delivery.links import answer_page_url
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator

@@ -25,11 +25,11 @@ from airflow_handoff.compat.structure import MappedOperator, checking_mapped
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import digest
-from airflow_handoff.hitl.markdown import MAX_CHARS
 from airflow_handoff.hitl.policy import CONTINUE
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.result import ENGLISH, editing_fields, rendered
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
-from airflow_handoff.hitl.result import ENGLISH, editing_fields, rendered
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.operators.hitl import (

@@ -62,7 +62,7 @@ def callback_url(ti: Any, key: str, map_index: int = -1) -> str:
     """
     from airflow_handoff._airflow import apiserver
     from airflow_handoff.exceptions import EnvironmentUnfit
-    from airflow_handoff.hitl import callback, links
+    from airflow_handoff.hitl.delivery import callback, links
 
     base = apiserver.base_url()
     if not base:
@@ -73,8 +73,8 @@ def callback_url(ti: Any, key: str, map_index: int = -1) -> str:
 def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
     """Return the secret that signs a callback; logs and rendered templates mask it."""
     from airflow_handoff.compat import secrets
-    from airflow_handoff.hitl import callback
-    from airflow_handoff.hitl.token import LinkKeys
+    from airflow_handoff.hitl.delivery import callback
+    from airflow_handoff.hitl.delivery.token import LinkKeys
 
     address = callback.Address(ti.dag_id, ti.run_id, key, map_index)
     secret = callback.secret_of(LinkKeys.parse(secrets.link_keys()), address)

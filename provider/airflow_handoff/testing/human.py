@@ -16,10 +16,10 @@ from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
 from airflow_handoff.hitl.approvers import open_to, turns
 from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.presentation.result import in_full
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
-from airflow_handoff.hitl.result import in_full
-from airflow_handoff.hitl.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.verdict import Refused, decide
 from airflow_handoff.testing.native import defines_dags, native_dags
 from airflow_handoff.testing.programs import host_stubs

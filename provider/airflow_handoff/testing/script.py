@@ -8,8 +8,9 @@ from datetime import timedelta
 from typing import Any
 
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl import callback, typed
-from airflow_handoff.hitl.markdown import as_text
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.fields import command_line
+from airflow_handoff.hitl.presentation.markdown import as_text
 
 #: The default respondent for a request without assignees.
 DEFAULT_USER = "somebody"
@@ -134,7 +135,9 @@ class AskedRequest:
         lines = [f"{where} asks: {self.subject}", *as_text(self.content or self.body, None).splitlines()]
         lines.append(f"options: {' | '.join(self.options)}")
         for name, field_ in self.form.items():
-            lines.append(f"field {name}: {typed.describe_input(field_.get('schema'), field_.get('default'))}")
+            lines.append(
+                f"field {name}: {command_line.describe_input(field_.get('schema'), field_.get('default'))}"
+            )
         if self.assigned_users:
             lines.append(f"assignees: {', '.join(self.assigned_users)}")
         return "\n  ".join(lines)

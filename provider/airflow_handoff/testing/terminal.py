@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from airflow_handoff._airflow import dagtest
-from airflow_handoff.hitl import typed
+from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.testing.human import Responder, response_of
 from airflow_handoff.testing.script import AskedRequest, Script, ScriptedAnswer, UnansweredRequest
 
@@ -68,8 +68,8 @@ def _choose(request: AskedRequest) -> str:
 def _fill_in(request: AskedRequest) -> dict[str, Any]:
     values = {}
     for name, field in request.form.items():
-        shown = typed.shown(field["default"]) if "default" in field else None
+        shown = command_line.shown(field["default"]) if "default" in field else None
         text = click.prompt(name, default=shown, err=True)
         default = field.get("default")
-        values[name] = default if text == shown else typed.read(text, field.get("schema"), default)
+        values[name] = default if text == shown else command_line.read(text, field.get("schema"), default)
     return values

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timezone
 from typing import IO, Any
 
-from airflow_handoff.hitl import channels
 from airflow_handoff.hitl.export import CHANGE_COLUMNS, COLUMNS, RELEASE_COLUMNS, ROW_COLUMNS, Column
+from airflow_handoff.hitl.presentation import channels
 from airflow_handoff.workbook import sheets
 from airflow_handoff.workbook.cells import Cell, in_utc, to_cell, to_python
 

@@ -36,7 +36,7 @@ def running_site(airflow):
 @pytest.fixture
 def site(running_site, browser, monkeypatch):
     """The site, with pages of five rows, which load quickly."""
-    monkeypatch.setattr("airflow_handoff.server.pages.grid.PAGE_ROWS", 5)
+    monkeypatch.setattr("airflow_handoff.server.pages.table.grid.PAGE_ROWS", 5)
     yield running_site
     browser.open(running_site.url + ELSEWHERE)
     browser.until("other page", lambda: browser.url.endswith(ELSEWHERE))

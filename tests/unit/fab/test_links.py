@@ -17,11 +17,11 @@ from starlette.responses import JSONResponse
 from starlette.routing import Route
 from tests.unit.fab import accounts
 from tests.unit.server.conftest import Api
-from tests.unit.server.test_pages import form_of, send
+from tests.unit.server.pages.request.test_pages import form_of, send
 
 from airflow_handoff._airflow.assignees import abandoned
+from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 
 KEY = "unit-test-key-unit-test-key"
 CAROL, BOB = Respondent(id="carol", name="Carol"), Respondent(id="3", name="Bob")
@@ -164,7 +164,7 @@ async def test_revoke_links(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_departed_users_are_not_emailed(api: Api, dag_id: str) -> None:
     """The task looks up inactive users and the requester through reserved XCom keys."""
-    from airflow_handoff.hitl.revocations import key_of
+    from airflow_handoff.hitl.delivery.revocations import key_of
     from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
     async def airflow(_: Request) -> JSONResponse:

@@ -7,7 +7,7 @@ import warnings
 from airflow.sdk import DAG, task, task_group
 
 from airflow_handoff._airflow.supervisor.serialization import dump_dag
-from airflow_handoff.hitl import graph
+from airflow_handoff.hitl.guards import graph
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 ONE = "none_failed_min_one_success"

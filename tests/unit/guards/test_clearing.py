@@ -7,7 +7,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 from tests.unit.guards.dags import ask, graph_of, group, step
 
-from airflow_handoff.hitl.clearing import Instance, also_needed
+from airflow_handoff.hitl.guards.clearing import Instance, also_needed
 from airflow_handoff.operators.hitl import HITLEntryOperator
 
 

@@ -6,11 +6,11 @@ import pytest
 from tests.unit.guards.dags import ONE, ask, ask_each, each, graph_of, review_each, step
 
 from airflow_handoff._schema.entries import Outcome
-from airflow_handoff.hitl import text
-from airflow_handoff.hitl.earlier_formats import earlier_items
-from airflow_handoff.hitl.evidence import NOT_ASKED, UNRECORDED, decision_of
-from airflow_handoff.hitl.routing import Routing
-from airflow_handoff.hitl.task_records import Records
+from airflow_handoff.hitl.guards.earlier_formats import earlier_items
+from airflow_handoff.hitl.guards.evidence import NOT_ASKED, UNRECORDED, decision_of
+from airflow_handoff.hitl.guards.routing import Routing
+from airflow_handoff.hitl.guards.task_records import Records
+from airflow_handoff.hitl.presentation import text
 from airflow_handoff.operators.hitl import HITLOperator
 
 REJECTED, FAILED = {"outcome": "rejected"}, {"outcome": "rejected", "code": "HumanRejected"}

@@ -8,7 +8,7 @@ from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, revi
 
 from airflow_handoff._request.expansion import matcher_of
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff.hitl.routing import Items, Routing
+from airflow_handoff.hitl.guards.routing import Items, Routing
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 REGIONS, APPS = ["eu", "us"], ["web", "db"]

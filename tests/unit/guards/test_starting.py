@@ -7,10 +7,10 @@ from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, revi
 
 from airflow_handoff._airflow.supervisor.serialization import dump_dag
 from airflow_handoff._request.expansion import matcher_of
-from airflow_handoff.hitl import graph
-from airflow_handoff.hitl.evidence import MARKED, NOT_ASKED, UNRECORDED, Decision, Evidence
-from airflow_handoff.hitl.routing import Items, Routing
-from airflow_handoff.hitl.start_check import StartCheck
+from airflow_handoff.hitl.guards import graph
+from airflow_handoff.hitl.guards.evidence import MARKED, NOT_ASKED, UNRECORDED, Decision, Evidence
+from airflow_handoff.hitl.guards.routing import Items, Routing
+from airflow_handoff.hitl.guards.start_check import StartCheck
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator
 
 #: Each letter is one instance. ``n`` is a rejection, and ``c`` one that excludes nothing.

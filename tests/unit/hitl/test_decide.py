@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from airflow_handoff.hitl.approvers import open_to
-from airflow_handoff.hitl.authors import described as corrections
 from airflow_handoff.hitl.policy import Excluded, GroupRule, Level, Rules, rule_problems
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState
+from airflow_handoff.hitl.tables.authors import described as corrections
 from airflow_handoff.hitl.verdict import (
     Approved,
     Corrected,

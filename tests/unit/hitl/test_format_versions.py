@@ -9,7 +9,8 @@ import pytest
 
 from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store.audit_log import LogEntry, require_supported
-from airflow_handoff.hitl import callback, delegation, revocations, token
+from airflow_handoff.hitl import delegation
+from airflow_handoff.hitl.delivery import callback, revocations, token
 from airflow_handoff.hitl.state import RequestState
 
 KEY, NOW = "a-key-for-tests-only", datetime.now(timezone.utc)

@@ -23,12 +23,12 @@ from dev.receivers import mail_server, web_server
 from dev.slack_workspace import workspace
 from tests.rules.play import aged, suspended_with
 
+from airflow_handoff.hitl.delivery.revocations import users_of
+from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent
-from airflow_handoff.hitl.revocations import users_of
 from airflow_handoff.hitl.signature import is_genuine
 from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState, ShownResult
-from airflow_handoff.hitl.token import LinkClaim, LinkKeys
 from airflow_handoff.notifications import builder as builder_module
 from airflow_handoff.notifications.base import NotSent, RequestNotifier, cut
 from airflow_handoff.notifications.builder import NothingAsked, Notification, build_notifications
@@ -110,7 +110,7 @@ def test_notification_links_to_its_loop_iteration() -> None:
 
 def test_signed_links_are_opt_in() -> None:
     """A notifier can disable them. A missing key is reported with its setting."""
-    from airflow_handoff.hitl.token import NoKey
+    from airflow_handoff.hitl.delivery.token import NoKey
 
     (notification,) = build_notifications(context(BOB, signed_links=False), {"bob": "B"})
     assert (notification.signed, notification.link, notification.option_links) == (

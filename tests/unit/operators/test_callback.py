@@ -12,9 +12,9 @@ from airflow.sdk import DAG
 from dev.harness import RUN_ID, SUSPENDED, Driver, event
 
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import callback
-from airflow_handoff.hitl.callback import Address
-from airflow_handoff.hitl.token import LinkKeys
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.callback import Address
+from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.operators.callback import CallbackFailed, ExternalCallbackOperator
 from airflow_handoff.operators.hitl import HumanTimeout
 

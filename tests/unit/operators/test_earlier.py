@@ -10,7 +10,7 @@ import pytest
 from airflow.sdk import DAG
 from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, event
 
-from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.conversation import AskingFunctionOperator, ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator, HumanTimeout

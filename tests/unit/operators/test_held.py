@@ -12,7 +12,7 @@ from airflow.sdk import DAG
 from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome, event
 from pydantic import BaseModel
 
-from airflow_handoff.hitl import callback
+from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.taskflow import RESULT_KEY, ApprovalFunctionOperator, decorator
 

@@ -21,16 +21,16 @@ from airflow_handoff._results import display
 from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import delegation
-from airflow_handoff.hitl.callback import Address
+from airflow_handoff.hitl.delivery.callback import Address
+from airflow_handoff.hitl.delivery.token import LinkKeys
+from airflow_handoff.hitl.presentation.result import ENGLISH, rendered
 from airflow_handoff.hitl.question import Answer, Vote
-from airflow_handoff.hitl.result import ENGLISH, rendered
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
-from airflow_handoff.hitl.token import LinkKeys
 from airflow_handoff.operators import callback
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
 from airflow_handoff.server.models import AuditEntry
-from airflow_handoff.server.services import audit
-from airflow_handoff.server.services.recovery import _from_entry
+from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.tasks.recovery import _from_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
 
 FIXTURES = Path(__file__).parents[2] / "upgrade_fixtures"
@@ -181,7 +181,7 @@ def test_audit_lines(rows: Rows) -> None:
         }
         line = LogEntry(when=_time(row["dttm"]), who=row["owner"], **named)
         stored = json.loads(row["extra"])
-        for read in (_from_entry(line, line.details), dumped(AuditEntry(**audit.fields_of(line)))):
+        for read in (_from_entry(line, line.details), dumped(AuditEntry(**reading.fields_of(line)))):
             assert read is not None
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()

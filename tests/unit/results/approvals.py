@@ -9,8 +9,8 @@ from airflow.sdk import DAG
 from dev.harness import SUSPENDED, event
 
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import RequestState, ShownResult
+from airflow_handoff.hitl.tables.review import Review
 from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, decorator
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.unit.results.approvals import Approval
 
-from airflow_handoff.server.services import masking
+from airflow_handoff.server.services.audit import masking
 
 
 @pytest.mark.parametrize(

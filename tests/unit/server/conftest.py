@@ -98,7 +98,7 @@ def running(env: Mapping[str, str], build: Callable[[], Api]) -> Iterator[tuple[
         for name, value in env.items():
             patch.setenv(name, value)
         connect()
-        from airflow_handoff.server.services.answer import AnswerService
+        from airflow_handoff.server.services.answers.answer import AnswerService
 
         AnswerService.configured.cache_clear()  # another test may have built our routes with other settings
         app = build()
@@ -121,7 +121,7 @@ def api(built: tuple[Api, Mapping[str, str]], monkeypatch: pytest.MonkeyPatch) -
     """Airflow's application, with its environment set and nothing left over from earlier tests."""
     from airflow_handoff.server.limits import Rate
     from airflow_handoff.server.pages import link
-    from airflow_handoff.server.services import inbox
+    from airflow_handoff.server.services.lists import inbox
 
     app, env = built
     for name, value in env.items():
@@ -145,7 +145,7 @@ def empty_database() -> None:
 def locks_in_turn(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """For each lock of a request's row that was asked for: whether it was in a turn of the answer service."""
     from airflow_handoff._store import answers
-    from airflow_handoff.server.services.answer import AnswerService
+    from airflow_handoff.server.services.answers.answer import AnswerService
 
     turn: Any = AnswerService.configured().turn
     lock, in_turn = answers._locked_task, list[bool]()

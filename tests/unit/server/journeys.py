@@ -27,7 +27,8 @@ from airflow_handoff._store import records
 from airflow_handoff.client import backup
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.notifications import content
-from airflow_handoff.server.services import recording, request_files
+from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services.audit import recording
 
 
 class Server:

@@ -10,7 +10,7 @@ import pytest
 from dev import rows
 
 from airflow_handoff.server.client import run_apart
-from airflow_handoff.server.services import answer
+from airflow_handoff.server.services.answers import answer
 
 pytestmark = pytest.mark.asyncio
 WHO = contextvars.ContextVar("who", default="nobody")

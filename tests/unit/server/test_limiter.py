@@ -14,10 +14,10 @@ import pytest
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.limits import WriteLimiter
-from airflow_handoff.server.services import answer
-from airflow_handoff.server.services.access import Access
+from airflow_handoff.server.services.answers import answer
+from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.services.users.access import Access
 
 
 @pytest.mark.parametrize("at_once", [1, 3])

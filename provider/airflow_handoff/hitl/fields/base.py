@@ -10,7 +10,7 @@ from datetime import timezone, tzinfo
 from typing import Any, ClassVar
 from uuid import UUID
 
-from airflow_handoff.hitl.text import titled
+from airflow_handoff.hitl.presentation.text import titled
 
 #: The keys and indexes that lead to a nested value.
 Path = tuple[str | int, ...]

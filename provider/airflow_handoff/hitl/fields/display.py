@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from airflow_handoff.hitl.correction import Change, Form, Redact, between, record_of
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.base import Formats
 from airflow_handoff.hitl.question import Vote
+from airflow_handoff.hitl.tables.correction import Change, Form, Redact, between, record_of
 
 __all__ = ["Change", "Form", "Redact", "as_markdown", "changes", "defaults", "original_values"]
 

@@ -18,7 +18,7 @@ from airflow_handoff.hitl.fields.base import EMPTY, Choice, FieldType, Formats
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.fields.schema import type_of
-from airflow_handoff.hitl.text import escaped, visible
+from airflow_handoff.hitl.presentation.text import escaped, visible
 
 #: Wider records and longer lists get their own sections.
 _MAX_COLUMNS = 12

@@ -22,9 +22,10 @@ from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.middleware import airflow_ui
-from airflow_handoff.server.services import masking, shown_question
-from airflow_handoff.server.services.answer import AnswerService
-from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.services.answers import shown_question
+from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.validation import Submission
+from airflow_handoff.server.services.audit import masking
 
 log = logging.getLogger(__name__)
 

@@ -16,19 +16,23 @@ from airflow_handoff import __version__
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
-from airflow_handoff.hitl.callback import Address, Post
 from airflow_handoff.hitl.delegation import Delegated
+from airflow_handoff.hitl.delivery.callback import Address, Post
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server import models
 from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name, User
 from airflow_handoff.server.errors import ApiError, handle_errors
 from airflow_handoff.server.limits import Limits
 from airflow_handoff.server.pages import app as pages
-from airflow_handoff.server.services import audit, callbacks, decisions, delegations, downloads, listing, runs
-from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services import downloads
+from airflow_handoff.server.services.answers import callbacks
+from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.validation import Submission
+from airflow_handoff.server.services.audit import decisions, reading
+from airflow_handoff.server.services.lists import listing, runs
+from airflow_handoff.server.services.lists.runs import RequestPath, Run
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.runs import RequestPath, Run
-from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.services.users import delegations
 from airflow_handoff.server.slack import endpoint as slack
 
 _PROBLEMS: dict[int | str, dict[str, Any]] = {
@@ -299,9 +303,9 @@ def hand_over(
 
 
 @router.get("/audit", responses=_READ)
-def read_audit(user: User, query: Annotated[audit.AuditQuery, Query()]) -> models.Audit:
+def read_audit(user: User, query: Annotated[reading.AuditQuery, Query()]) -> models.Audit:
     """List the answers and votes of all tries, oldest first."""
-    return (decisions.read if query.full else audit.read)(user, query)
+    return (decisions.read if query.full else reading.read)(user, query)
 
 
 @router.get("/audit/entries", responses=_READ)
@@ -314,7 +318,7 @@ def read_audit_entries(
     limit: Annotated[int, Query(ge=1, le=1000)] = 100,
 ) -> models.StoredEntries:
     """List all of Handoff's audit log entries as they are stored, for a backup."""
-    return audit.read_stored(user, dag_id, cursor, limit)
+    return reading.read_stored(user, dag_id, cursor, limit)
 
 
 @router.get("/delegations", responses=_SERVICE)

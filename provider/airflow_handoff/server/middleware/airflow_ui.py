@@ -25,12 +25,13 @@ from airflow_handoff._store import audit_log, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.links import prefilled, request_query
+from airflow_handoff.hitl.delivery.links import prefilled, request_query
+from airflow_handoff.hitl.presentation.text import escaped
 from airflow_handoff.hitl.question import PATCH_FIELDS
-from airflow_handoff.hitl.text import escaped
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.services import shown_question, signing
+from airflow_handoff.server.services import signing
+from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.request import OpenRequest, is_managed
 
 log = logging.getLogger(__name__)

@@ -206,7 +206,7 @@ def _start_gauges() -> None:
 
 def _watch_new_accounts() -> None:
     try:
-        from airflow_handoff.server.services.first_logins import watch_new_accounts
+        from airflow_handoff.server.services.users.first_logins import watch_new_accounts
 
         watch_new_accounts()
     except Exception:
@@ -249,7 +249,7 @@ async def _is_managed(task_key: TaskKey) -> bool:
 
     from airflow_handoff._store import dags, records
     from airflow_handoff.exceptions import HandoffError
-    from airflow_handoff.server.services.approval_keys import is_handoff_task
+    from airflow_handoff.server.services.lists.approval_keys import is_handoff_task
     from airflow_handoff.server.services.request import is_managed
 
     def check() -> bool:

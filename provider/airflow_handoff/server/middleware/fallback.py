@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff._store.sql import serialized_dags
-from airflow_handoff.hitl.graph import mentions_approvals
+from airflow_handoff.hitl.guards.graph import mentions_approvals
 from airflow_handoff.server.errors import ProblemResponse
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 

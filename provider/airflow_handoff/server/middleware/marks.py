@@ -24,11 +24,11 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, records, task_changes
-from airflow_handoff.hitl import clearing
-from airflow_handoff.hitl.graph import Graph, UnreadableDag
+from airflow_handoff.hitl.guards import clearing
+from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
 from airflow_handoff.server.exchanges import BufferedResponse, hold
 from airflow_handoff.server.known_dags import KNOWN_DAGS
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.lists import approval_keys
 
 _BULK_RUNS = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
 _RUN = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
@@ -183,7 +183,7 @@ class _Guard:
             return record and audit_log.entry(entries.MarkedSkipped(), record, who)
         if not approval_keys.is_handoff_task(ti):
             return None
-        from airflow_handoff.server.services import recording
+        from airflow_handoff.server.services.audit import recording
 
         return recording.mark_entry(str(ti.id), self.user)
 

@@ -16,9 +16,9 @@ from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
 from airflow_handoff.hitl.question import RESUMES, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.services import audit, recording
+from airflow_handoff.server.services.audit import reading, recording
 from airflow_handoff.server.services.request import is_managed
-from airflow_handoff.server.services.respondents import unknown_users, unknown_warning
+from airflow_handoff.server.services.users.respondents import unknown_users, unknown_warning
 
 log = logging.getLogger(__name__)
 
@@ -59,7 +59,7 @@ def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None
     if not unknown:
         return
     detail = " ".join(map(unknown_warning, unknown))
-    noted = audit.read_kind(record.coordinates, entries.UnknownAssignee, limit=1000)
+    noted = reading.read_kind(record.coordinates, entries.UnknownAssignee, limit=1000)
     if any((one.details.ti_id, one.details.detail) == (record.ti_id, detail) for one in noted):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)

@@ -8,7 +8,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import dags, records, requesters
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.lists import approval_keys
 
 
 async def record_requester(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:

@@ -28,7 +28,7 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     if context.get("next_method"):
         return reply
     try:
-        from airflow_handoff.server.services import starts  # This can fail with a later Airflow.
+        from airflow_handoff.server.services.tasks import starts  # This can fail with a later Airflow.
 
         denied = starts.enforce(path.split("/")[-2])
     except Exception as error:

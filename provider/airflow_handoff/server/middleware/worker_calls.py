@@ -21,20 +21,16 @@ from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff._store import audit_log, dags, notes, records, tickets
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
+from airflow_handoff.hitl.delivery.revocations import users_of
+from airflow_handoff.hitl.delivery.token import decoded
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.revocations import users_of
-from airflow_handoff.hitl.token import decoded
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
-from airflow_handoff.server.pages import stages
-from airflow_handoff.server.services import (
-    identity,
-    recording,
-    recovery,
-    request_files,
-    respondents,
-    superseding,
-)
+from airflow_handoff.server.pages.request import stages
+from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_managed
+from airflow_handoff.server.services.tasks import recovery, superseding
+from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
 

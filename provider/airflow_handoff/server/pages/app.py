@@ -24,28 +24,18 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, InLoop, User
 from airflow_handoff.server.errors import ApiError, handle_database_errors
-from airflow_handoff.server.pages import (
-    downloads,
-    entered,
-    export,
-    failures,
-    forms,
-    history,
-    link,
-    lists,
-    out_of_office,
-    receipt,
-    saved,
-    users,
-    view,
-)
+from airflow_handoff.server.pages import failures, forms, link, out_of_office, users
+from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
+from airflow_handoff.server.pages.inbox import export, history, lists
 from airflow_handoff.server.pages.localization import formats_of
+from airflow_handoff.server.pages.request import downloads, receipt, view
 from airflow_handoff.server.scope import RETURN_COOKIE
-from airflow_handoff.server.services import delegations, withdrawal
-from airflow_handoff.server.services.answer import AnswerService
+from airflow_handoff.server.services.answers import withdrawal
+from airflow_handoff.server.services.answers.answer import AnswerService
+from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.validation import Submission
+from airflow_handoff.server.services.users import delegations
 
 log = logging.getLogger(__name__)
 
@@ -163,7 +153,7 @@ async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airf
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
             raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
-        given = await run_in_threadpool(entered.submission, user, sent, asked, "page")
+        given = await run_in_threadpool(form_input.submission, user, sent, asked, "page")
         await AnswerService.configured().answer(task_key, given, airflow)
     except ApiError as error:
         return await run_in_threadpool(_redisplay, request, await _found(task_key, user), user, sent, error)
@@ -174,7 +164,7 @@ def _redirect_after_answer(request: Request, asked: OpenRequest, answer: Submiss
     """Go to the next request of a list. A table stays open instead, because its page has the receipt."""
     page = page_of(request, asked.record)
     position = lists.navigation(request).get("list")
-    forget = saved.storage_key(asked.record, answer.user)
+    forget = browser_storage.storage_key(asked.record, answer.user)
     if asked.state and asked.state.table:
         notice = forms.notice(answer.user, "Answer saved.", forget=forget)
         return RedirectResponse("&".join(filter(None, (page, position, notice))), 303)

@@ -14,10 +14,10 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.delivery.links import request_query
 from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
-from airflow_handoff.hitl.links import request_query
-from airflow_handoff.hitl.markdown import MAX_CHARS, as_html
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, as_html
 from airflow_handoff.server.pages.localization import due, formats_of, relative
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.

@@ -20,23 +20,26 @@ from starlette.datastructures import QueryParams
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
+from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.votes import current_votes, describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import Rate
-from airflow_handoff.server.pages import downloads, entered, forms, receipt, saved, view
+from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import home, page_of, render
 from airflow_handoff.server.pages.localization import formats_of
+from airflow_handoff.server.pages.request import downloads, receipt, view
 from airflow_handoff.server.pages.status import status_of, why_closed
 from airflow_handoff.server.scope import HIDDEN_QUERY
-from airflow_handoff.server.services import audit, signing
-from airflow_handoff.server.services.answer import MAX_VOTE_ATTEMPTS, AnswerService
-from airflow_handoff.server.services.identity import SignedUser, respondent
+from airflow_handoff.server.services import signing
+from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
+from airflow_handoff.server.services.answers.validation import Submission, sentence
+from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.respondents import link_denial
-from airflow_handoff.server.services.validation import Submission, sentence
+from airflow_handoff.server.services.users.identity import SignedUser, respondent
+from airflow_handoff.server.services.users.respondents import link_denial
 
 router = APIRouter()
 _OFF = "Signed links are not enabled. Please log in to answer this request."
@@ -186,7 +189,7 @@ def _asked_with(link: Opened, sent: forms.Sent) -> OpenRequest:
     try:
         return _asked(link)
     except Outdated as error:
-        error.unsent = entered.unsent(OpenRequest.leniently(error.record) if error.record else None, sent)
+        error.unsent = form_input.unsent(OpenRequest.leniently(error.record) if error.record else None, sent)
         if "option" in sent:
             error.detail = f"Your answer was not saved. {error.detail}"
         raise
@@ -209,7 +212,7 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
     if record.row is None:
         return False
     task_key = record.coordinates
-    lines = audit.read_kind(task_key, entries.Answer, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
+    lines = reading.read_kind(task_key, entries.Answer, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
     return any((one.details.ti_id, one.details.digest) == (claim.ti_id, claim.digest) for one in lines)
 
 
@@ -306,10 +309,10 @@ async def answer_link(request: Request) -> Response:
 def _submission(link: Opened, sent: forms.Sent, asked: OpenRequest) -> Submission:
     """Convert a form to an answer. A used link shows no values, so it can only take its approval back."""
     if not link.is_used(asked):
-        return entered.submission(link.person, sent, asked, "link")
+        return form_input.submission(link.person, sent, asked, "link")
     if sent.getlist("option") != [REJECT]:
         raise ApiError(409, "This link has already been used to answer.", code="link_used")
-    comment = entered.comment_in(sent)
+    comment = form_input.comment_in(sent)
     expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
     return Submission(link.person, (REJECT,), {COMMENT: comment} if comment else {}, "link", expected)
 
@@ -319,5 +322,5 @@ def _confirm(request: Request, link: Opened, asked: OpenRequest, answer: Submiss
     now = OpenRequest.leniently(record) if record is not None else asked
     text = receipt.confirm_answer(asked, answer, formats_of(request))
     notice = {"kind": "good", "title": "Answer saved.", "text": text}
-    notice["forget"] = saved.storage_key(asked.record, link.person)
+    notice["forget"] = browser_storage.storage_key(asked.record, link.person)
     return _outcome_page(request, now, link, 200, notice=notice)

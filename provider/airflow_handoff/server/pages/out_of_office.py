@@ -12,10 +12,11 @@ from starlette.responses import RedirectResponse
 
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import forms, lists, users
+from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.html import home, render
+from airflow_handoff.server.pages.inbox import lists
 from airflow_handoff.server.pages.localization import days, formats_of, submitted_formats
-from airflow_handoff.server.services import delegations
+from airflow_handoff.server.services.users import delegations
 
 router = APIRouter()
 

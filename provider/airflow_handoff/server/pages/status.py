@@ -10,14 +10,17 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import requesters
 from airflow_handoff.hitl.approvers import listed, turns
 from airflow_handoff.hitl.policy import needed_approvals
+from airflow_handoff.hitl.presentation.text import starter
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
-from airflow_handoff.hitl.text import starter
 from airflow_handoff.hitl.votes import can_fill, filled
 from airflow_handoff.server.pages.users import Names
-from airflow_handoff.server.services import approval_keys, audit, quorum, withdrawal
+from airflow_handoff.server.services import quorum
+from airflow_handoff.server.services.answers import withdrawal
+from airflow_handoff.server.services.answers.validation import over
+from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.lists import approval_keys
+from airflow_handoff.server.services.lists.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
-from airflow_handoff.server.services.runs import Outcome, outcomes_of
-from airflow_handoff.server.services.validation import over
 
 _MAX_NAMES = 3
 _SUPERSEDED = "This request was cancelled because a newer run was approved."
@@ -95,7 +98,7 @@ def final_status(request: OpenRequest, last_answer: Status, names: Names | None 
     Mark Success overrides any answer.
     """
     names = Names() if names is None else names
-    for line in audit.read_entries(request.task_key, Event.MARKED, limit=100):
+    for line in reading.read_entries(request.task_key, Event.MARKED, limit=100):
         if line.details.ti_id == request.record.ti_id:
             return Status("closed", f"Marked as successful by {names[line.who or '']}")
     outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None

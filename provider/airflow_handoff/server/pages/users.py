@@ -9,7 +9,7 @@ from airflow_handoff._airflow.accounts import Account
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import unknown_users
+from airflow_handoff.server.services.users.respondents import unknown_users
 
 _MAX_LISTED = 500
 _MAX_SUGGESTED = 5

@@ -12,7 +12,8 @@ from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.files import File
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import history, request_files, snapshots
+from airflow_handoff.server.services import request_files
+from airflow_handoff.server.services.audit import history, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 
 

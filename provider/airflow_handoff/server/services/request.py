@@ -14,12 +14,12 @@ from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, Task
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers, events
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.presentation.result import ENGLISH, in_full
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
-from airflow_handoff.hitl.result import ENGLISH, in_full
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Refused, Rejected, after, decide
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services import approval_keys
+from airflow_handoff.server.services.lists import approval_keys
 
 _OVER = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
 #: The states that a suspended task passes through when it resumes.

@@ -17,8 +17,8 @@ from airflow_handoff._store import audit_log, file_contents
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.files import File, packed, unpacked
-from airflow_handoff.hitl.review import Review
 from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables.review import Review
 
 #: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
 _MAX_KEPT_CHARS = 256 * 1024 * 4 // 3

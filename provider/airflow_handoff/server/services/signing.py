@@ -8,7 +8,7 @@ import logging
 import itsdangerous
 
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl.token import LinkKeys, WeakKey
+from airflow_handoff.hitl.delivery.token import LinkKeys, WeakKey
 
 log = logging.getLogger(__name__)
 

@@ -14,8 +14,8 @@ from airflow_handoff.compat import settings
 from airflow_handoff.hitl.question import APPROVE
 from airflow_handoff.hitl.state import Event, RequestState
 from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, Revised
+from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.validation import Submission
 
 log = logging.getLogger(__name__)
 

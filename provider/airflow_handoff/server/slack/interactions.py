@@ -17,28 +17,29 @@ from airflow_handoff._airflow.slack import connect
 from airflow_handoff._schema import keys
 from airflow_handoff._store import records
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl import slack
 from airflow_handoff.hitl.approvers import open_to
 from airflow_handoff.hitl.comments import comment_box
+from airflow_handoff.hitl.delivery import slack
+from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import COMMENT, REJECT, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.token import LinkClaim
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.receipt import describe_answer
-from airflow_handoff.server.services import audit, recovery
-from airflow_handoff.server.services.access import Viewer
-from airflow_handoff.server.services.answer import AnswerService, NotSavedYet
-from airflow_handoff.server.services.identity import SignedUser
-from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.respondents import link_denial
-from airflow_handoff.server.services.validation import (
+from airflow_handoff.server.pages.request.receipt import describe_answer
+from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
+from airflow_handoff.server.services.answers.validation import (
     Submission,
     evaluate_answer,
     obstacle,
     require_answerable,
     sentence,
 )
+from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.tasks import recovery
+from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.identity import SignedUser
+from airflow_handoff.server.services.users.respondents import link_denial
 from airflow_handoff.server.slack import modal
 
 log = logging.getLogger(__name__)
@@ -246,7 +247,7 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
     require_answerable(request)
     # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
     for entry in recovery.entries_of(record, keys.Event.ANSWER):
-        if entry.when.timestamp() >= click.at and user.person.is_same_as(audit.respondent_of(entry)):
+        if entry.when.timestamp() >= click.at and user.person.is_same_as(reading.respondent_of(entry)):
             raise ApiError(409, "You have already answered since this click.", code="voted")
     return request, user
 

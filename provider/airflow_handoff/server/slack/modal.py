@@ -7,10 +7,10 @@ from typing import Any
 
 from starlette.datastructures import QueryParams
 
+from airflow_handoff.hitl.delivery.slack import FORMATS, MAX_LABEL, OPEN_MODAL, plain, section
 from airflow_handoff.hitl.fields.base import Choice
 from airflow_handoff.hitl.question import COMMENT, Question
-from airflow_handoff.hitl.slack import FORMATS, MAX_LABEL, OPEN_MODAL, plain, section
-from airflow_handoff.server.pages.controls import Control, Form
+from airflow_handoff.server.pages.request.controls import Control, Form
 
 #: The block ID of the answer, and the action ID of every input.
 OPTION = "option"

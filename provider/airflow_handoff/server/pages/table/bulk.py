@@ -13,11 +13,11 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import Choice, to_json
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
-from airflow_handoff.hitl.review import MAX_REASON_CHARS, Patch, Review
+from airflow_handoff.hitl.tables.review import MAX_REASON_CHARS, Patch, Review
 from airflow_handoff.hitl.values import input_errors
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.controls import Control
-from airflow_handoff.server.pages.draft import Draft, cell, is_editable
+from airflow_handoff.server.pages.drafts.table_draft import Draft, cell, is_editable
+from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import rowsets
 from airflow_handoff.server.pages.table.index import TableIndex
 

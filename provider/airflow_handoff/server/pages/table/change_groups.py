@@ -7,11 +7,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from airflow_handoff.hitl.correction import Action, Change, Correction
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_row_count
-from airflow_handoff.hitl.review import Row
-from airflow_handoff.hitl.text import cut, visible
+from airflow_handoff.hitl.presentation.text import cut, visible
+from airflow_handoff.hitl.tables.correction import Action, Change, Correction
+from airflow_handoff.hitl.tables.review import Row
 from airflow_handoff.server.pages.table import common_values, sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from airflow_handoff.hitl.approvers import listed
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.review import Row
-from airflow_handoff.hitl.text import cut
+from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.tables.review import Row
 from airflow_handoff.server.pages.table import sums, values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 

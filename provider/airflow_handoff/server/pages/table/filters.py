@@ -14,7 +14,7 @@ from airflow_handoff.hitl.fields import CANONICAL, Formats, InvalidInput
 from airflow_handoff.hitl.fields.base import Choice, to_json, to_text
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, format_number
 from airflow_handoff.hitl.fields.temporal import Date
-from airflow_handoff.hitl.text import cut, visible
+from airflow_handoff.hitl.presentation.text import cut, visible
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import Content, Rows, TableIndex

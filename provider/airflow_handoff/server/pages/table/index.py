@@ -19,8 +19,8 @@ from airflow_handoff.hitl.fields.base import Choice
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.fields.temporal import Date, DateTime
 from airflow_handoff.hitl.files import MB
-from airflow_handoff.hitl.review import Patch, Review, Row
 from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables.review import Patch, Review, Row
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.services import request_files
 

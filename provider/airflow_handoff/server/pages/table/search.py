@@ -11,7 +11,7 @@ from babel.dates import get_date_format, get_month_names, tokenize_pattern
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.review import Row, key_text
+from airflow_handoff.hitl.tables.review import Row, key_text
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import Rows
 

@@ -1,4 +1,4 @@
-"""Format the sums of ``hitl/sums.py`` for pages, and cache what they need from each row."""
+"""Format the sums of ``hitl/tables/sums.py`` for pages, and cache what they need from each row."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import NamedTuple
 
-from airflow_handoff.hitl.amounts import SumPlan, plan_sums
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_number
-from airflow_handoff.hitl.review import Row
-from airflow_handoff.hitl.sums import EXACT, AmountColumn, Group, Sum, add_amounts, describe_skipped
+from airflow_handoff.hitl.tables.amounts import SumPlan, plan_sums
+from airflow_handoff.hitl.tables.review import Row
+from airflow_handoff.hitl.tables.sums import EXACT, AmountColumn, Group, Sum, add_amounts, describe_skipped
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 

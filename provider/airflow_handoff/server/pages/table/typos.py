@@ -8,8 +8,8 @@ from datetime import datetime, timezone
 from itertools import islice
 from typing import Any
 
-from airflow_handoff.hitl.review import Patch
-from airflow_handoff.server.pages.controls import quoted
+from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.server.pages.request.controls import quoted
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.pages.table.index import TableIndex
 

@@ -1,0 +1,144 @@
+"""URLs for a request: the Airflow UI, Handoff's request page and the callback endpoint."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+from urllib.parse import parse_qs, quote, urlencode, urlsplit
+
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.question import json_problems
+
+if TYPE_CHECKING:
+    from airflow_handoff.hitl.delivery.callback import Address
+
+
+class NoBaseUrl(HandoffError, ValueError):
+    """Raised when a link cannot be built because Airflow's base URL is missing or invalid."""
+
+
+def required_actions_url(
+    base_url: str,
+    *,
+    dag_id: str,
+    run_id: str,
+    task_id: str,
+    map_index: int = -1,
+    options: str | Sequence[str] | None = None,
+    params_input: Mapping[str, Any] | None = None,
+    region: Mapping[str, Any] | None = None,
+) -> str:
+    """Return the URL of a task instance's Required Actions page in the Airflow UI.
+
+    :param options: The option or options to preselect.
+    :param params_input: Values to prefill. ``None`` values are omitted.
+    :param region: The query parameters that Airflow needs to find a task instance inside a loop.
+    """
+    query = {}
+    if options:
+        # The page decodes this value a second time after the query has been parsed.
+        chosen = [options] if isinstance(options, str) else list(options)
+        query["_options"] = _text(chosen).replace("%", "%25")
+    values = {**(region or {}), **(params_input or {})}
+    query |= {name: _text(value) for name, value in values.items() if value is not None}
+    path = f"{task_path(dag_id, run_id, task_id, map_index)}/required_actions"
+    return below(base_url, path, urlencode(query, quote_via=quote))
+
+
+def run_path(dag_id: str, run_id: str) -> str:
+    """Return the path of a Dag run in the Airflow UI."""
+    return f"/{_path('dags', dag_id, 'runs', run_id)}"
+
+
+def task_path(dag_id: str, run_id: str, task_id: str, map_index: int = -1) -> str:
+    """Return the path of a task instance in the Airflow UI, which opens on its log."""
+    mapped = ["mapped", str(map_index)] if map_index >= 0 else []
+    return f"{run_path(dag_id, run_id)}/{_path('tasks', task_id, *mapped)}"
+
+
+def answer_page_url(
+    base_url: str,
+    *,
+    dag_id: str,
+    run_id: str,
+    task_id: str,
+    map_index: int = -1,
+    iteration: int | None = None,
+) -> str:
+    """Return the URL of Handoff's page for a request.
+
+    :param iteration: The loop iteration. Defaults to the latest.
+    """
+    return below(base_url, "/handoff/answer", request_query(dag_id, run_id, task_id, map_index, iteration))
+
+
+def signed_link_url(base_url: str, token: str) -> str:
+    """Return the URL of a signed link."""
+    return below(base_url, "/handoff/link", f"token={token}")
+
+
+def callback_path(address: Address) -> str:
+    """Return the path of a callback endpoint, relative to Airflow's base URL."""
+    path = _path("dags", address.dag_id, "runs", address.run_id, "callbacks", address.key)
+    query = urlencode(_instance(address.map_index, address.iteration))
+    return f"/handoff/v1/{path}{'?' if query else ''}{query}"
+
+
+def request_query(
+    dag_id: str, run_id: str, task_id: str, map_index: int = -1, iteration: int | None = None
+) -> str:
+    """Return the query string that identifies a request."""
+    named = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id, **_instance(map_index, iteration)}
+    return urlencode(named, quote_via=quote, safe="")
+
+
+def _instance(map_index: int, iteration: int | None) -> dict[str, int]:
+    mapped = {"map_index": map_index} if map_index >= 0 else {}
+    return mapped if iteration is None else {**mapped, "iteration": iteration}
+
+
+def _path(*parts: str) -> str:
+    return "/".join(quote(part, safe="") for part in parts)
+
+
+def below(base_url: str, path: str, query: str) -> str:
+    """Append a path and query to *base_url*, preserving its path prefix."""
+    base = urlsplit(base_url)
+    if base.scheme not in ("http", "https") or not base.netloc:
+        example = "https://airflow.example.org"
+        raise NoBaseUrl(f"base_url must be an absolute http(s) URL such as {example}, got {base_url!r}")
+    return base._replace(path=base.path.rstrip("/") + path, query=query, fragment="").geturl()
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, str):
+        return value
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
+
+
+def prefilled(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
+    """Prefill form fields from the query string of a link to the Airflow UI.
+
+    :param fields: The params as Airflow stores them: ``{name: {"value", "description", "schema"}}``.
+    """
+    wanted = parse_qs(query, keep_blank_values=True)
+    return {
+        name: {**field, "value": value_of(wanted[name][-1], field.get("schema") or {})}
+        if name in wanted and isinstance(field, Mapping) and "value" in field
+        else field
+        for name, field in fields.items()
+    }
+
+
+def value_of(text: str, schema: Mapping[str, Any]) -> Any:
+    """Parse a query parameter according to the field's schema."""
+    types = schema.get("type")
+    if "string" in ([types] if isinstance(types, str) else types or ()) or text in (schema.get("enum") or ()):
+        return text
+    try:
+        value = json.loads(text)
+    except ValueError:
+        return text
+    # Python accepts values such as NaN that a browser's JSON parser does not.
+    return text if json_problems(value) else value

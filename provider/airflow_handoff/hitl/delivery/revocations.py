@@ -1,0 +1,81 @@
+"""Revoked signed links, and the lookup of deactivated users.
+
+Only the API server can read user accounts. To find out who should no longer be notified, a task requests a
+virtual XCom whose key encodes the users.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+
+from pydantic import AwareDatetime, ConfigDict, TypeAdapter
+
+from airflow_handoff._schema import formats, keys
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.delivery.token import decoded, encoded
+from airflow_handoff.hitl.question import Respondent
+
+#: The Variable that maps users to revocation times: ``{"ada": "2026-12-24T09:00:00+00:00"}``.
+VARIABLE = keys.Variable.REVOKED_LINKS
+#: The maximum value of ``[handoff] link_lifetime``.
+LONGEST = timedelta(days=365)
+
+
+_TIMES: TypeAdapter[dict[str, datetime]] = TypeAdapter(
+    dict[str, AwareDatetime], config=ConfigDict(defer_build=True)
+)
+
+
+class InvalidRevocationList(HandoffError):
+    """Raised when the revocation list is invalid, which disables all signed links."""
+
+
+def read(stored: str | None) -> dict[str, datetime]:
+    """Parse the revocation list.
+
+    :raises InvalidRevocationList: If the Variable's value is invalid.
+    """
+    try:
+        formats.REVOKED_LINKS.check(parsed := json.loads(stored or "{}"))
+        return _TIMES.validate_python(parsed)
+    except ValueError:
+        raise InvalidRevocationList(
+            f"All signed links are disabled because the revocation list is invalid. Variable {VARIABLE} "
+            "must be a JSON object that maps users to timestamps. Fix it, or delete it (this "
+            "re-enables revoked links)."
+        ) from None
+
+
+def add_revocation(stored: str | None, name: str, at: datetime) -> str:
+    """Add a revocation to the serialized list, and drop entries older than any valid link."""
+    retained = {called: then for called, then in read(stored).items() if at - then < LONGEST}
+    return _TIMES.dump_json({**retained, name: at}).decode()
+
+
+def ended_at(stored: str | None, user: Iterable[Respondent], made_at: datetime | None) -> datetime | None:
+    """Return when a link was revoked, or ``None`` if it was not.
+
+    :param user: The link's user, as identified by the link and by the auth manager.
+    :param made_at: When the link was created. Links from 0.1 have no timestamp, so any revocation applies.
+    """
+    names = {name for one in user for name in one.known_by}
+    found = [at for name, at in read(stored).items() if name in names and (made_at is None or made_at <= at)]
+    return max(found, default=None)
+
+
+def key_of(users: Iterable[Respondent]) -> str:
+    """Return the XCom key under which the API server reports which of *users* are deactivated."""
+    return keys.Call.UNAVAILABLE_USERS + encoded([[user.id, user.name] for user in users])
+
+
+def users_of(key: str) -> list[Respondent]:
+    """Decode a key created by :func:`key_of`.
+
+    :raises ValueError: If the key is malformed.
+    """
+    users = TypeAdapter(list[tuple[str, str]]).validate_python(
+        decoded(key.removeprefix(keys.Call.UNAVAILABLE_USERS))
+    )
+    return [Respondent(id=user, name=name) for user, name in users]

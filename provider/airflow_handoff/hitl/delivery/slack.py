@@ -1,0 +1,91 @@
+"""What the Slack notifier and the API server agree on: button values, and which forms fit in a modal."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+from uuid import UUID
+
+from pydantic import BaseModel, ConfigDict
+
+from airflow_handoff.hitl.fields import Formats, field_type
+from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.question import REJECT, FormField, Question
+from airflow_handoff.hitl.state import RequestState
+
+#: Action ID prefixes of the buttons that answer directly and that open a modal.
+ANSWER = "handoff-answer"
+OPEN_MODAL = "handoff-modal"
+#: Slack sends no locale or time zone with a click.
+FORMATS = Formats("en")
+#: Slack's limits, with room for the blocks and buttons that Handoff adds.
+MAX_TEXT = 2_900
+MAX_LABEL = 75
+MAX_CHOICES = 100
+MAX_OPTIONS = 23
+MAX_FIELDS = 20
+
+
+class Button(BaseModel):
+    """The value of a button. It grants nothing, because the user is identified by Slack.
+
+    :param option: The index of the option, or ``None`` if it is chosen in the modal.
+    """
+
+    model_config = ConfigDict(defer_build=True, frozen=True)
+
+    ti_id: UUID
+    digest: str
+    round: int
+    option: int | None = None
+
+
+def can_answer(state: RequestState) -> bool:
+    """Return whether Slack can show all options, fields and files of a request."""
+    question = state.question
+    if state.ti_id is None or state.callback is not None or question.multiple or state.files:
+        return False
+    options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL
+    return options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits, question.form.values()))
+
+
+def shows_secret(question: Question, redacted: Callable[[Any], Any]) -> bool:
+    """Return whether a modal would send a secret to or through Slack.
+
+    :param redacted: Masks known secrets and the values of sensitive names.
+    """
+    values = {name: str(field.value or "-") for name, field in question.form.items()}
+    return bool(redacted(dict(values)) != values)
+
+
+def _fits(field: FormField) -> bool:
+    kind = field_type(field)
+    labels = [kind.display(value, FORMATS) for value in kind.schema.get("enum", ())]
+    is_blank = field.value is None and "type" not in kind.schema
+    if (kind.control in ("json", "group", "table") and not is_blank) or len(labels) > MAX_CHOICES:
+        return False
+    text = kind.edit(field.value, FORMATS)
+    return len(text) <= MAX_TEXT and text == text.strip() and all(len(label) <= MAX_LABEL for label in labels)
+
+
+def needs_modal(state: RequestState, option: str) -> bool:
+    """Return whether choosing *option* requires form values or a comment."""
+    comment = state.policy.comment if state.policy else None
+    if comment == "required" or (comment == "required_on_reject" and option == REJECT):
+        return True
+    return bool(state.question.form) and not (state.kind == "approval" and option == REJECT)
+
+
+def plain(text: str, limit: int = MAX_TEXT) -> dict[str, Any]:
+    """Return a text object, which Slack never parses as markup or mentions."""
+    return {"type": "plain_text", "text": cut(text, limit) or "-", "emoji": False}
+
+
+def section(text: str) -> dict[str, Any]:
+    """Return a block of plain text."""
+    return {"type": "section", "text": plain(text)}
+
+
+def escaped(text: str) -> str:
+    """Escape Slack's control characters."""
+    return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")

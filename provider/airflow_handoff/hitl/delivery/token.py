@@ -1,0 +1,150 @@
+"""Create and verify the tokens of signed links.
+
+A token is valid for one user, question and task attempt until it expires, and can be limited to one option.
+Anyone with the link can answer, and anyone with the key can create links, so Handoff uses a dedicated key.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import json
+import re
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from typing import Any
+
+from airflow_handoff._schema import formats
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.question import Respondent
+
+#: Shorter keys are too easy to guess.
+MIN_KEY_CHARS = 16
+_SALT = "airflow_handoff.hitl.delivery.token"
+# The length limit is above that of any valid token.
+_SHAPE = re.compile(r"([0-9a-f]{10})\.([A-Za-z0-9_-]{1,4000})\.[A-Za-z0-9_-]{43}")
+
+
+class WeakKey(HandoffError):
+    """Raised when a key in ``[handoff] secret_key`` is too short."""
+
+
+class NoKey(HandoffError):
+    """Raised when no signing key is configured."""
+
+
+class InvalidLink(HandoffError):
+    """Raised when a token is invalid or has expired."""
+
+    def __init__(self, message: str, *, expired: bool = False) -> None:
+        super().__init__(message)
+        self.expired = expired
+
+
+@dataclass(frozen=True)
+class LinkClaim:
+    """The claims in a signed link.
+
+    :param ti_id: The task attempt. Clearing or retrying the task changes it.
+    :param expires_at: The expiry time, with a precision of one second.
+    :param option: The only option that the link may choose, or ``None`` for any.
+    :param made_at: The creation time. ``None`` for links from 0.1.
+    """
+
+    ti_id: str
+    digest: str
+    person: Respondent
+    expires_at: datetime
+    option: str | None = None
+    made_at: datetime | None = None
+
+
+@dataclass(frozen=True)
+class LinkKeys:
+    """The keys in ``[handoff] secret_key``. The first is used for signing, and all for verification."""
+
+    keys: tuple[str, ...] = field(default=(), repr=False)
+
+    @classmethod
+    def parse(cls, text: str | None) -> LinkKeys:
+        """Parse a comma-separated list of keys, newest first.
+
+        :raises WeakKey: If a key has fewer than 16 characters.
+        """
+        keys = tuple(part.strip() for part in (text or "").split(",") if part.strip())
+        for number, key in enumerate(keys, 1):
+            if len(key) < MIN_KEY_CHARS:
+                raise WeakKey(
+                    f"Key number {number} of [handoff] secret_key has {len(key)} characters. Use at "
+                    f"least {MIN_KEY_CHARS} random characters, for example from `openssl rand -hex 32`."
+                )
+        return cls(keys)
+
+    def __bool__(self) -> bool:
+        return bool(self.keys)
+
+    def sign(self, claim: LinkClaim) -> str:
+        """Return a URL-safe token for *claim*.
+
+        :raises NoKey: If no key is configured.
+        """
+        if not self.keys:
+            raise NoKey(
+                "Signed links require a signing key. Set [handoff] secret_key on workers and API servers."
+            )
+        user = claim.person
+        expires = int(claim.expires_at.timestamp())
+        facts = [claim.ti_id, claim.digest, user.id, user.name, expires, claim.option]
+        made = [] if claim.made_at is None else [claim.made_at.timestamp()]
+        return _signed(self.keys[0], encoded([*facts, *made]))
+
+    def read(self, token: str, now: datetime) -> LinkClaim:
+        """Verify *token* and return its claims. Does not check whether the request is still pending.
+
+        :raises InvalidLink: If the signature is invalid or the token has expired.
+        """
+        if (shape := _SHAPE.fullmatch(token)) is None:
+            raise InvalidLink("This link is incomplete. Open it again from the original message.")
+        key = self.named(shape[1])
+        body = shape[2]
+        # Compare the encoded strings, because base64 has several encodings of the same bytes.
+        if key is None or not hmac.compare_digest(_signed(key, body), token):
+            raise InvalidLink("This link is invalid, or its signing key is no longer in use.")
+        formats.LINK_TOKEN.check(claims := decoded(body))
+        ti_id, digest, user, name, expires, option, *made = claims
+        expires_at, *made_at = (datetime.fromtimestamp(at, timezone.utc) for at in (expires, *made))
+        if now >= expires_at:
+            raise InvalidLink("This link has expired.", expired=True)
+        return LinkClaim(ti_id, digest, Respondent(id=user, name=name), expires_at, option, *made_at)
+
+    def named(self, name: str) -> str | None:
+        """Return the key with this :func:`key_id`, if it is still in use."""
+        return next((key for key in self.keys if key_id(key) == name), None)
+
+
+def key_id(key: str) -> str:
+    """Return an identifier for a key that does not reveal it."""
+    return hashlib.sha256(f"{_SALT}.key-id:{key}".encode()).hexdigest()[:10]
+
+
+def _signed(key: str, body: str) -> str:
+    # Imported lazily, because only signing needs this dependency.
+    import itsdangerous
+
+    signer = itsdangerous.Signer(key, salt=_SALT, key_derivation="hmac", digest_method=hashlib.sha256)
+    return signer.sign(f"{key_id(key)}.{body}").decode()
+
+
+def encoded(value: Any) -> str:
+    """Encode a value as URL-safe base64 JSON."""
+    text = json.dumps(value, separators=(",", ":"))
+    return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
+
+
+def decoded(text: str) -> Any:
+    """Decode the output of :func:`encoded`.
+
+    :raises ValueError: If the input is malformed.
+    """
+    return json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))

@@ -1,0 +1,1 @@
+"""Rules that keep a downstream task from running without its approval."""

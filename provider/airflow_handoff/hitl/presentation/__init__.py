@@ -1,0 +1,1 @@
+"""The text that pages, messages and terminals show for a request."""

@@ -1,0 +1,160 @@
+"""Which part of a request's body and result each channel shows."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from airflow_handoff.hitl.fields import Formats, rendering
+from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.presentation.text import escaped, visible
+from airflow_handoff.hitl.question import MAX_INPUT_BYTES, PATCH_FIELDS, field_name
+from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
+
+#: For readers whose locale is unknown.
+ENGLISH = Formats("en")
+TOO_LARGE = (
+    f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
+    "task's XCom `handoff_result` before you approve."
+)
+
+
+def rendered(
+    result: ShownResult, formats: Formats, omit: Collection[str] = (), *, numbered: bool = False
+) -> str:
+    """Return a result as Markdown, without the fields in *omit*."""
+    if result.value is None:
+        return TOO_LARGE
+    value = json.loads(result.value)
+    if result.markdown:
+        return str(value)
+    if result.is_outdated and result.is_correctable:
+        omit = {*omit, *result.edited, *computed(result)}
+    if (omit or result.table) and not (
+        value := {key: item for key, item in value.items() if key not in omit}
+    ):
+        return ""
+    return rendering.of_value(value, formats, json.loads(result.types), numbered=numbered)
+
+
+def computed(result: ShownResult) -> set[str]:
+    """Return the top-level fields that the result's model calculates."""
+    fields = json.loads(result.types).get("properties", {})
+    return {key for key, schema in fields.items() if schema.get("readOnly")}
+
+
+def description(state: RequestState) -> str:
+    """Return the request's body, unless that is only its result."""
+    result = state.result
+    return (state.question.body or "") if result is None or result.is_private else result.notice
+
+
+def counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
+    """Summarize a table, as in ``1,998 rows (2,000 proposed)``."""
+    rows = format_row_count(table.released_rows, formats)
+    notes = [f"{format_count(table.rows, formats)} proposed"] if table.rows != table.released_rows else []
+    kinds = ("changed", "added", "removed") if table.before else ()
+    notes += [f"{format_count(table.differences.get(kind, 0), formats)} {kind}" for kind in kinds]
+    return f"{rows} ({', '.join(notes)})" if notes else rows
+
+
+def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
+    if table is None:
+        return ""
+    more = table.change_count - len(table.changes)
+    changes = [*map(escaped, table.changes), *([f"and {more:,} more"] if more else [])]
+    heading = f"**{escaped(table.label)}:** {counts(table)}" if table.field else f"**{counts(table)}**"
+    parts = [heading, "\n".join(f"- {line}" for line in changes)]
+    if with_rows and table.preview_rows < table.released_rows:
+        parts.append(
+            f"**Only the first {table.preview_rows} rows are shown here.** Open the request from the "
+            "Requests menu to review all of them. If there is no such menu, Handoff's plugin is missing, and "
+            "the other rows cannot be shown."
+        )
+    return "\n\n".join(filter(None, (*parts, table.preview if with_rows else "")))
+
+
+def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
+    lines = []
+    for file in files:
+        details = f"{file.readable_size}, SHA-256 `{file.sha256}`" if with_hashes else file.readable_size
+        lines.append(f"- {escaped(visible(file.name))} ({details})")
+    return "\n".join(("**Files**\n", *lines)) if lines else ""
+
+
+def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
+    """Return the body, the result and the attachments, for the HITL row and the inbox."""
+    files = _file_list(state.attachments, with_hashes=True)
+    if state.result is None:
+        return "\n\n".join(filter(None, (state.question.body, files))) if files else state.question.body
+    parts = (rendered(state.result, formats), _table_summary(state.table, with_rows=True), files)
+    body = description(state)
+    result = "\n\n".join(filter(None, parts))
+    if not body:
+        return result
+    # An unclosed comment or code block in the body would swallow what follows it.
+    if any(mark in body for mark in ("<", "```", "~~~")):
+        return f"### Result\n\n{result}\n\n### Description\n\n{body}"
+    return f"{body}\n\n### Result\n\n{result}"
+
+
+def in_messages(state: RequestState) -> str:
+    """Return the body for emails and chat messages, which list the form's values separately."""
+    result = state.result
+    shown = "" if result is None or is_withheld(state) else rendered(result, ENGLISH, only_in_form(state))
+    return "\n\n".join(filter(None, (description(state), shown, table_and_files(state))))
+
+
+def table_and_files(state: RequestState) -> str:
+    """Return what messages show instead of the table and the attachments."""
+    table = _table_summary(None if is_withheld(state) else state.table, with_rows=False)
+    return "\n\n".join(filter(None, (table, _file_list(state.attachments, with_hashes=False))))
+
+
+def only_in_form(state: RequestState) -> tuple[str, ...]:
+    """Return the keys of the result that messages show as form values, and not in the body."""
+    result = state.result
+    return result.edited if result and result.in_form == result.edited and state.question.body is None else ()
+
+
+def is_withheld(state: RequestState) -> bool:
+    """Return whether the request has a result that messages do not show."""
+    return state.result is not None and (state.result.is_private or state.result.value is None)
+
+
+def editing_fields(state: RequestState) -> set[str]:
+    """Return the names of the form fields that correct the result."""
+    patch = (name for name in PATCH_FIELDS if state.table and name in state.question.form)
+    return {*map(field_name, state.result.edited if state.result else ()), *patch}
+
+
+def too_long_to_edit(state: RequestState) -> set[str]:
+    """Return the form fields whose list is too large for any answer, and which the result shows instead."""
+    if state.result is None or state.result.value is None:
+        return set()
+    values = {name: state.question.form[name].value for name in map(field_name, state.result.edited)}
+    lists = {
+        name: json.dumps(one, ensure_ascii=False) for name, one in values.items() if isinstance(one, list)
+    }
+    return {name for name, text in lists.items() if len(text.encode(errors="replace")) > MAX_INPUT_BYTES}
+
+
+def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the value and the schema of each field. Any other result is one field named ``result``.
+
+    :param corrections: Changed form values. Calculated fields are then omitted, because they are outdated.
+    """
+    if result.value is None:
+        return {}, {}
+    value = json.loads(result.value)
+    schema = json.loads(result.types)
+    if not isinstance(value, dict) or not (value or result.table):
+        return {"result": value}, {"result": schema}
+    changed = {key: corrections[field_name(key)] for key in result.edited if field_name(key) in corrections}
+    is_patched = result.table is not None and not corrections.keys().isdisjoint(PATCH_FIELDS)
+    outdated = computed(result) if changed or is_patched else ()
+    values = {key: item for key, item in (value | changed).items() if key not in outdated}
+    return values, schema.get("properties", {})

@@ -1,0 +1,1 @@
+"""Tables under review: their patches, corrections and sums."""

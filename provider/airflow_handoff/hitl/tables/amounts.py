@@ -1,0 +1,223 @@
+"""Decide which columns of a table are summed, and what separates their sums.
+
+If in doubt, sums are split further or withheld. The decision does not depend on any correction.
+"""
+
+from __future__ import annotations
+
+import functools
+import math
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Any
+
+from babel.numbers import get_currency_symbol, list_currencies
+
+from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.fields.numbers import DecimalNumber, Number, decimal_places
+from airflow_handoff.hitl.tables.review import Review, Row
+from airflow_handoff.hitl.tables.sums import AmountColumn, is_ambiguous, is_blank
+
+_AMOUNTS = frozenset({"amount", "total", "subtotal", "net", "gross", "cost", "fee", "tax", "vat"})
+#: Words in the names of numbers whose sum means nothing.
+_NOT_AMOUNTS = frozenset(
+    {"id", "key", "no", "nr", "num", "number", "code", "account", "ref", "center", "centre", "type", "class"}
+    | {"year", "month", "day", "days", "terms", "version", "lat", "latitude", "lon", "lng", "longitude"}
+    | {"rate", "ratio", "percent", "percentage", "pct", "per", "unit", "price", "fx", "score"}
+    | {"average", "avg", "mean", "min", "max", "running", "cumulative", "balance"}
+)
+_CURRENCIES = frozenset(
+    {"currency", "ccy", "curr", "cur", "währung", "wahrung", "waehrung", "devise", "moneda", "valuta"}
+)
+_UNITS = frozenset({"unit", "uom"})
+#: Text such as a postal code, which would lose its leading zero as a number.
+_LEADING_ZERO = re.compile(r"0\d")
+
+
+@dataclass(frozen=True)
+class SumPlan:
+    """The amounts of a table.
+
+    :param amounts: The columns that describe the amount of a single row.
+    :param summed: Those of them whose sums are shown and exported.
+    :param withheld: Why a sum that the Dag asks for is missing, by the column that the Dag names.
+    """
+
+    amounts: tuple[AmountColumn, ...]
+    summed: tuple[AmountColumn, ...]
+    withheld: Mapping[str, str]
+
+
+def plan_sums(review: Review) -> SumPlan:
+    """Return the choice of the Dag's author, or else a cautious one."""
+    return _Planner(review).build_plan()
+
+
+class _Planner:
+    def __init__(self, review: Review) -> None:
+        self._review = review
+        self._table = review.table
+        # An exclusion can release a row of ``before``.
+        self._rows = [*review.proposed.values(), *(review.before or {}).values()]
+        self._currency_columns = [name for name in review.columns if self._may_be_currency(name)]
+
+    def build_plan(self) -> SumPlan:
+        table = self._table
+        if table.sum_columns:
+            names = [name for name in table.sum_columns if name in self._review.columns]
+        else:
+            names = [name for name in self._review.columns if self._is_amount(name)]
+        currency_columns = self._currency_columns
+        if table.sum_by in currency_columns and len(names) == 1:
+            currency_columns = [table.sum_by]
+        amounts = tuple(self._describe_column(name, currency_columns) for name in names)
+
+        is_requested = bool(table.sum_columns or table.sum_by)
+        is_automatic = bool(table.key_columns) and len(currency_columns) < 2
+        if table.sum_columns == () or not (is_requested or is_automatic):
+            return SumPlan(amounts, (), {})
+        problems = {column.name: problem for column in amounts if (problem := self._find_problem(column))}
+        if self._rows and not amounts and table.sum_by:
+            problems[table.sum_by] = 'no column is clearly an amount, and the Dag sets no "sum_columns"'
+        summed = tuple(column for column in amounts if column.name not in problems)
+        return SumPlan(amounts, summed, problems if is_requested else {})
+
+    def _list_cells(self, name: str) -> list[Any]:
+        return [value for row in self._rows if not is_blank(value := row.get(name))]
+
+    def _list_texts(self, name: str) -> set[str]:
+        texts = {value.strip() for row in self._rows if isinstance(value := row.get(name), str)}
+        return texts - {""}
+
+    def _has_only_numbers(self, name: str) -> bool:
+        if isinstance(self._review.columns[name], Number):
+            return True
+        column = AmountColumn(name)
+        if any(column.read_amount(row) is None for row in self._rows):
+            return False
+        return bool(self._list_cells(name))
+
+    def _may_be_currency(self, name: str) -> bool:
+        words = _split_words(name)
+        if words & _CURRENCIES:
+            return words <= _CURRENCIES | {"id", "code"} or not self._has_only_numbers(name)
+        texts = self._list_texts(name)
+        codes = texts & _list_currency_codes()
+        if codes:
+            cells = self._list_cells(name)
+            if 2 * sum(to_text(cell).strip() in codes for cell in cells) > len(cells):
+                return True
+        # A single word in lower case, such as "bob" or "all", is no evidence.
+        codes |= {text for text in texts if text.islower() and text.upper() in _list_currency_codes()}
+        return len(codes) > 1 and 2 * len(codes) >= len(texts)
+
+    def _has_currency_names(self, name: str) -> bool:
+        if _split_words(name) <= _CURRENCIES:
+            return not self._has_only_numbers(name)
+        return all(to_text(cell).upper() in _list_currency_codes() for cell in self._list_cells(name))
+
+    def _is_amount(self, name: str) -> bool:
+        table = self._table
+        kind = self._review.columns[name]
+        words = _split_words(name)
+        if words & _NOT_AMOUNTS or name in (*table.key_columns, *table.hidden, table.sum_by):
+            return False
+        if kind.schema.get("readOnly") and table.editable:
+            return False  # A calculated column would not follow a user's changes.
+        if self._currency_columns and _find_currency_codes(name):
+            return False
+        if words & _AMOUNTS:
+            return self._has_only_numbers(name) and not any(map(_LEADING_ZERO.match, self._list_texts(name)))
+        if isinstance(kind, DecimalNumber):
+            return max(map(decimal_places, self._list_cells(name)), default=0) == 2
+        return False
+
+    def _describe_column(self, name: str, currency_columns: Sequence[str]) -> AmountColumn:
+        # Only a plain name is surely in the currency of its row. "base_amount" and "net_weight" are not.
+        words = _split_words(name)
+        is_money = bool(words) and words <= _AMOUNTS
+        currency_column = None
+        if is_money and len(currency_columns) == 1 and self._has_currency_names(currency_columns[0]):
+            currency_column = currency_columns[0]
+
+        separators = []
+        if self._table.sum_by in self._review.columns:
+            separators.append(self._table.sum_by)
+        if not _names_major_currency(name):
+            separators += currency_columns
+            if currency_column is None:
+                separators += self._list_unit_columns()
+        group_columns = tuple(column for column in dict.fromkeys(separators) if column != currency_column)
+        return AmountColumn(name, currency_column, group_columns, self._has_decimal_point(name))
+
+    def _list_unit_columns(self) -> list[str]:
+        names = [name for name in self._review.columns if _split_words(name) & _UNITS]
+        return [name for name in names if not self._has_only_numbers(name)]
+
+    def _has_decimal_point(self, name: str) -> bool:
+        if isinstance(self._review.columns[name], Number):
+            return True
+        return any(decimal_places(text) >= 3 and not is_ambiguous(text) for text in self._list_texts(name))
+
+    def _find_problem(self, column: AmountColumn) -> str | None:
+        """Return why the sum of a column could be wrong."""
+        for name in (column.name, column.currency_column, *column.group_columns):
+            if name in self._table.hidden:
+                return f"{self._review.labels[name]} has masked values"
+        for cell in self._list_cells(column.name):
+            if cell in ("Infinity", "-Infinity"):
+                return "a value is infinite"
+            if not column.has_decimal_point and is_ambiguous(cell):
+                return f'the text "{cell}" can mean thousands or a fraction'
+        if key := self._find_total_row(column):
+            return f"{self._review.name(key)} appears to be a total of other rows"
+        return None
+
+    def _find_total_row(self, column: AmountColumn) -> str | None:
+        """Return the key of a row such as the margin of a pivot table, which would be counted twice.
+
+        It needs two of three signs: its name, the last position, and the sum of the other rows as its amount.
+        """
+        rows = self._review.proposed
+        if len(rows) < 2:
+            return None
+        last_key = list(rows)[-1]
+        candidates = [key for key, row in rows.items() if self._read_name(row).lower() in ("all", "total")]
+        if last_key in candidates:
+            return last_key
+        last_name = self._read_name(rows[last_key])
+        is_identifier = len(last_name) == 1 or any(map(str.isdigit, last_name))
+        if len(rows) > 2 and not is_identifier:
+            candidates.append(last_key)
+        if not candidates:
+            return None
+        amounts = {key: column.read_amount(row) or Decimal(0) for key, row in rows.items()}
+        total = sum(amounts.values())
+        return next((key for key in candidates if total and math.isclose(2 * amounts[key], total)), None)
+
+    def _read_name(self, row: Row) -> str:
+        """Return the first part of a row's key, or else its first cell that is not a number."""
+        labels = (name for name, kind in self._review.columns.items() if not isinstance(kind, Number))
+        value = row.get(next(iter(self._table.key_columns or labels), ""), 0)
+        return "" if value is None else str(value)
+
+
+def _split_words(name: str) -> set[str]:
+    spaced = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", " ", name).replace("%", " percent ")
+    return set(re.findall(r"[^\W\d_]+", spaced.lower()))
+
+
+@functools.cache
+def _list_currency_codes() -> frozenset[str]:
+    return frozenset(list_currencies() | set("€$£¥₹"))
+
+
+def _find_currency_codes(name: str) -> set[str]:
+    return {word.upper() for word in _split_words(name)} & _list_currency_codes()
+
+
+def _names_major_currency(name: str) -> bool:
+    """Recognize ``amount_eur``. Codes without a symbol are ignored, because ALL and TOP are also words."""
+    return any(get_currency_symbol(code, "en") != code for code in _find_currency_codes(name))

@@ -1,0 +1,285 @@
+"""A table under review, and the patch with which approvers correct and exclude its rows.
+
+A patch is the value of two form fields. It is cumulative, and relative to the proposed rows.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Literal
+
+from airflow_handoff.hitl.fields import FieldType, Formats, rendering, type_of
+from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.fields.columns import fit_to_column
+from airflow_handoff.hitl.fields.display import defaults
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation.text import visible
+from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField
+from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables.correction import MASK, Action, Correction
+from airflow_handoff.hitl.values import input_errors, shortened
+from airflow_handoff.hitl.verdict import MAX_REASONS, Refused
+
+CHANGES, EXCLUDED = PATCH_FIELDS
+MAX_REASON_CHARS = 500
+#: Joins the values of several key columns. The task checks that the resulting keys are unique.
+KEY_SEPARATOR = " / "
+Row = Mapping[str, Any]
+Difference = Literal["changed", "added", "removed"]
+
+
+@dataclass(frozen=True)
+class Patch:
+    """The new value of each corrected cell, and the reason for each exclusion. Both are by row key."""
+
+    changes: Mapping[str, Row] = field(default_factory=dict)
+    excluded: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, values: Mapping[str, Any]) -> Patch:
+        """Read the patch in form values, ignoring parts that have the wrong shape."""
+        changes, excluded = (one if isinstance(one := values.get(n), Mapping) else {} for n in PATCH_FIELDS)
+        return cls({key: cells for key, cells in changes.items() if isinstance(cells, Mapping)}, excluded)
+
+    def values(self, form: Collection[str] = PATCH_FIELDS) -> dict[str, Any]:
+        """Return the values of those fields that *form* has."""
+        values = {CHANGES: dict(self.changes), EXCLUDED: dict(self.excluded)}
+        return {name: value for name, value in values.items() if name in form}
+
+
+def keyed(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
+    """Return rows by their key as text. Without key columns, rows are numbered."""
+    if not columns:
+        return {str(number): row for number, row in enumerate(rows, 1)}
+    if len(columns) == 1:
+        return {to_text(row[columns[0]]): row for row in rows}
+    return {key_text([row[name] for name in columns]): row for row in rows}
+
+
+def key_text(values: Sequence[Any]) -> str:
+    """Return the text that identifies a row in a patch, from the JSON values of its key columns."""
+    return KEY_SEPARATOR.join(map(to_text, values))
+
+
+def _find_most_similar(row: Row, candidates: Mapping[str, Row]) -> str:
+    """Return the key of the first candidate that shares the most cells with *row*."""
+    return max(candidates, key=lambda key: sum(cell in row.items() for cell in candidates[key].items()))
+
+
+@dataclass(frozen=True)
+class Review:
+    """A table with its rows as JSON values, by key.
+
+    :param released: The rows as the task has calculated them for *patch*.
+    """
+
+    table: ShownTable
+    proposed: Mapping[str, Row]
+    before: Mapping[str, Row] | None
+    released: Mapping[str, Row]
+    patch: Patch
+
+    @classmethod
+    def load(cls, table: ShownTable, read: Callable[[File], bytes | None]) -> Review | None:
+        """Parse a table's files. Return ``None`` if one is missing."""
+        contents = {file.sha256: file for file in table.files}
+        loaded = {sha256: json.loads(read(file) or "null") for sha256, file in contents.items()}
+        if None in loaded.values():
+            return None
+        proposed = keyed(loaded[table.proposed.sha256], table.key_columns)
+        released = proposed
+        if table.released.sha256 != table.proposed.sha256:
+            released = keyed(loaded[table.released.sha256], table.key_columns)
+        before = keyed(loaded[table.before.sha256], table.key_columns) if table.before else None
+        patch = Patch.of(loaded[table.patch.sha256]) if table.patch else Patch()
+        return cls(table, proposed, before, released, patch)
+
+    @functools.cached_property
+    def columns(self) -> dict[str, FieldType]:
+        """The type of each column, in order."""
+        rows = self.proposed.values()
+        schemas = json.loads(self.table.columns)
+        return {name: fit_to_column(type_of(schema), name, rows) for name, schema in schemas.items()}
+
+    @functools.cached_property
+    def labels(self) -> dict[str, str]:
+        """The heading of each column."""
+        return rendering.labels(self.columns)
+
+    @functools.cached_property
+    def keys(self) -> list[str]:
+        """The keys of the proposed rows, followed by those of the removed rows."""
+        return list({**self.proposed, **(self.before or {})})
+
+    def row(self, key: str, patch: Patch) -> Row:
+        """Return a row with the corrections in *patch*, even if it is excluded or removed."""
+        if key not in self.proposed:
+            return (self.before or {})[key]
+        cells = patch.changes.get(key)
+        is_calculated = cells == self.patch.changes.get(key) and key not in self.patch.excluded
+        if is_calculated and key in self.released:
+            return self.released[key]
+        return {**self.proposed[key], **(cells or {})}
+
+    def difference(self, key: str) -> Difference | None:
+        """Return how a proposed row differs from ``before``."""
+        if self.before is None:
+            return None
+        old = self.before.get(key)
+        new = self.proposed.get(key)
+        if old is None or new is None:
+            return "added" if old is None else "removed"
+        is_same = old == new or all(
+            kind.same(old.get(name), new.get(name)) for name, kind in self.columns.items()
+        )
+        return None if is_same else "changed"
+
+    def can_exclude(self, key: str) -> bool:
+        """Return whether a row can be excluded. With ``before``, only a difference can."""
+        exists = key in self.proposed or key in (self.before or ())
+        return self.table.allow_exclude and exists and (self.before is None or bool(self.difference(key)))
+
+    def released_keys(self, patch: Patch) -> list[str]:
+        """Return the rows that *patch* releases. An excluded row keeps its state in ``before``."""
+        before = self.before or {}
+        return [key for key in self.keys if key in (before if key in patch.excluded else self.proposed)]
+
+    def field(self, key: str, column: str) -> FormField:
+        """Return the definition of a cell, with its proposed value as the default."""
+        value = self.proposed[key].get(column)
+        return FormField(column, dict(self.columns[column].schema), has_default=True, value=value)
+
+    def checked(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
+        """Return the patch in form values without the cells that equal the proposal, and its errors."""
+        errors: list[str] = []
+        given = Patch.of(values)
+        changes = dict[str, dict[str, Any]]()
+        if isinstance(values.get(CHANGES), Mapping) and len(values[CHANGES]) != len(given.changes):
+            errors.append(f'"{CHANGES}" must have an object of new values for each row key.')
+        for key, cells in given.changes.items():
+            for column, value in cells.items():
+                if problem := self._cell_problem(key, column, value):
+                    errors.append(f"row {shortened(key, 100)!r}: {problem}.")
+                    continue
+                kind = replace(self.columns[column], sample=self.proposed[key].get(column))
+                if not kind.same(kind.sample, value):
+                    changes.setdefault(key, {})[column] = value if value is None else kind.normalize(value)
+        for key, reason in given.excluded.items():
+            if problem := self._exclusion_problem(key, reason):
+                errors.append(f"row {shortened(key, 100)!r}: {problem}.")
+        if given.excluded and not self.released_keys(given):
+            errors.append("all rows are excluded. Reject the request instead.")
+        excluded = {key: str(reason).strip() for key, reason in given.excluded.items()}
+        return Patch(changes, excluded), list(dict.fromkeys(errors))
+
+    def normalized(self, form: Mapping[str, FormField], answer: Answer) -> Answer | Refused:
+        """Validate the patch of an approval, and drop the cells that equal the proposal."""
+        if REJECT in answer.chosen_options:
+            return answer
+        values = defaults(form) | answer.params_input
+        patch, errors = self.checked(values)
+        if errors:
+            return Refused(tuple(errors[:MAX_REASONS]))
+        # A value of another type is left for the form's validation to report.
+        valid = patch.values([name for name in form if isinstance(values.get(name), dict)])
+        return answer.model_copy(update={"params_input": answer.params_input | valid})
+
+    def _cell_problem(self, key: str, column: str, value: Any) -> str | None:
+        if key not in self.proposed:
+            return "there is no such row"
+        if column not in self.table.editable:
+            editable = ", ".join(map(repr, self.table.editable)) or "none"
+            return f"column {shortened(column, 100)!r} cannot be changed (editable columns: {editable})"
+        if isinstance(value, Mapping | list | tuple):
+            return f"column {column!r} must have a single value"
+        errors = input_errors(self.field(key, column), value)
+        return next((f"column {column!r}: {message}" for _, message in errors), None)
+
+    def _exclusion_problem(self, key: str, reason: Any) -> str | None:
+        if not self.table.allow_exclude:
+            return "this request does not allow excluding rows"
+        if key not in self.proposed and key not in (self.before or ()):
+            return "there is no such row"
+        if self.before is not None and self.difference(key) is None:
+            return "it is unchanged, so there is nothing to exclude"
+        if not isinstance(reason, str) or not reason.strip():
+            return "a reason for excluding it is required"
+        if len(reason) > MAX_REASON_CHARS:
+            return f"the reason must have at most {MAX_REASON_CHARS} characters"
+        return None
+
+    def changes(self, old: Patch, new: Patch) -> Iterator[Correction]:
+        """Yield what has changed between two patches, in the order of the table."""
+        touched = {*old.changes, *new.changes, *old.excluded, *new.excluded}
+        for key in (key for key in self.keys if key in touched):
+            was, now = ({**self.proposed.get(key, {}), **one.changes.get(key, {})} for one in (old, new))
+            for column in self.table.editable:
+                if not self.columns[column].same(was.get(column), now.get(column)):
+                    yield self._correction("changed", key, column, was.get(column), now.get(column))
+            if old.excluded.get(key) != new.excluded.get(key):
+                action: Action = "excluded" if key in new.excluded else "restored"
+                yield self._correction(action, key, None, old.excluded.get(key), new.excluded.get(key))
+
+    def calculated(self) -> Iterator[Correction]:
+        """Yield the released cells that differ from the proposal with the patch. The model has set them."""
+        before = self.before or {}
+        for key, row in self._match_released_rows().items():
+            if key in self.patch.excluded:
+                expected = before[key]
+            else:
+                expected = {**self.proposed[key], **self.patch.changes.get(key, {})}
+            if row == expected:
+                continue
+            for column, kind in self.columns.items():
+                # The patch has what an approver entered, which may be masked in the released row.
+                is_masked = MASK in to_text(row.get(column))
+                if not is_masked and not kind.same(expected.get(column), row.get(column)):
+                    yield self._correction("calculated", key, column, expected.get(column), row.get(column))
+
+    def _match_released_rows(self) -> dict[str, Row]:
+        """Return the released rows under the keys of the patch. A model can sort rows, and calculate keys."""
+        keys = self.released_keys(self.patch)
+        remaining = dict(self.released)
+        is_key_calculated = any(
+            kind.schema.get("readOnly")
+            for name, kind in self.columns.items()
+            if name in self.table.key_columns
+        )
+        matched = {}
+        for key in keys:
+            if key in remaining and not (is_key_calculated and key in self.patch.changes):
+                matched[key] = remaining.pop(key)
+        for key in keys:
+            if key not in matched and remaining:
+                expected = {**self.proposed.get(key, {}), **self.patch.changes.get(key, {})}
+                matched[key] = remaining.pop(_find_most_similar(expected, remaining))
+        return matched
+
+    def _correction(
+        self, action: Action, key: str, column: str | None, before: Any, after: Any
+    ) -> Correction:
+        found = Correction(
+            action,
+            field=self.table.field or "result",
+            row=key if self.table.key else int(key),
+            before=before,
+            after=after,
+            label=self.name(key),
+            is_cell=True,
+            path=(key,),
+        )
+        if column is None:
+            return found
+        label = f"{found.label}, {self.labels[column]}"
+        return replace(found, column=column, label=label, kind=self.columns[column])
+
+    def text(self, column: str, value: Any, formats: Formats) -> str:
+        """Format a cell for reading."""
+        return rendering.cell_text(self.columns[column], value, formats)
+
+    def name(self, key: str) -> str:
+        """Return how messages refer to a row."""
+        return visible(key) if self.table.key else f"Row {key}"

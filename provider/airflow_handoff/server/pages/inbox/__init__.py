@@ -1,0 +1,1 @@
+"""The pages that list requests: the inbox and the history."""

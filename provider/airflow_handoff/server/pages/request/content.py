@@ -1,0 +1,159 @@
+"""The body, the result and the submitted values on the request page. May block on the database."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from airflow_handoff._schema import entries
+from airflow_handoff.hitl.fields import Formats, display, rendering, type_of
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.presentation import result
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
+from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, FormField, field_name
+from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
+from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.server.pages.html import markdown
+from airflow_handoff.server.pages.request.controls import Form, Table
+from airflow_handoff.server.pages.status import Status
+from airflow_handoff.server.services.audit import reading, snapshots
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+
+#: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
+_VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
+#: The HITL row of a closed request has a body and a result.
+_MAX_ROW_CHARS = 3 * MAX_CHARS
+
+
+class Stored(NamedTuple):
+    """The files of a request, and the patch of its table unless that is the one in the table's own file."""
+
+    table: ShownTable | None = None
+    attachments: Sequence[File] = ()
+    patch: Patch | None = None
+
+
+def stored(request: OpenRequest) -> Stored:
+    """Return the files of a pending request from its state, and those of a closed one from the audit log."""
+    state = request.state
+    row = request.record.row
+    if state is None:
+        snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
+        if snapshot is None:
+            return Stored(None, [])
+        table = snapshots.shown_table(snapshot.table) if snapshot.table else None
+        return Stored(table, [snapshots.as_file(one) for one in snapshot.attachments])
+    approved = row.params_input if row and row.responded_at and APPROVE in row.chosen_options else {}
+    return Stored(
+        state.table, state.attachments, Patch.of(display.defaults(state.question.form) | dict(approved))
+    )
+
+
+def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: bool) -> dict[str, Any]:
+    """Return the HTML of each part, apart from a table under review."""
+    state = request.state
+    row = request.record.row
+    form = request.question.form
+    if row is None:
+        return {}
+    is_pending = status.kind == "pending"
+    values = display.defaults(form) | ({} if status.kind == "closed" else dict(row.params_input))
+    values.pop(COMMENT, None)
+    listed = {name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)}
+    page: dict[str, Any] = {
+        "submitted": "" if is_pending else markdown(display.as_markdown(form, listed, formats, numbered=True))
+    }
+    if state is not None and (shown := state.result) is not None:
+        if not is_pending and values != display.defaults(form):
+            shown = shown.model_copy(update={"is_outdated": True})
+        return page | _of_result(state, shown, formats, is_pending=is_pending)
+    return _of_snapshot(request, formats) or page | _of_body(request, row.body, is_pending=is_pending)
+
+
+def _of_result(
+    state: RequestState, shown: ShownResult, formats: Formats, *, is_pending: bool
+) -> dict[str, Any]:
+    calculated = _calculated_columns(shown, state.question.form, formats) if is_pending else {}
+    in_form = (*shown.in_form, *(key for key in shown.edited if field_name(key) in calculated))
+    too_long = result.too_long_to_edit(state) if is_pending else set()
+    in_form = tuple(key for key in in_form if field_name(key) not in too_long)
+    return {
+        "too_long": too_long,
+        "not_recalculated": _stored_numbers(shown),
+        "calculated": calculated,
+        "body": markdown(result.description(state)),
+        "released": markdown(result.rendered(shown, formats, in_form, numbered=True), None),
+        "recalculated": is_pending and shown.is_correctable and '"readOnly"' in shown.types,
+        "is_current": True,
+    }
+
+
+def _of_snapshot(request: OpenRequest, formats: Formats) -> dict[str, Any]:
+    """Return the content of a finished task's request, if the audit log has all of it."""
+    snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
+    snapshot = snapshot and snapshots.complete(request.record, snapshot)
+    if not snapshot or snapshot.types is None or snapshot.truncated:
+        return {}
+    submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
+    return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
+
+
+def _of_body(request: OpenRequest, row_body: str | None, *, is_pending: bool) -> dict[str, Any]:
+    state = request.state
+    # For a callback, the row's body includes the latest progress update.
+    body = (row_body if state and state.callback else request.question.body) or ""
+    limit = MAX_CHARS if is_pending else _MAX_ROW_CHARS
+    shown = body if state or is_pending else _VOTE_COUNT.sub("", body)
+    return {"body": markdown(shown, limit), "truncated": len(body) > limit}
+
+
+def _stored_numbers(shown: ShownResult) -> list[str]:
+    """Return the labels of the numbers next to a table that could be taken for its totals, but are fixed."""
+    values, types = result.by_field(shown, {}) if shown.table else ({}, {})
+    kinds = {
+        key: type_of(types.get(key), value)
+        for key, value in values.items()
+        if key not in result.computed(shown)
+    }
+    return [kind.label(key) for key, kind in kinds.items() if kind.control == "number"]
+
+
+def _calculated_columns(
+    shown: ShownResult, form: display.Form, formats: Formats
+) -> dict[str, dict[str, list[str]]]:
+    """Return the calculated cells of each editable list, by field and label, so that it is shown once."""
+    if shown.value is None or shown.is_outdated or set(shown.edited) <= set(shown.in_form):
+        return {}
+    value = json.loads(shown.value)
+    types = json.loads(shown.types).get("properties", {})
+    found = {}
+    for key in shown.edited:
+        name = field_name(key)
+        kind = type_of(types.get(key))
+        if not (isinstance(kind, ListOf) and isinstance(kind.item, Record) and None not in value[key]):
+            continue
+        columns = {column: one for column, one in kind.item.members.items() if one.schema.get("readOnly")}
+        rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
+        if _shows_rows(form[name], rows, formats):
+            found[name] = {
+                label: [rendering.cell_text(columns[column], row.get(column), formats) for row in value[key]]
+                for column, label in rendering.labels(columns).items()
+            }
+    return found
+
+
+def _shows_rows(field: FormField, rows: list[dict[str, Any]], formats: Formats) -> bool:
+    """Return whether a field's controls are a table that shows exactly these rows."""
+    is_table = isinstance(Form({field.name: field}, formats).controls[field.name], Table)
+    nested = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
+    return is_table and rows == field.value and rendering.fits_control(nested)
+
+
+def _outcome_snapshot(request: OpenRequest) -> entries.Snapshot | None:
+    """Return the snapshot of a finished task's request, which includes the last correction."""
+    lines = reading.read_kind(request.task_key, entries.Outcome, limit=1000)
+    own = (one.details.question for one in reversed(lines) if one.details.ti_id == request.record.ti_id)
+    return next(own, None)

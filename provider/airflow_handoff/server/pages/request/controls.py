@@ -1,0 +1,502 @@
+"""The HTML controls of a form: their initial state, and the values that a submission stands for.
+
+A control that is submitted as it was rendered yields its original value. Whatever a browser cannot represent,
+such as microseconds or the UTC offset, therefore changes only if the user edits that value.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from msgspec import UNSET
+from starlette.datastructures import QueryParams
+
+from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, field_type
+from airflow_handoff.hitl.fields.alignment import aligned
+from airflow_handoff.hitl.fields.base import Choice, to_json
+from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.rendering import fits_control
+from airflow_handoff.hitl.presentation.markdown import FEW_ROWS
+from airflow_handoff.hitl.presentation.text import cut, visible
+from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
+from airflow_handoff.hitl.values import input_errors
+
+#: A list with more rows than the first limit is edited as JSON if it is too large to be an answer.
+_FEW_ROWS = 200
+MAX_ROWS = 1_000
+#: Strings that may be longer than this get a text area.
+_LONG_TEXT = 200
+#: A long run of text without a symbol for a hidden character.
+_ORDINARY_TEXT = re.compile(r"([^][␣⇥↵]{12})[^][␣⇥↵]{8,}([^][␣⇥↵]{12})")
+_DATE = r"\d{4}-\d\d-\d\d"
+_TIME = r"\d\d:\d\d(:\d\d)?"
+_PICKERS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
+
+
+@dataclass
+class Control:
+    """A single input.
+
+    :param id: The HTML name and ID. It consists of positions, because field names may contain anything.
+    :param original: The current value, or ``UNSET``.
+    :param required: Whether the value must be present in its parent.
+    :param texts: The content of the control, as a browser submits it.
+    """
+
+    id: str
+    label: str
+    kind: FieldType
+    original: Any
+    required: bool
+    formats: Formats
+    description: str | None = None
+    texts: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+    is_comment: bool = False
+
+    def __post_init__(self) -> None:
+        self.texts = self._initial()
+
+    @property
+    def widget(self) -> str:
+        """The name of the template branch that renders the control."""
+        schema = self.kind.schema
+        is_long = schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT
+        if self.kind.control == "text" and (is_long or self.is_comment or "\n" in self._initial()[0]):
+            return "long"
+        return self.kind.control
+
+    @property
+    def hint(self) -> str:
+        """Instructions for the input."""
+        return self.kind.hint(self.formats)
+
+    @property
+    def concealed(self) -> str:
+        """What the input does not show of its value: a fraction of a second, or hidden characters."""
+        value = self.current
+        if not isinstance(value, str) or self.kind.control == "choice" or fits_control(value):
+            return ""
+        if self.widget in _PICKERS:
+            return "".join(f"+ 0{fraction} s" for fraction in re.findall(r"\.\d+", value)[:1])
+        shown = visible(value)
+        return "" if shown == value else _ORDINARY_TEXT.sub(r"\1…\2", shown)
+
+    @property
+    def has_picker(self) -> bool:
+        """Whether to use the browser's date or time picker, which discards text that it cannot represent."""
+        pattern = _PICKERS.get(self.widget)
+        return bool(pattern and (self.blank or (not self.errors and re.fullmatch(pattern, self.texts[-1]))))
+
+    @property
+    def current(self) -> Any:
+        """The original value, or ``None`` if there is none."""
+        return None if self.original is UNSET else self.original
+
+    @property
+    def must_fill(self) -> bool:
+        """Whether the control starts empty and must not stay empty."""
+        if self.widget == "boolean" and "const" in self.kind.schema:
+            return True
+        if self.current == "" and self.kind.schema.get("minLength") and not self.kind.nullable:
+            return True
+        can_be_empty = self.kind.nullable or self.widget in ("boolean", "fixed", "choices", "table", "lines")
+        return self.required and self.current is None and not can_be_empty
+
+    @property
+    def touched(self) -> bool:
+        """Whether the content differs from what was rendered."""
+        return self.texts != self._initial()
+
+    @property
+    def blank(self) -> bool:
+        """Whether nothing is entered."""
+        return self.widget == "fixed" or not "".join(self.texts).strip()
+
+    def bind(self, sent: QueryParams) -> None:
+        """Load the submitted content."""
+        # Browsers omit checkboxes that are not checked.
+        if self.widget != "fixed" and (self.id in sent or self.widget in ("boolean", "choices")):
+            self.texts = [newlines(text) for text in sent.getlist(self.id)]
+
+    def fill(self, value: Any) -> None:
+        """Show *value* as if the user had entered it."""
+        self.texts = replace(self, original=value).texts
+
+    def value(self) -> Any:
+        """Return the entered value. If it is omitted or invalid, return ``UNSET`` and record any error."""
+        if not self.touched and (self.current is not None or not self.required):
+            return self.original
+        try:
+            return self._empty() if self.blank else self._parse()
+        except InvalidInput as error:
+            self.errors.append(str(error))
+            return UNSET
+
+    def walk(self) -> Iterator[Control]:
+        """Yield this control and all controls in it."""
+        yield self
+
+    def find(self, path: Path) -> Control:
+        """Return the innermost control for a location in the value."""
+        return self
+
+    def inputs(self) -> Iterator[tuple[str, str]]:
+        """Yield the names and values that a browser would submit for this control alone."""
+        return ((self.id, text) for text in self.texts)
+
+    def edits(self) -> Iterator[str]:
+        """Describe what the user has changed."""
+        if self.touched:
+            yield f"{self.label}: {quoted(self.texts)}"
+
+    def take_over(self, old: Control) -> Iterator[str]:
+        """Copy the changes from the control of an earlier value, and describe those that conflict."""
+        if type(old) is not type(self):
+            yield from (f"{edit} was not kept." for edit in old.edits())
+        elif old.touched and self.kind.same(self.current, old.current):
+            self.texts = old.texts
+        elif old.touched and old.texts != self.texts:
+            yield conflict(self.label, old.texts, self.texts)
+
+    def _initial(self) -> list[str]:
+        if self.kind.control == "boolean":
+            return ["true"] if self.current else []
+        return [newlines(self.kind.edit(self.current, self.formats))]
+
+    def _parse(self) -> Any:
+        text = self.texts[-1]
+        # Browsers do not tell line endings apart, so an edited text keeps those of the original.
+        if isinstance(self.current, str) and set(re.findall(r"\r?\n", self.current)) == {"\r\n"}:
+            text = text.replace("\n", "\r\n")
+        return self.kind.parse(text, self.formats)
+
+    def _empty(self) -> Any:
+        if self.widget in ("fixed", "boolean"):
+            return self.kind.schema["const"] if self.widget == "fixed" else False
+        if self.kind.nullable or (self.original is None and self.widget == "json"):
+            return None
+        if isinstance(self.kind, ListOf):
+            return []
+        if self.kind.control == "text" and self.current is not None:
+            return ""
+        if self.required:
+            raise InvalidInput("This field is required")
+        return UNSET
+
+
+class ScalarList(Control):
+    """A list as checkboxes if its items are choices, or else as one line per item."""
+
+    kind: ListOf
+
+    @property
+    def widget(self) -> str:
+        """``choices`` or ``lines``."""
+        return "choices" if isinstance(self.kind.item, Choice) else "lines"
+
+    @property
+    def hint(self) -> str:
+        """Instructions for the input."""
+        return "One per line." if self.widget == "lines" else ""
+
+    @property
+    def touched(self) -> bool:
+        """Whether the content differs. Browsers submit checkboxes in the order of the page."""
+        return set(self.texts) != set(self._initial())
+
+    def _initial(self) -> list[str]:
+        items = [self.kind.item.edit(item, self.formats) for item in self.current or ()]
+        return items if self.widget == "choices" else ["\n".join(items)]
+
+    def _parse(self) -> list[Any]:
+        item = self.kind.item
+        known = {item.edit(value, self.formats): value for value in self.current or ()}
+        lines = (line for text in self.texts for line in text.split("\n") if line.strip())
+        return [known[line] if line in known else item.parse(line.strip(), self.formats) for line in lines]
+
+
+class Group(Control):
+    """The controls of a nested model."""
+
+    kind: Record
+
+    def __post_init__(self) -> None:
+        self.children: dict[str, Control] = {}
+        for index, (name, kind) in enumerate(self.kind.members.items()):
+            value = (
+                kind.schema.get("default", UNSET if kind.schema else None)
+                if self.current is None
+                else self.current.get(name, UNSET)
+            )
+            required = name in self.kind.schema.get("required", ())
+            label = f"{self.label}, {kind.label(name)}"
+            self.children[name] = create(f"{self.id}-{index}", label, kind, value, required, self.formats)
+
+    @property
+    def touched(self) -> bool:
+        """Whether any member was edited."""
+        return any(child.touched for child in self.children.values())
+
+    @property
+    def blank(self) -> bool:
+        """Whether an optional model was left out or cleared."""
+        is_left_out = self.current is None and not self.touched
+        return self.kind.nullable and (is_left_out or all(child.blank for child in self.children.values()))
+
+    def bind(self, sent: QueryParams) -> None:
+        """Load the submitted content of each member."""
+        for child in self.children.values():
+            child.bind(sent)
+
+    def fill(self, value: Any) -> None:
+        """Fill in each member."""
+        for name, child in self.children.items():
+            child.fill(value.get(name) if isinstance(value, Mapping) else None)
+
+    def walk(self) -> Iterator[Control]:
+        """Yield this control and all controls in it."""
+        yield self
+        for child in self.children.values():
+            yield from child.walk()
+
+    def find(self, path: Path) -> Control:
+        """Return the innermost control for a location in the value."""
+        return self.children[str(path[0])].find(path[1:]) if path and path[0] in self.children else self
+
+    def edits(self) -> Iterator[str]:
+        """Describe the changes to each member."""
+        return (edit for child in self.children.values() for edit in child.edits())
+
+    def take_over(self, old: Control) -> Iterator[str]:
+        """Copy the changes to each member."""
+        if not isinstance(old, Group):
+            yield from super().take_over(old)
+            return
+        for name, child in self.children.items():
+            yield from child.take_over(old.children[name])
+
+    def _parse(self) -> dict[str, Any]:
+        values = {**(self.current or {}), **{name: child.value() for name, child in self.children.items()}}
+        return {name: value for name, value in values.items() if value is not UNSET}
+
+
+class Table(Control):
+    """A list with one row of controls per item. Rows can be added and removed without JavaScript."""
+
+    kind: ListOf
+
+    def __post_init__(self) -> None:
+        self.rows: list[Control] = []
+        self.removed: set[str] = set()
+        #: The ID of the row that the user just added.
+        self.added = ""
+        for item in self.current or ():
+            self._append(item)
+
+    @property
+    def remaining(self) -> list[Control]:
+        """The rows that make up the value, which excludes removed rows and unused new ones."""
+        used = (row for row in self.rows if row.original is not UNSET or row.touched)
+        return [row for row in used if row.id not in self.removed]
+
+    @property
+    def touched(self) -> bool:
+        """Whether a row was edited, added or removed."""
+        return bool(self.removed) or any(row.touched for row in self.rows)
+
+    @property
+    def blank(self) -> bool:
+        """Whether there are no rows."""
+        return not self.remaining
+
+    def bind(self, sent: QueryParams) -> None:
+        """Load the submitted rows, and append one if the user pressed "Add row"."""
+        for _ in sent.getlist(f"{self.id}-new")[: MAX_ROWS - len(self.rows)]:
+            self._append(UNSET)
+        for row in self.rows:
+            row.bind(sent)
+        self.removed = set(sent.getlist(f"{self.id}-remove"))
+        if sent.get("add") == self.id and self.can_grow:
+            self._append(UNSET)
+            self.added = self.rows[-1].id
+
+    def fill(self, value: Any) -> None:
+        """Fill in the rows, and add or remove the last ones."""
+        items = (value or ())[:MAX_ROWS]
+        for _ in items[len(self.rows) :]:
+            self._append(UNSET)
+        for row, item in zip(self.rows, items, strict=False):
+            row.fill(item)
+        self.removed = {row.id for row in self.rows[len(items) :]}
+
+    @property
+    def can_grow(self) -> bool:
+        """Whether another row can be added."""
+        return len(self.rows) < MAX_ROWS
+
+    def walk(self) -> Iterator[Control]:
+        """Yield this control and all controls in it."""
+        yield self
+        for row in self.rows:
+            yield from row.walk()
+
+    def find(self, path: Path) -> Control:
+        """Return the innermost control for a location in the value."""
+        return self.remaining[int(path[0])].find(path[1:]) if path else self
+
+    @property
+    def is_long(self) -> bool:
+        """Whether the rows need the width of the page, and are too many or too wide to be stacked."""
+        columns = len(self.kind.item.members) if isinstance(self.kind.item, Record) else 1
+        return len(self.rows) > FEW_ROWS or columns > 5
+
+    def inputs(self) -> Iterator[tuple[str, str]]:
+        """Yield the inputs that add and remove rows."""
+        yield from ((f"{self.id}-new", "1") for _ in self.rows[len(self.current or ()) :])
+        yield from ((f"{self.id}-remove", name) for name in sorted(self.removed))
+
+    def edits(self) -> Iterator[str]:
+        """Describe the changes to each row."""
+        for row in self.rows:
+            yield from [f"{row.label} removed"] if row.id in self.removed else row.edits()
+
+    def take_over(self, old: Control) -> Iterator[str]:
+        """Copy the changes to each row that is still there, and the new rows."""
+        if not isinstance(old, Table):
+            yield from super().take_over(old)
+            return
+        for was, now in aligned(old.current or (), self.current or ()):
+            if was is None:
+                continue
+            before = old.rows[was]
+            row = None if now is None else self.rows[now]
+            if before.id not in old.removed:
+                yield from (
+                    row.take_over(before)
+                    if row
+                    else (f"{edit} was not kept, because the row was removed." for edit in before.edits())
+                )
+            elif row and row.kind.same(row.current, before.current):
+                self.removed.add(row.id)
+            elif row:
+                yield f"{row.label} was not removed, because it has been corrected."
+        for before in (row for row in old.remaining if row.original is UNSET):
+            self._append(UNSET)
+            yield from self.rows[-1].take_over(before)
+
+    def _append(self, item: Any) -> None:
+        index = len(self.rows)
+        label = f"{self.label}, row {index + 1}"
+        self.rows.append(create(f"{self.id}-{index}", label, self.kind.item, item, True, self.formats))
+
+    def _parse(self) -> list[Any]:
+        return [row.value() for row in self.remaining]
+
+
+def quoted(texts: Sequence[str]) -> str:
+    """Format the content of a control for a message."""
+    return f"“{visible(cut(text, 200))}”" if (text := ", ".join(texts)) else "nothing"
+
+
+def conflict(label: str, entered: Sequence[str], current: Sequence[str] | None) -> str:
+    """Explain that a change was not kept, because the value is now *current* or is gone."""
+    now = "can no longer be changed" if current is None else f"is now {quoted(current)}"
+    return f"{label} {now}. You entered {quoted(entered)}, which was not kept."
+
+
+def newlines(text: str) -> str:
+    """Undo the line endings that browsers send."""
+    return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+def create(name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats) -> Control:
+    """Return the control for a value, which may be ``UNSET``."""
+    current = None if value is UNSET else value
+    kind = kind if current is None else replace(kind, sample=current)
+    cls: type[Control] = Control
+    if isinstance(kind, Record) and isinstance(current, Mapping | None):
+        cls = Group
+    elif isinstance(kind, ListOf) and isinstance(current, list | tuple | None):
+        cls = _list_class(kind.item, current or ())
+    if cls is Control and isinstance(kind, Record | ListOf):
+        kind = FieldType(kind.schema, kind.nullable)
+    return cls(name, label, kind, value, required, formats, kind.schema.get("description"))
+
+
+def _list_class(item: FieldType, values: Sequence[Any]) -> type[Control]:
+    if "enum" in item.schema:
+        is_scalar_list = all(value is not None and value in item.schema["enum"] for value in values)
+    else:
+        fits = all(value is not None and str(value).splitlines() == [str(value).strip()] for value in values)
+        is_scalar_list = fits and item.control in ("text", "number", "code")
+    if is_scalar_list:
+        return ScalarList
+    fits = len(values) <= MAX_ROWS and len(to_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
+    return Table if fits or len(values) <= _FEW_ROWS else Control
+
+
+class Form:
+    """The controls for the fields of a request, optionally filled in with a submission."""
+
+    def __init__(
+        self, fields: Mapping[str, FormField], formats: Formats, sent: QueryParams | None = None
+    ) -> None:
+        self.fields = fields
+        self.formats = formats
+        self.controls: dict[str, Control] = {}
+        for index, (name, spec) in enumerate(fields.items()):
+            kind = field_type(spec)
+            value = spec.value if spec.has_default else UNSET
+            control = create(f"field-{index}", kind.label(name), kind, value, True, formats)
+            if isinstance(control, Group | Table) and control.id in (sent or ()):
+                # A page from an earlier version edits this field as JSON.
+                control = Control(
+                    control.id, control.label, FieldType({}, kind.nullable), value, True, formats
+                )
+            control.is_comment = name == COMMENT
+            control.description = spec.description or control.description
+            if sent is not None:
+                control.bind(sent)
+            self.controls[name] = control
+
+    def values(self) -> dict[str, Any]:
+        """Return the valid values, and attach an error to each invalid control. Call this only once."""
+        valid = {}
+        for name, control in self.controls.items():
+            value = control.value()
+            if any(part.errors for part in control.walk()):
+                continue
+            errors = list(input_errors(self.fields[name], value, self.formats))
+            for path, message in errors:
+                control.find(path).errors.append(message[:1].upper() + message[1:])
+            if not errors:
+                valid[name] = value
+        return valid
+
+    def errors(self) -> list[tuple[str, str]]:
+        """Return each error found by :meth:`values`, with a link to its control."""
+        parts = (part for control in self.controls.values() for part in control.walk())
+        return [(f"{part.label}: {error}", f"#{part.id}") for part in parts for error in part.errors]
+
+    def inputs(self) -> list[tuple[str, str]]:
+        """Return the names and values that a browser would submit."""
+        return [one for control in self.controls.values() for part in control.walk() for one in part.inputs()]
+
+    def edits(self) -> list[str]:
+        """Describe what the user has changed."""
+        return [edit for control in self.controls.values() for edit in control.edits()]
+
+    def take_over(self, old: Form) -> list[str]:
+        """Copy the changes from a form with earlier values, and describe those that conflict."""
+        return [
+            text for name, control in self.controls.items() for text in control.take_over(old.controls[name])
+        ]
+
+    def row_id(self, path: Path) -> str | None:
+        """Return the ID of a table's row, given its field and index."""
+        control = self.controls.get(str(path[0])) if len(path) == 2 else None
+        return f"{control.id}-{path[1]}" if isinstance(control, Table) else None

@@ -1,0 +1,50 @@
+"""The corrections that approvers have made to a request."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.tables import authors
+from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.server.pages.drafts.form_input import Entered
+from airflow_handoff.server.pages.request.timeline import Entry
+from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
+from airflow_handoff.server.pages.table.index import Rows
+from airflow_handoff.server.services.audit import masking
+
+
+def describe_pending(entered: Entered, user: Respondent) -> dict[str, Any]:
+    """Return them for the page. An approver who is asked again must see those of the others first."""
+    state = entered.request.state
+    formats = entered.form.formats
+    if state is None:
+        return {"corrections": [], "row_changes": [], "marked": set()}
+    in_form = authors.in_form(state, masking.for_result(state.result))
+    groups = []
+    if entered.table:
+        review = entered.table.review
+        in_table = [*authors.reverted_in_table(state, review), *authors.in_table(state, review)]
+        groups = group_changes(in_table, Rows(entered.table, entered.current), formats)
+    voters = (vote.respondent for vote in state.earlier if vote.respondent)
+    own_names = {voter.name for voter in voters if voter.is_same_as(user)}
+    in_form.sort(key=lambda correction: correction.by in own_names)
+    groups.sort(key=lambda group: group.step.by in own_names)
+    return {
+        "corrections": [(correction.by, correction.shown(formats)) for correction in in_form],
+        "row_changes": groups,
+        "marked": {entered.form.row_id(correction.path) for correction in in_form},
+    }
+
+
+def describe_answered(rows: Rows, timeline: Sequence[Entry], formats: Formats) -> list[ChangeGroup]:
+    """Describe the patch of a request that is not pending. Each change is by the last user who made it."""
+    users = {(change.label, change.after): entry.user for entry in timeline for change in entry.changes}
+    corrections = []
+    for correction in rows.review.changes(Patch(), rows.patch):
+        change = correction.shown(formats)
+        corrections.append(replace(correction, by=users.get((change.label, change.after))))
+    return group_changes(corrections, rows, formats)

@@ -1,0 +1,267 @@
+"""One page of a table under review, with its sums and the controls that change it."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from airflow_handoff.hitl.fields import FieldType, Formats
+from airflow_handoff.hitl.tables.review import Patch
+from airflow_handoff.server.pages import forms
+from airflow_handoff.server.pages.drafts.table_draft import MAX_CELL_BYTES, Draft, cell, is_editable
+from airflow_handoff.server.pages.request.controls import Control
+from airflow_handoff.server.pages.table import bulk, change_groups, common_values, sums, values
+from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.paging import Paging
+from airflow_handoff.server.pages.table.selection import Selection
+
+PAGE_ROWS = 100
+#: The controls of one page and the text in them, which must fit the limit for a request body.
+_PAGE_CONTROLS = 1_000
+_PAGE_BYTES = 32 * 1024
+
+
+class Cell(NamedTuple):
+    """A cell to render.
+
+    :param text: Its value. It is empty if a control shows all of it.
+    :param was: The values that it replaces: in ``before``, and as proposed.
+    """
+
+    text: str
+    was: Sequence[str]
+    control: Control | None
+
+
+class Line(NamedTuple):
+    """A row to render.
+
+    :param about: Its first cell and its amount, which a narrow screen shows below its name.
+    :param checkbox: The name of the control that excludes it, if it has one.
+    :param reason: Why it is excluded. It is ``None`` if it is not.
+    """
+
+    key: str
+    name: str
+    about: str
+    cells: Sequence[Cell]
+    difference: str | None
+    checkbox: str | None
+    reason: str | None
+    authors: Sequence[str]
+
+
+class Actions(NamedTuple):
+    """The actions on all matches, with the number of rows that each would change.
+
+    :param columns: The label and the input of each editable column, by its position.
+    """
+
+    excludable: int
+    includable: int
+    settable: int
+    columns: Mapping[int, tuple[str, Control]]
+
+
+@dataclass
+class Grid:
+    """A table as one user sees it. Creating it adds the page's controls to the draft.
+
+    :param current: The patch of the request. *draft* has the user's changes, and *patch* includes them.
+    :param errors: The errors in the draft, by key and column.
+    :param sent: The form, whose ``go`` names the button that was pressed.
+    :param authors: Who has changed each row, by key.
+    :param is_refused: Whether an action on all matches has failed, so that its input must be kept.
+    """
+
+    index: TableIndex
+    formats: Formats
+    current: Patch
+    patch: Patch
+    draft: Draft = field(default_factory=Draft)
+    errors: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    sent: forms.Sent = field(default_factory=forms.Sent)
+    authors: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    read_only: bool = True
+    is_refused: bool = False
+
+    def __post_init__(self) -> None:
+        self.review = self.index.review
+        self.rows = Rows(self.index, self.patch)
+        self.pressed = self.sent.get("go", "")
+        self.focus = self.pressed.removeprefix("row:") if self.pressed.startswith("row:") else None
+        self.selection = Selection(self.rows, self.formats, self.sent, {key for key, _ in self.errors})
+        size = self.index.fact("page size", self._page_size) if self.editable else PAGE_ROWS
+        focus = None if self.focus is None else self.index.positions.get(self.focus)
+        self.paging = Paging(self.selection, self.sent, size, focus)
+        keys = [self.index.keys[position] for position in self.paging.positions]
+        self._own_keys = self.draft.keys
+        self.lines = [self._line(number, key) for number, key in enumerate(keys)]
+
+    @functools.cached_property
+    def heading(self) -> str | None:
+        """The key column that heads each row. Rows without one are numbered."""
+        return next((name for name in self.review.table.key_columns if name in self.review.columns), None)
+
+    @functools.cached_property
+    def columns(self) -> list[str]:
+        """The columns after the heading, starting with the other key columns."""
+        keys = [name for name in self.review.table.key_columns if name in self.review.columns]
+        return [*keys[1:], *(name for name in self.review.columns if name not in keys)]
+
+    @functools.cached_property
+    def editable(self) -> Sequence[str]:
+        """The columns that have controls."""
+        return () if self.read_only else self.review.table.editable
+
+    @functools.cached_property
+    def numeric(self) -> set[str]:
+        """The columns that are aligned right."""
+        return {name for name, content in self.index.contents.items() if content == "number"}
+
+    @functools.cached_property
+    def match_sums(self) -> list[sums.FormattedSum]:
+        """What an approval releases of the matches."""
+        return sums.format_sums(
+            self.index, sums.sum_released_rows(self.rows, self.selection.matches), self.formats
+        )
+
+    @functools.cached_property
+    def excluded(self) -> list[int]:
+        """The matches that are excluded."""
+        keys = self.index.keys
+        excluded = self.patch.excluded
+        return [position for position in self.selection.matches if keys[position] in excluded]
+
+    @functools.cached_property
+    def excluded_sums(self) -> list[sums.FormattedSum]:
+        """The sums of the excluded matches. With ``before``, an exclusion does not remove an amount."""
+        if self.review.before is not None or not self.excluded:
+            return []
+        return sums.format_sums(self.index, sums.sum_rows(self.rows, self.excluded), self.formats)
+
+    @property
+    def withheld_sums(self) -> list[str]:
+        """Why some sums are not shown."""
+        return sums.explain_withheld_sums(self.index)
+
+    @property
+    def matched_values(self) -> list[common_values.MatchedValues]:
+        """The values that text filters and the search have found, because one name can be part of another."""
+        matches = self.selection.matches
+        return [
+            common_values.count_matched_values(self.rows, matches, column, self.formats)
+            for column in self.selection.list_searched_columns()
+        ]
+
+    @property
+    def action_input(self) -> forms.Sent:
+        """The input for an action that was not applied. Without JavaScript, Enter searches instead."""
+        return self.sent if self.is_refused or self.pressed == "search" else forms.Sent()
+
+    @property
+    def outdated_sums(self) -> list[str]:
+        """The labels of the summed columns that only the task can calculate from the user's changes."""
+        return sums.list_calculated_sums(self.index) if self.draft.cells else []
+
+    @property
+    def actions(self) -> Actions | None:
+        """The actions on all matches, if there are any."""
+        table = self.review.table
+        keys = [self.index.keys[position] for position in self.selection.matches]
+        if self.read_only or not keys or not (table.allow_exclude or table.editable):
+            return None
+        sent = self.action_input
+        columns = {
+            number: (self.review.labels[name], bulk.value_control(self.review, name, self.formats, sent))
+            for number, name in enumerate(self.review.columns)
+            if name in table.editable and self.review.columns[name].control != "fixed"
+        }
+        settable = sum(key in self.review.proposed for key in keys)
+        return Actions(
+            len(bulk.excludable(self.review, self.patch, keys)), len(self.excluded), settable, columns
+        )
+
+    def _page_size(self) -> int:
+        rows = self.index.rows
+        sizes = sorted(
+            sum(
+                min(len(str(row.get(name)).encode(errors="replace")), MAX_CELL_BYTES)
+                for name in self.editable
+            )
+            for row in rows
+        )
+        fitting = (
+            count for count in (PAGE_ROWS, 50, 20, 10, 5, 2) if count * len(self.editable) <= _PAGE_CONTROLS
+        )
+        return next((count for count in fitting if sum(sizes[-count:]) <= _PAGE_BYTES), 1)
+
+    def _line(self, number: int, key: str) -> Line:
+        review = self.review
+        row = self.review.row(key, self.patch)
+        checkbox = None
+        if not self.read_only and review.can_exclude(key):
+            checkbox = f"x-{number}"
+            self.draft.controls[checkbox] = (key, None, ["true"] if key in self.current.excluded else [])
+        authors = list(dict.fromkeys(self.authors.get(key, ())))
+        if key in self._own_keys and "you" not in authors:
+            authors.append("you")
+        name = review.text(self.heading, row.get(self.heading), self.formats) if self.heading else key
+        about = [
+            change_groups.about(self.index, row, self.formats, 1),
+            sums.format_row_amounts(self.index, row, self.formats),
+        ]
+        cells = list(self._cells(number, key))
+        reason = self.patch.excluded.get(key)
+        return Line(
+            key,
+            name,
+            "\n".join(filter(None, about)),
+            cells,
+            review.difference(key),
+            checkbox,
+            reason,
+            authors,
+        )
+
+    def _cells(self, line: int, key: str) -> Iterator[Cell]:
+        review = self.review
+        row = self.review.row(key, self.current)
+        edits = self.draft.cells.get(key, {})
+        history = [
+            one for one in ((review.before or {}).get(key), review.proposed.get(key)) if one is not None
+        ]
+        budget = _PAGE_BYTES
+        for number, name in enumerate(self.columns):
+            value = row.get(name)
+            control = None
+            if name in self.editable and is_editable(review, key, name) and values.size(value) <= budget:
+                budget -= values.size(value)
+                control = self._control(key, name, value, f"c-{line}-{number}")
+            earlier = _distinct(review.columns[name], [*(one.get(name) for one in history), value])
+            if name not in edits:
+                earlier.pop()
+            was = [review.text(name, one, self.formats) for one in earlier]
+            if control is not None and control.widget != "fixed":
+                yield Cell("", was, control)
+            else:
+                shown = review.row(key, self.patch).get(name) if name in edits else value
+                yield Cell(review.text(name, shown, self.formats), was, control)
+
+    def _control(self, key: str, column: str, value: Any, name: str) -> Control:
+        control = cell(self.review, key, column, value, self.formats, name)
+        self.draft.controls[name] = (key, column, control.texts)
+        if control.widget == "boolean" and column not in self.draft.checkboxes:
+            self.draft.checkboxes.append(column)
+        if edit := self.draft.cells.get(key, {}).get(column):
+            control.texts = edit[1]
+            control.errors = [self.errors[key, column]] if (key, column) in self.errors else []
+        return control
+
+
+def _distinct(kind: FieldType, versions: Sequence[Any]) -> list[Any]:
+    return [
+        value for index, value in enumerate(versions) if not (index and kind.same(versions[index - 1], value))
+    ]

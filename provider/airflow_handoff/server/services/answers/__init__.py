@@ -1,0 +1,1 @@
+"""Validate, order and store the answers of every channel."""

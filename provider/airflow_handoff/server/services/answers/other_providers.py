@@ -1,0 +1,65 @@
+"""Pass answers to other providers' requests to Airflow's own endpoint, in the form that they expect."""
+
+from __future__ import annotations
+
+import json
+import logging
+from datetime import datetime
+from typing import Any
+
+from pydantic import AwareDatetime, TypeAdapter
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._store import answers, audit_log
+from airflow_handoff.compat.versions import HAS_ASYNC_AUDIT, HAS_REPLACED_QUESTIONS
+from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.exchanges import BufferedResponse
+from airflow_handoff.server.services.answers.validation import Submission, row_values
+from airflow_handoff.server.services.audit import recording
+from airflow_handoff.server.services.request import OpenRequest
+
+log = logging.getLogger(__name__)
+_TIME: TypeAdapter[datetime | None] = TypeAdapter(AwareDatetime | None)
+
+
+async def forward(request: OpenRequest, given: Submission, airflow: AirflowClient) -> dict[str, Any]:
+    """Send a validated answer and return Airflow's response. The comment goes to the audit log only.
+
+    :raises ApiError: If Airflow does not accept it.
+    """
+    record = request.record
+    body = {**given.values, "params_input": row_values(request, given)}
+    if HAS_REPLACED_QUESTIONS and record.row is not None:
+        body["request_created_at"] = record.row.created_at.isoformat()
+    reply = await airflow.call(
+        *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
+        *(str(record.map_index), "hitlDetails"),
+        query=record.region.query if record.region else {},
+        patch=body,
+        apart=answers.is_sqlite() and not HAS_ASYNC_AUDIT,
+    )
+    if reply.status != 200:
+        raise _error(reply)
+    response: dict[str, Any] = reply.json()
+    try:
+        details = await run_in_threadpool(recording.answer_details, request, given, None)
+        details.responded_at = _TIME.validate_python(response.get("responded_at"))
+        await run_in_threadpool(audit_log.append, details, record, str(given.user.get_name()))
+    except Exception:
+        log.exception("Could not write the audit log entry for the answer to %s", record.task_id)
+    return response
+
+
+def _error(reply: BufferedResponse) -> ApiError:
+    if reply.status >= 500:
+        return ApiError(502, "Airflow could not store the answer. Check the API server log.")
+    if reply.status == 401:
+        return ApiError(
+            401,
+            "Your login has expired, and the answer was not saved. Log in and answer again.",
+            code="expired",
+        )
+    body = reply.json()
+    detail = body.get("detail") if isinstance(body, dict) else None
+    return ApiError(reply.status, detail if isinstance(detail, str) else json.dumps(detail))

@@ -1,0 +1,119 @@
+"""Keep delayed answers in the order in which they arrived; ``_store/tickets.py`` stores the tickets."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hmac
+import json
+import logging
+from dataclasses import replace
+from datetime import datetime, timezone
+from typing import Any
+
+from airflow.configuration import conf
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._store import tickets
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff._store.tickets import Ticket
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.answers.validation import Submission, is_late
+from airflow_handoff.server.services.request import OpenRequest, is_managed
+from airflow_handoff.server.services.users.access import Viewer
+
+log = logging.getLogger(__name__)
+
+#: Seconds for which a ticket outlasts the longest wait, so that a retry finds it.
+RETRY_WITHIN = 15.0
+
+
+class Place:
+    """The place of one answer during one HTTP request.
+
+    As a context manager, it releases the ticket unless the client is told to retry.
+
+    :param max_wait: Seconds after which the answer gets 425.
+    :param turn: Limits concurrent writes.
+    """
+
+    def __init__(
+        self, given: Submission, max_wait: float, turn: contextlib.AbstractAsyncContextManager[Any]
+    ) -> None:
+        #: The answer. A retry has the arrival time of its first try.
+        self.given = given
+        #: Whether no other answer is waiting ahead of this one.
+        self.is_first = True
+        #: Its valid ticket, if it has one.
+        self.ticket: Ticket | None = None
+        self.max_wait = max_wait
+        self._turn = turn
+        self._record: RequestRecord | None = None
+        self._is_renewed = False
+
+    async def __aenter__(self) -> Place:
+        return self
+
+    async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        retries = isinstance(error, ApiError) and error.status == 425
+        # The client of a server that is shutting down gets no response, and may retry on another one.
+        is_cancelled = not isinstance(error, Exception | None)
+        if self.ticket is None or self._record is None or retries or is_cancelled:
+            return
+        try:
+            async with self._turn:
+                await run_in_threadpool(tickets.release, self._record, self._who, self.ticket.key)
+        except Exception:
+            log.exception("Could not release a ticket for %s. It will expire.", self._record.coordinates)
+
+    async def look(self, request: OpenRequest) -> None:
+        """Call :meth:`read` in a thread."""
+        await run_in_threadpool(self.read, request)
+
+    def read(self, request: OpenRequest) -> None:
+        """Read the request's tickets, including one that an earlier try of this answer has taken."""
+        waiting = tickets.read(request.record)
+        self._record = request.record
+        self.ticket = next((one for one in waiting if one.key == self._key), None)
+        self.is_first = not waiting or waiting[0] == self.ticket
+        if self.ticket is not None:
+            self.given = replace(self.given, arrived_at=self.ticket.arrived_at)
+
+    async def hold(self, request: OpenRequest) -> None:
+        """Take or renew a ticket before waiting, unless the answer is late or its user may not answer."""
+        if self.ticket is not None and self._is_renewed:
+            return
+        if self.ticket is not None or await run_in_threadpool(self._is_entitled, request):
+            async with self._turn:
+                await run_in_threadpool(self._write, request.record)
+
+    def _is_entitled(self, request: OpenRequest) -> bool:
+        if is_late(request, self.given) or not is_managed(request.record):
+            return False
+        return Viewer(self.given.user).access(request).denial is None
+
+    def _write(self, record: RequestRecord) -> None:
+        now = tickets.now()
+        arrived_at = self.given.arrived_at
+        waited = (datetime.now(timezone.utc) - arrived_at).total_seconds()
+        ticket = self.ticket or Ticket(now - waited, self._key, arrived_at)
+        tickets.write(record, self._who, ticket, expires=now + self.max_wait + RETRY_WITHIN)
+        self.ticket = ticket
+        self._record = record
+        self._is_renewed = True
+
+    @property
+    def _who(self) -> str:
+        return str(self.given.user.get_name())
+
+    @functools.cached_property
+    def _key(self) -> str:
+        """Identify the user and all that they sent, so that a retry after the deadline changes nothing."""
+        content = json.dumps([str(self.given.user.get_id()), self.given.values], sort_keys=True, default=str)
+        return hmac.new(_secret(), content.encode(), "sha256").hexdigest()[:32]
+
+
+@functools.cache
+def _secret() -> bytes:
+    """Return a key that all API servers have. Without one, readers of the log could guess form values."""
+    return str(conf.get("core", "fernet_key", fallback="")).encode()

@@ -1,0 +1,337 @@
+"""Validate an answer against the current request, and explain why it is not accepted."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timezone
+from itertools import islice
+from typing import Any
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._schema import entries, keys
+from airflow_handoff._store import audit_log
+from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.delivery.links import required_actions_url
+from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField, Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.hitl.verdict import (
+    MAX_REASONS,
+    Accepted,
+    Counted,
+    Decision,
+    Refused,
+    allowed,
+    decide,
+    validate_answer,
+)
+from airflow_handoff.hitl.votes import describe_vote
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.answers import shown_question, tables
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.users.access import Access, Denial, Viewer
+from airflow_handoff.server.services.users.identity import SignedUser, respondent
+
+#: The HTTP status for each validation failure.
+STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
+
+_TIMED_OUT = "This request has timed out."
+_ENDED = {"failed": "has failed", "success": "was marked a success", "skipped": "was skipped"}
+
+
+@dataclass(frozen=True)
+class Submission:
+    """A submitted answer.
+
+    :param user: The auth manager's user, or a :class:`SignedUser`.
+    :param channel: ``airflow`` for the Airflow UI and API, or the name of a Handoff endpoint.
+    :param expected: Identifies the question that the user saw: any of ``digest``, ``try_number``, ``ti_id``,
+        ``created_at``, ``blanks`` (see ``shown_question.py``) and ``asked_at`` (sent by Airflow 3.4 clients).
+    :param receipt: For a callback, what the audit log records instead of the form values.
+    :param arrived_at: When it reached the API server. This is compared with the deadline.
+    """
+
+    user: Any
+    chosen_options: tuple[str, ...]
+    params_input: Mapping[str, Any]
+    channel: str
+    expected: Mapping[str, Any] = field(default_factory=dict)
+    receipt: entries.Callback | None = None
+    arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+
+    def respondent_of(self, request: OpenRequest) -> Respondent:
+        """Return the user as a respondent of *request*."""
+        return respondent(self.user, open_to(request.state) if request.state else ())
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The request body for Airflow's answer endpoint."""
+        return {"chosen_options": list(self.chosen_options), "params_input": dict(self.params_input)}
+
+
+def evaluate_answer(access: Access, given: Submission) -> Decision | None:
+    """Validate an answer and return the decision. Blocks on the database.
+
+    :returns: ``None`` for a request without Handoff state, which is validated against its HITL row.
+    :raises ApiError: If the answer is not accepted. The request is unchanged.
+    """
+    request = access.request
+    denial = access.denial
+    # Without permission on the Dag, the user must not learn anything about the request.
+    if denial is not None and denial.code in (None, "barred"):
+        raise _forbidden(denial)
+    if _has_timed_out(request):
+        raise ApiError(409, _TIMED_OUT, code="late")
+    require_pending(request)
+    if request.record.dag_gone and request.status is RequestStatus.OPEN:
+        raise ApiError(
+            409,
+            f"Dag {request.record.dag_id} was not found, so the task cannot resume. The request stays "
+            "pending and can be answered when the Dag file is restored.",
+            code="dag_gone",
+        )
+    if not _was_read(request, given.expected):
+        raise asked_again(request)
+    if denial is not None:
+        raise _forbidden(denial)
+    require_in_time(request, given)
+    if request.state is None:
+        _validate_against_row(request, given)
+        return None
+    state = request.state
+    now = datetime.now(timezone.utc)
+    answer = Answer(
+        chosen_options=given.chosen_options,
+        params_input=dict(given.params_input),
+        respondent=given.respondent_of(request),
+        channel=given.channel,
+    )
+    checked = tables.checked(request.record, state, answer)
+    decided = checked if isinstance(checked, Refused) else decide(state, checked, now, admitted=True)
+    if not isinstance(decided, Refused):
+        return decided
+    status = STATUS[decided.because]
+    text = " ".join(decided.reasons)
+    if status == 400:
+        raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
+    raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
+
+
+def as_decided(request: OpenRequest, given: Submission, decided: Decision | None) -> Submission:
+    """Return the answer to store, which has a table's patch as it was evaluated."""
+    if request.state is None or request.state.table is None or not isinstance(decided, Accepted | Counted):
+        return given
+    patch = {name: value for name, value in decided.answer.params_input.items() if name in PATCH_FIELDS}
+    return replace(given, params_input={**given.params_input, **patch})
+
+
+def is_late(request: OpenRequest, given: Submission) -> bool:
+    """Return whether an answer arrived after the deadline, which a running task may still move."""
+    record = request.record
+    of_program = record.times_out_at if record.non_python else None
+    deadline = request.state.deadline if request.state else of_program
+    return deadline is not None and given.arrived_at > deadline
+
+
+def require_in_time(request: OpenRequest, given: Submission) -> None:
+    """Raise if an answer arrived after a deadline that cannot move any more."""
+    if is_late(request, given) and (request.status is RequestStatus.OPEN or request.is_timing_out):
+        raise ApiError(409, f"{_TIMED_OUT} The answer arrived after the deadline.", code="late")
+
+
+def _has_timed_out(request: OpenRequest) -> bool:
+    """Return whether the task has applied its timeout, which its state does not show."""
+    record = request.record
+    if request.status is not RequestStatus.OVER or record.row is None or record.row.responded_at:
+        return False
+    task: Any = {name: getattr(record, name) for name in ("run_id", "task_id", "map_index")}
+    outcomes = audit_log.read_audit(
+        [keys.Event.OUTCOME], dag_ids=[record.dag_id], since=record.row.created_at, limit=100, **task
+    )
+    return any(
+        one.details.ti_id == record.ti_id and one.details.timedout
+        for one in audit_log.only(outcomes, entries.Outcome)
+    )
+
+
+def _forbidden(denial: Denial) -> ApiError:
+    return ApiError(403, denial.reason, code=denial.code) if denial.code else ApiError(403, denial.reason)
+
+
+def row_values(request: OpenRequest, given: Submission) -> dict[str, Any]:
+    """Return a value for exactly the fields of the HITL row, as the standard provider requires."""
+    return {name: given.params_input.get(name, field.value) for name, field in request.question.form.items()}
+
+
+def _validate_against_row(request: OpenRequest, given: Submission) -> None:
+    """Validate an answer to another provider or to a program, whose task would fail on an invalid one."""
+    question = request.question
+    # A program receives whatever was sent, so its form does not restrict the field names.
+    values = given.params_input if request.record.non_python else row_values(request, given)
+    untyped = {name: FormField(name, has_default=True) for name in values}
+    state = RequestState(approval_key="", kind="hitl", question=question.model_copy(update={"form": untyped}))
+    verdict = validate_answer(state, Answer(**given.values))
+    fields = [field for name, field in question.form.items() if name in values]
+    schema_errors = (text for field in fields for text in value_reasons(field, values[field.name]))
+    if reasons := list(
+        verdict.reasons if isinstance(verdict, Refused) else islice(schema_errors, MAX_REASONS)
+    ):
+        raise ApiError(400, " ".join(reasons), reasons=reasons, allowed=allowed(question))
+
+
+def sentence(text: str) -> str:
+    """Capitalize a reason."""
+    return f"{text[:1].upper()}{text[1:]}"
+
+
+def require_pending(request: OpenRequest) -> None:
+    """Raise if the request is no longer pending or does not exist yet."""
+    status = request.status
+    row = request.record.row
+    if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
+        by = (row.responded_by or {}).get("name") or "the system"
+        at = row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
+        message = f"This request has already been answered by {by} at {at}."
+        raise ApiError(409, message, code="answered", answered_by=by, answered_at=at)
+    if status is RequestStatus.OVER:
+        raise ApiError(409, over(request))
+    if status is RequestStatus.NOT_ASKED:
+        if row is None:
+            raise ApiError(404, f"Task {request.record.task_id} has not created a request yet.")
+        raise ApiError(
+            409, "This request is not open yet. Its task was cleared or retried and will ask again."
+        )
+
+
+def require_answerable(request: OpenRequest) -> None:
+    """Like :func:`require_pending`, but let the retry of a delayed answer replace Airflow's defaults."""
+    if not request.has_defaults_applied:
+        require_pending(request)
+
+
+def over(request: OpenRequest) -> str:
+    """Explain that a request's task finished without an answer."""
+    state = str(request.record.state)
+    return f"This request is no longer open: its task {_ENDED.get(state, f'is {state}')}."
+
+
+def asked_again(request: OpenRequest) -> ApiError:
+    """Return the error for an answer to an outdated question."""
+    try:
+        require_pending(request)
+    except ApiError as error:
+        return error
+    page = _page_of(request)
+    return ApiError(
+        409,
+        f"This request was corrected or asked again after you loaded it. Review the current version: {page}",
+        open=page,
+        code="asked_again",
+        try_number=request.record.try_number,
+        digest=request.digest,
+    )
+
+
+def _page_of(request: OpenRequest) -> str:
+    """Return the request's URL in the Airflow UI, or its path if there is no base URL."""
+    record = request.record
+    base = apiserver.base_url()
+    absolute = base.startswith(("http://", "https://"))
+    url = required_actions_url(
+        base if absolute else "http://airflow.invalid",
+        dag_id=record.dag_id,
+        run_id=record.run_id,
+        task_id=record.task_id,
+        map_index=record.map_index,
+        region=record.region.query if record.region and record.iteration else None,
+    )
+    return url if absolute else url.removeprefix("http://airflow.invalid")
+
+
+def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
+    """Return whether the markers sent by the client, if any, match the pending question."""
+    record = request.record
+    row = request.record.row
+    known = {
+        "digest": request.digest,
+        "try_number": record.try_number,
+        "ti_id": record.ti_id,
+        "created_at": row and row.created_at.isoformat(),
+    }
+    facts = {name: value for name, value in expected.items() if value is not None}
+    blanks = facts.pop("blanks", None)
+    asked_at = facts.pop("asked_at", None)
+    return (
+        (blanks is None or shown_question.shows(request, blanks))
+        and (asked_at is None or _was_open_at(request, asked_at))
+        and all(known[name] == value for name, value in facts.items())
+    )
+
+
+def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
+    """Return whether the current question was pending at *asked_at*, an earlier ``created_at`` of its row.
+
+    Each vote updates ``created_at``, so only the audit log shows whether one of them was a correction.
+    """
+    record = request.record
+    state = request.state
+    if record.row is None or asked_at == record.row.created_at:
+        return record.row is not None
+    if state is None or not state.votes:
+        return False
+    earlier = filter(None, (vote.responded_at for vote in state.earlier))
+    if any(asked_at < at for at in (keys.created_at([record.ti_id]), *earlier)):
+        return False  # It is from an earlier attempt or round.
+    task: Any = {name: getattr(record, name) for name in ("run_id", "task_id", "map_index", "iteration")}
+    answers = audit_log.read_audit(
+        [keys.Event.ANSWER], dag_ids=[record.dag_id], since=asked_at, limit=5_000, **task
+    )
+    digests = {one.details.digest if isinstance(one.details, entries.Answer) else None for one in answers}
+    return digests == {request.digest}
+
+
+@dataclass(frozen=True)
+class Obstacle:
+    """The options that a user cannot choose, and the reason. Both are empty if there are none."""
+
+    why: str = ""
+    options: tuple[str, ...] = ()
+    #: The name of the delegator for whom the user would answer.
+    on_behalf_of: str = ""
+
+
+def obstacle(request: OpenRequest, viewer: Viewer) -> Obstacle:
+    """Explain a user's access to a request. Blocks on the database."""
+    access = viewer.access(request)
+    now = datetime.now(timezone.utc)
+    state = access.request.state
+    denial = access.denial
+    closed = access.closed_options
+    if denial is not None and denial.code is None:
+        dag_id = request.record.dag_id
+        return Obstacle(
+            f"You can view this request, but do not have permission to answer requests of Dag {dag_id}.",
+            closed,
+        )
+    if denial is not None and denial.code == "not_assigned":
+        names = ", ".join(
+            one.name for one in (open_to(state, now) if state else request.question.assigned_users)
+        )
+        if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
+            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", closed)
+        return Obstacle(
+            f"This request is assigned to {names}. If you answer, your eligibility is checked again."
+        )
+    if denial is not None:
+        return Obstacle(sentence(denial.reason), closed)
+    delegator = access.on_behalf_of
+    voted = state and (
+        describe_vote(state, access.respondent) or (delegator and describe_vote(state, delegator))
+    )
+    if not voted:
+        return Obstacle(on_behalf_of=delegator.name if delegator else "")
+    # Until it is decided, voters may change their vote.
+    more = "" if len(closed) == len(request.question.options) else " You may still change your mind."
+    more += "" if closed else " You may also approve other values in the form."
+    return Obstacle(f"{sentence(voted)}{more}", closed)

@@ -1,0 +1,73 @@
+"""Let the requester withdraw a request, which fails its task using their Airflow permissions."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._schema import entries
+from airflow_handoff._store import audit_log
+from airflow_handoff.hitl.state import WITHDRAWN
+from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.answers.answer import wake
+from airflow_handoff.server.services.answers.validation import asked_again, require_pending
+from airflow_handoff.server.services.audit import reading, recording
+from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.users import identity
+
+
+def may_withdraw(request: OpenRequest, user: Any) -> bool:
+    """Return whether *user* triggered the pending request's Dag run and may edit its tasks."""
+    record = request.record
+    requester = identity.requester_of(record)
+    mine = requester.may_be(user) if requester.candidates else record.started_by == user.get_name()
+    return (
+        mine
+        and request.status is RequestStatus.OPEN
+        and apiserver.may_access(user, "PUT", "TASK_INSTANCE", record.dag_id)
+    )
+
+
+async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airflow: AirflowClient) -> None:
+    """Withdraw a request and fail its task.
+
+    If the task has sent notifications, it is resumed to announce the withdrawal, and then fails itself.
+
+    :param ti_id: The attempt whose request the caller saw.
+    :param note: A note for the audit log.
+    """
+    require_pending(request)
+    record = request.record
+    if record.ti_id != ti_id:
+        raise asked_again(request)
+    if message := await run_in_threadpool(withdrawn, request):
+        raise ApiError(409, message)
+    if not await run_in_threadpool(may_withdraw, request, user):
+        who = record.started_by or "unknown"
+        raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
+    name = str(user.get_name())
+    event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
+    details = await run_in_threadpool(recording.closed, entries.Withdrawn(note=note, channel="page"), request)
+    notified = request.state is not None and bool(request.state.notified)
+    if not (notified and await run_in_threadpool(wake, ti_id, event)):
+        reply = await airflow.call(
+            *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
+            str(record.map_index),
+            query=record.region.query if record.region else {},
+            patch={"new_state": "failed"},
+        )
+        if reply.status != 200:
+            raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
+    await run_in_threadpool(audit_log.append, details, record, name)
+
+
+def withdrawn(request: OpenRequest) -> str | None:
+    """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
+    for line in reading.read_kind(request.task_key, entries.Withdrawn, limit=100):
+        if line.details.ti_id == request.record.ti_id:
+            note = f" Note: {line.details.note}" if line.details.note else ""
+            return f"{line.who} withdrew this request.{note}"
+    return None

@@ -1,0 +1,210 @@
+"""The record of closed requests, kept as long as the audit log. All functions block on the database."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
+
+from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._schema.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
+from airflow_handoff._schema.keys import Event
+from airflow_handoff._store import audit_log, history, inbox
+from airflow_handoff._store.audit_log import D, Line, LogEntry
+from airflow_handoff._store.records import TaskKey
+from airflow_handoff.hitl.question import APPROVED
+from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.lists.inbox import READ, is_pending
+from airflow_handoff.server.services.request import OpenRequest
+
+#: Counting stops here, because an exact count would scan the whole audit log.
+MAX_COUNT = 200
+#: The number of requests that an export finds at a time.
+_BATCH = 10_000
+#: The number of those whose entries it holds in memory. More would cause full garbage collections.
+_ENTRY_BATCH = 50
+_CLOCK_SLACK = timedelta(seconds=1)
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """The record of one task attempt's request.
+
+    :param entries: Its audit log entries, oldest first.
+    :param request: Its database rows, if it is the task's current attempt.
+    """
+
+    ti_id: str
+    at: datetime
+    entries: Sequence[Line]
+    request: OpenRequest | None = None
+
+    @property
+    def task_key(self) -> TaskKey:
+        """The task instance."""
+        if self.request:
+            return self.request.task_key
+        entry = self.entries[-1]
+        recorded = next((one.iteration for one in self._described if one.iteration), None)
+        return entry.task_key._replace(iteration=entry.iteration or recorded)
+
+    @property
+    def outcome(self) -> Outcome | None:
+        """The outcome that the task reported."""
+        return next((entry.details for entry in reversed(self.of_kind(Outcome))), None)
+
+    @property
+    def is_released(self) -> bool:
+        """Whether its result was approved."""
+        return self.outcome is not None and self.outcome.outcome in APPROVED
+
+    @property
+    def snapshots(self) -> list[Snapshot]:
+        """The recorded copies of its question, latest first."""
+        return [one.question for one in self._described if one.question]
+
+    @property
+    def question(self) -> Snapshot | None:
+        """The latest of them."""
+        return next(iter(self.snapshots), None)
+
+    @property
+    def requester(self) -> Requester | None:
+        """Who triggered the run, if that was recorded."""
+        return next((one.requester for one in self._described if one.requester), None)
+
+    @property
+    def _described(self) -> list[AboutRequest]:
+        return [entry.details for entry in reversed(self.of_kind(AboutRequest))]
+
+    def of_kind(self, kind: type[D]) -> list[LogEntry[D]]:
+        """Return the entries of one kind."""
+        return audit_log.only(self.entries, kind)
+
+
+class Page(NamedTuple):
+    """One page of the history. If *capped*, there are more than *total* requests."""
+
+    attempts: list[Attempt]
+    total: int
+    capped: bool
+
+
+def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int) -> Page:
+    """List the closed requests that *user* may read."""
+    cap = max(MAX_COUNT, offset + limit)
+    keys = _closed(filters, order, cap + 1)
+    dag_ids = {key.dag_id for key in keys}
+    if permitted_dags(user, dag_ids, READ) != dag_ids:
+        # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
+        readable = replace(filters, dag_ids=permitted_dags(user, history.dag_ids(), READ))
+        keys = _closed(readable, order, cap + 1)
+    page = keys[offset : offset + limit]
+    entries = _by_attempt(history.entries(page))
+    records = inbox.load([str(key.ti_id) for key in page if key.ti_id])
+    attempts = []
+    for key in page:
+        ti_id = str(key.ti_id)
+        request = OpenRequest.leniently(records[ti_id]) if ti_id in records else None
+        if request or entries[ti_id]:
+            attempts.append(Attempt(ti_id, key.at, entries[ti_id], request))
+    return Page(attempts, min(len(keys), cap), len(keys) > cap)
+
+
+class Batch(NamedTuple):
+    """Some requests to export.
+
+    :param requests: The Dag ID and the entries of each.
+    :param related: All entries of their task instances, oldest first.
+    """
+
+    requests: list[tuple[str, list[Line]]]
+    related: list[Line]
+
+
+def exported(user: Any, filters: inbox.Filters) -> Iterator[Batch]:
+    """Yield the requests that :func:`listed` lists."""
+    seen = set[Any]()
+    while keys := [key for key in _closed(filters, "oldest", _BATCH + len(seen)) if key[:4] not in seen]:
+        readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
+        allowed = [key for key in keys if key.dag_id in readable]
+        for start in range(0, len(allowed), _ENTRY_BATCH):
+            yield _batch_of(allowed[start : start + _ENTRY_BATCH])
+        if len(keys) < _BATCH:
+            return
+        # The next batch starts at the same time, which other requests may share.
+        last = keys[-1].at
+        seen = {key[:4] for key in keys if key.at == last} | (seen if last == filters.since else set())
+        filters = replace(filters, since=last)
+
+
+def _batch_of(keys: Sequence[history.Key]) -> Batch:
+    related = audit_log.read_of_tasks((key.task for key in keys), history.EVENTS)
+    by_task = defaultdict(list)
+    for entry in related:
+        by_task[entry.task].append(entry)
+    return Batch([(key.dag_id, _entries_of(key, by_task[key.task])) for key in keys], related)
+
+
+def _entries_of(key: history.Key, of_task: Sequence[Line]) -> list[Line]:
+    by_attempt = _by_attempt(of_task)
+    own = by_attempt[str(key.ti_id)]
+    if len(own) == len(of_task):
+        return own
+    described = [line.details for line in audit_log.only(own, AboutRequest)]
+    # A retry takes over the answers of the attempts before it.
+    ids = {str(key.ti_id), *(ti_id for one in described for ti_id in one.attempts)}
+    is_in_loop = any(one.iteration for one in described)
+    if key.has_row and not is_in_loop and not any(one.event == Event.ANSWER for one in own):
+        # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
+        ids |= {_attempt_of(one) for one in of_task if one.when >= key.at - _CLOCK_SLACK}
+    # An unreadable entry may have lost its ID.
+    tries = {one.try_number for one in own}
+    return [
+        one for one in of_task if _attempt_of(one) in ids or (_is_damaged(one) and one.try_number in tries)
+    ]
+
+
+def _attempt_of(entry: Line) -> str:
+    return entry.details.ti_id or ""
+
+
+def _is_damaged(entry: Line) -> bool:
+    return isinstance(entry.details, Unreadable) and entry.details.ti_id is None
+
+
+def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
+    """Return all recorded attempts of a task instance that *user* may read, latest first."""
+    if not permitted_dags(user, [task_key.dag_id], READ):
+        return []
+    # After a run is deleted, only the entries themselves record their iteration.
+    entries = _by_attempt(
+        reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
+    )
+    attempts = [Attempt(ti_id, found[-1].when, found) for ti_id, found in reversed(entries.items())]
+    wanted = task_key.iteration
+    return [
+        one for one in attempts if not isinstance(wanted, int) or one.task_key.iteration in (None, wanted)
+    ]
+
+
+def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[history.Key]:
+    """Return up to *limit* keys, excluding requests that reopen once their latest vote is counted."""
+    wanted = limit
+    while True:
+        keys = history.keys(filters, order, wanted)
+        active = inbox.load([str(key.ti_id) for key in keys if key.is_active])
+        pending = {ti_id for ti_id, record in active.items() if is_pending(OpenRequest.leniently(record))}
+        closed = [key for key in keys if str(key.ti_id) not in pending]
+        if len(closed) >= limit or len(keys) < wanted:
+            return closed[:limit]
+        wanted *= 2
+
+
+def _by_attempt(entries: Iterable[Line]) -> defaultdict[str, list[Line]]:
+    grouped = defaultdict(list)
+    for entry in entries:
+        grouped[_attempt_of(entry)].append(entry)
+    return grouped

@@ -1,0 +1,26 @@
+"""Mask secrets in the values that the API server records or shows."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from airflow_handoff.compat import secrets
+from airflow_handoff.hitl.state import ShownResult
+from airflow_handoff.hitl.tables.correction import Redact
+
+
+def masked(values: Mapping[str, Any], not_secret: Collection[str] = ()) -> dict[str, Any]:
+    """Mask known secrets, and the values of fields with sensitive names that are not in *not_secret*."""
+    return dict(secrets.redacted_on_server(values, not_secret))
+
+
+def for_result(result: ShownResult | None) -> Redact:
+    """Return a function that masks the form values of a request with this result."""
+    return functools.partial(masked, not_secret=result.not_secret if result else ())
+
+
+def masked_cell(column: str, value: Any, not_secret: Collection[str]) -> Any:
+    """Mask a cell of a table."""
+    return masked({column: value}, not_secret)[column]

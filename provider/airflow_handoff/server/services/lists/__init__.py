@@ -1,0 +1,1 @@
+"""List the requests of a user or of a Dag run."""

@@ -1,0 +1,78 @@
+"""Find the HITL tasks of a serialized Dag, with their approval keys."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any
+
+from airflow_handoff._schema import keys
+from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._store import dags, records
+from airflow_handoff.hitl.guards import graph
+from airflow_handoff.server.known_dags import KNOWN_DAGS
+
+#: The template field that holds the key.
+MARK = "approval_key"
+#: A version changes if all of its runs are deleted. Lists need the keys too often to check its hash.
+_CACHE_SECONDS = 30
+
+
+class DagVersionNotFound(LookupError):
+    """Raised when the database has no serialized Dag for a version."""
+
+
+def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
+    """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
+    if dag_version_id is None:
+        return _read(dags.read_dag(dag_id))
+    return _of_version(dag_id, dag_version_id, time.monotonic() // _CACHE_SECONDS)
+
+
+@lru_cache(maxsize=512)
+def _of_version(dag_id: str, dag_version_id: str, _period: float) -> Mapping[str, str]:
+    return _read(dags.read_dag(dag_id, dag_version_id))
+
+
+def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
+    found = {}
+    for task_id, task in tasks.items():
+        if graph.is_request(task):
+            of_all = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
+            key = unwrapped(task.get(MARK) or of_all.get(MARK))
+            found[task_id] = key if key and isinstance(key, str) else task_id
+    return found
+
+
+def read_graph(dag_id: str, dag_version_id: Any, dag_hash: str | None = None) -> graph.Graph | None:
+    """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task.
+
+    :param dag_hash: The version's current hash, which saves a query.
+    :raises DagVersionNotFound: If the version is not stored. This result is not cached.
+    :raises UnreadableDag: If it has approvals, and a format that this release does not know.
+    """
+    if not dag_version_id:
+        return _graph(dag_id, None)
+    return _graph_of_version(dag_id, str(dag_version_id), dag_hash or dags.read_hash(str(dag_version_id)))
+
+
+def _graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
+    if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
+        raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
+    found = graph.read(serialized)
+    if found is not None:
+        KNOWN_DAGS.add(dag_id)
+    return found
+
+
+_graph_of_version = lru_cache(maxsize=4096)(_graph)
+
+
+def is_handoff_task(ti: Any) -> bool:
+    """Return whether one of Airflow's task instance objects is a Handoff request, pending or not."""
+    if keys.STATE in (unwrapped(ti.next_kwargs) or ()):
+        return True
+    if ti.task_id in of_dag(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id)):
+        return True
+    return ti.custom_operator_name in records.NON_PYTHON_OPERATORS and ti.hitl_detail is not None

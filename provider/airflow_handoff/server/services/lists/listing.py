@@ -1,0 +1,289 @@
+"""Proxy Airflow's HITL detail endpoints and add Handoff's fields."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta, timezone
+from typing import Any, cast
+from uuid import UUID
+
+from pydantic import BaseModel, Field
+from pydantic_core import to_json
+from starlette.concurrency import run_in_threadpool
+
+from airflow_handoff._airflow import apiserver
+from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._store import inbox, records
+from airflow_handoff._store.records import TaskKey
+from airflow_handoff.compat.suspension import resume_delay
+from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
+from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.votes import describe_vote, progress
+from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.exchanges import BufferedResponse
+from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
+from airflow_handoff.server.services.answers import shown_question
+from airflow_handoff.server.services.lists.inbox import ANSWER, READ, is_pending
+from airflow_handoff.server.services.lists.inbox import listed as inbox_page
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.users.access import Access, Viewer
+from airflow_handoff.server.services.users.identity import require_session
+from airflow_handoff.server.services.users.respondents import (
+    unknown_users,
+    unknown_warning,
+)
+
+#: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
+_TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]
+_TIME_FILTERS = ("created_at_gte", "created_at_gt", "created_at_lte", "created_at_lt")
+_LIST_FILTERS = ("state", "responded_by_user_id", "responded_by_user_name", "order_by")
+
+# Airflow passes larger numbers to the database, which fails.
+_MAX_DIGITS = 9
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_MICROSECOND = timedelta(microseconds=1)
+
+
+def _filter(name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API.") -> dict[str, Any]:
+    return {"name": name, "in": "query", "required": False, "schema": schema, "description": text}
+
+
+FILTERS = [
+    _filter("dag_id", {"type": "string"}, "Filter by Dag ID."),
+    _filter("run_id", {"type": "string"}, "Filter by run ID."),
+    _filter("limit", {"type": "integer", "default": 50, "minimum": 0}, "Airflow returns at most 100."),
+    _filter("offset", {"type": "integer", "default": 0, "minimum": 0}),
+    _filter("response_received", {"type": "boolean"}, "Use false for pending requests."),
+    _filter("map_index", {"type": "integer"}),
+    *(_filter(name, {"type": "string"}) for name in (*_TEXT_FILTERS, *_TIME_FILTERS)),
+    *(_filter(name, {"type": "array", "items": {"type": "string"}}) for name in _LIST_FILTERS),
+]
+
+
+async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: AirflowClient) -> Requests:
+    """List the requests that the caller may read."""
+    for name, value in filters:
+        if name in ("map_index", "limit", "offset") and len(value) > _MAX_DIGITS:
+            raise ApiError(400, f"{name} is out of range.")
+    path_filters = {name: value for name, value in filters if name in ("dag_id", "run_id")}
+    for name, value in path_filters.items():
+        # The value becomes part of a path, so a slash could reach another Airflow endpoint.
+        if "/" in value:
+            raise ApiError(400, f"{name} must not contain a slash.")
+    path = (
+        "dags",
+        path_filters.get("dag_id") or "~",
+        "dagRuns",
+        path_filters.get("run_id") or "~",
+        "hitlDetails",
+    )
+    page = _content(
+        await airflow.call(*path, query=[pair for pair in filters if pair[0] not in path_filters])
+    )
+    await run_in_threadpool(_enrich, page["hitl_details"], user)
+    return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
+
+
+class _Query(BaseModel):
+    dag_id: str = Field("", max_length=1000)
+    run_id: str = Field("", max_length=1000)
+    task_id: str = Field("", max_length=1000)
+    limit: int = Field(100, ge=1, le=1000)
+
+    def filters_for(self, user: Any) -> inbox.Filters:
+        if not apiserver.may_access(user, *READ, self.dag_id or None):
+            raise ApiError(403, "You do not have permission to read these requests.")
+        return inbox.Filters([self.dag_id] if self.dag_id else None, "", self.run_id, self.task_id)
+
+
+class PendingQuery(_Query):
+    """Filters for pending requests."""
+
+    cursor: UUID | None = Field(None, description="The `next_cursor` of the previous page.")
+
+
+class InboxQuery(_Query):
+    """Filters for the oldest pending requests."""
+
+    mine: bool = Field(False, description="Only requests that are waiting for the caller's answer.")
+    cursor: str | None = Field(
+        None, pattern="^[0-9]{1,17}-[0-9a-f]{32}$", description="The `next_cursor` of the previous page."
+    )
+
+
+def oldest(user: Any, query: InboxQuery) -> bytes:
+    """Return a page of the inbox as the JSON of ``PendingRequests``. Blocks on the database."""
+    filters = query.filters_for(user)
+    cursor = None
+    if query.cursor:
+        microseconds, ti_id = query.cursor.split("-")
+        filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
+    found = inbox_page(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
+    if (found.capped or found.total > query.limit) and found.last:
+        cursor = f"{(found.last.created_at - _EPOCH) // _MICROSECOND}-{UUID(found.last.ti_id).hex}"
+    return _page(found.requests, _Viewer(user), cursor)
+
+
+def pending(user: Any, query: PendingQuery) -> bytes:
+    """Return a page of pending requests as the JSON of ``PendingRequests``. Blocks on the database.
+
+    Each request is serialized immediately, because holding thousands of them as objects is slow.
+    """
+    filters = query.filters_for(user)
+    page = inbox.ids_after(filters, str(query.cursor) if query.cursor else None, query.limit)
+    readable = permitted_dags(user, set(page.values()), READ)
+    writable = permitted_dags(user, readable, ANSWER)
+    if writable != set(page.values()):
+        require_session(user)
+    found = inbox.stream([ti_id for ti_id, dag_id in page.items() if dag_id in readable])
+    viewer = _Viewer(user)
+    viewer.assume_permission(writable)
+    return _page(
+        map(OpenRequest.leniently, found), viewer, list(page)[-1] if len(page) == query.limit else None
+    )
+
+
+def _page(requests: Iterable[OpenRequest], viewer: _Viewer, cursor: str | None) -> bytes:
+    items = (
+        to_json(_detail(request.record) | _additions(request.once_counted(), viewer), inf_nan_mode="null")
+        for request in filter(is_pending, requests)
+    )
+    return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
+
+
+def _detail(record: records.RequestRecord) -> dict[str, Any]:
+    """Return the fields of Airflow's HITL detail that describe a pending request."""
+    row = cast("records.RequestRow", record.row)
+    task = {name: getattr(record, name) for name in ("dag_id", "task_id", "map_index", "state", "try_number")}
+    task |= {"id": record.ti_id, "dag_run_id": record.run_id}
+    task |= record.region._asdict() if record.region else {}
+    task |= {"loop_iteration": {"iteration": record.iteration}} if record.iteration else {}
+    question = ("subject", "body", "options", "defaults", "multiple", "created_at")
+    return {name: getattr(row, name) for name in question} | {
+        "task_instance": task,
+        "params": {name: {"description": None, "schema": {}, **field} for name, field in row.fields.items()},
+        "assigned_users": row.assignees,
+        "pending": True,
+    }
+
+
+class _Viewer(Viewer):
+    """The caller, with lookups that are shared by all requests in one response."""
+
+    def __init__(self, user: Any) -> None:
+        super().__init__(user)
+        self.resume_delay = resume_delay()
+        self.unknown_users = functools.cache(unknown_users)
+
+
+async def shown(
+    task_key: TaskKey, try_number: int | None, user: Any, airflow: AirflowClient
+) -> dict[str, Any]:
+    """Return one request that the caller may read, or an earlier try of it."""
+    # Airflow's endpoint needs the region of a request in a loop.
+    known = await run_in_threadpool(records.read_request, *task_key) if HAS_REGIONS else None
+    if (
+        known is None
+        and task_key.iteration is not None
+        and apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id)
+    ):
+        raise ApiError(404, f"There is no task instance {task_key}.")
+    tries = () if try_number is None or not HAS_ANSWER_HISTORY else ("tries", str(try_number))
+    found: dict[str, Any] = _content(
+        await airflow.call(
+            *("dags", task_key.dag_id, "dagRuns", task_key.run_id, "taskInstances", task_key.task_id),
+            *(str(task_key.map_index), "hitlDetails", *tries),
+            query=known.region.query if known and known.region else {},
+        )
+    )
+    is_latest = try_number in (None, (found.get("task_instance") or {}).get("try_number"))
+    if not is_latest and not HAS_ANSWER_HISTORY:
+        raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
+    if is_latest:
+        await run_in_threadpool(_enrich, [found], user)
+    return {"handoff": None, **found}
+
+
+def _content(reply: BufferedResponse) -> Any:
+    body = reply.json()
+    if reply.status == 200 and isinstance(body, dict):
+        return body
+    detail = body.get("detail") if isinstance(body, dict) else None
+    if reply.status >= 500 or detail is None:
+        raise ApiError(502, "Airflow's API returned an error. Check the API server log.")
+    text = detail if isinstance(detail, str) else "Airflow did not accept the request."
+    raise ApiError(reply.status, text, **({} if isinstance(detail, str) else {"reasons": detail}))
+
+
+def _enrich(items: list[dict[str, Any]], user: Any) -> None:
+    """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
+    task_keys = [shown_question.task_key_of(item) for item in items]
+    known = {one.coordinates: one for one in records.read_requests([key for key in task_keys if key])}
+    viewer = _Viewer(user)
+    for task_key, item in zip(task_keys, items, strict=True):
+        record = known.get(task_key) if task_key else None
+        item.update(
+            _additions(OpenRequest.leniently(record), viewer) if record else {"handoff": None, "mine": False}
+        )
+
+
+def _additions(request: OpenRequest, viewer: _Viewer) -> dict[str, Any]:
+    access = viewer.access(request)
+    facts = _facts(request.state, access, viewer) if request.state else None
+    return {"handoff": facts, "mine": access.denial is None}
+
+
+def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts:
+    """Build the ``handoff`` field of a request."""
+    now = datetime.now(timezone.utc)
+    users = open_to(state, now)
+    decision = progress(state, now)
+    suspended_at = access.request.record.updated_at
+    unknown = viewer.unknown_users(tuple(users))
+    return HandoffFacts(
+        approval_key=state.approval_key,
+        kind=state.kind,
+        digest=state.digest or state.question.digest,
+        level=state.level,
+        asked_at=state.asked_at,
+        expires_at=state.deadline,
+        answerable_at=None if suspended_at is None else suspended_at + viewer.resume_delay,
+        mine=access.denial is None,
+        assigned=_people(users),
+        assigned_checked=unknown is not None,
+        warnings=[unknown_warning(user) for user in unknown or ()],
+        votes=[
+            Vote(
+                by=vote.respondent.name if vote.respondent else None,
+                at=vote.responded_at,
+                options=list(vote.chosen_options),
+                comment=vote.comment,
+                for_whom=vote.on_behalf_of.name if vote.on_behalf_of else None,
+                level=vote.level,
+                channel=vote.channel,
+            )
+            for vote in state.votes
+        ],
+        progress=decision,
+        voted=describe_vote(state, access.respondent),
+        refused=[
+            Vote(
+                by=invalid.respondent.name if invalid.respondent else None,
+                at=invalid.at,
+                options=list(invalid.chosen_options),
+                reasons=list(invalid.reasons),
+            )
+            for invalid in state.refused
+        ],
+        files=list(state.files),
+        table=TableFacts.model_validate(state.table, from_attributes=True) if state.table else None,
+    )
+
+
+def _people(users: Iterable[Respondent]) -> list[Person]:
+    return [Person(id=user.id, name=user.name) for user in users]

@@ -1,0 +1,1 @@
+"""Serve the workers when a task starts, retries or supersedes another."""

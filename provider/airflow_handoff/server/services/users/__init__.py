@@ -1,0 +1,1 @@
+"""Identify users, and decide what they may read and answer."""

@@ -1,0 +1,143 @@
+"""Decide whether a user may answer a request. Every list, page and endpoint asks :class:`Viewer`."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any
+
+from airflow_handoff._airflow import accounts, apiserver
+from airflow_handoff.hitl.approvers import MayNot, eligibility, open_to
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import closed_options
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.users.identity import SignedUser, account_of, respondent
+from airflow_handoff.server.services.users.respondents import (
+    Delegations,
+    link_denial,
+    may_answer,
+    read_delegations,
+    with_live_rules,
+)
+
+
+@dataclass(frozen=True)
+class Denial:
+    """Why a user may not answer.
+
+    :param code: The error code of the REST API, or ``None`` if the permission on the Dag is missing.
+    """
+
+    reason: str
+    code: str | None
+
+
+@dataclass(frozen=True)
+class Access:
+    """A user's access to one request.
+
+    :param request: The request with the current delegations and exclusions.
+    :param on_behalf_of: The delegator for whom the user would answer.
+    """
+
+    request: OpenRequest
+    respondent: Respondent
+    denial: Denial | None = None
+    on_behalf_of: Respondent | None = None
+
+    @property
+    def has_voted(self) -> bool:
+        """Whether the user or their delegator has a vote that counts."""
+        state = self.request.state
+        return state is not None and bool(
+            state.vote_of(self.respondent) or state.vote_of(self.on_behalf_of or self.respondent)
+        )
+
+    @property
+    def closed_options(self) -> tuple[str, ...]:
+        """The options that the user cannot choose with any form values."""
+        if self.denial is not None:
+            return self.request.question.options
+        state = self.request.state
+        return closed_options(state, self.respondent, self.on_behalf_of) if state else ()
+
+
+class Viewer:
+    """A user, with the lookups that all requests of one response share. Its methods block on the database.
+
+    :param user: The auth manager's user, or a :class:`SignedUser`.
+    """
+
+    def __init__(self, user: Any) -> None:
+        self.user = user
+        self._dag_denials: dict[str, Denial | None] = {}
+        self._admitted: dict[tuple[Respondent, ...], tuple[Respondent, bool]] = {}
+
+    @functools.cached_property
+    def delegations(self) -> Delegations:
+        """All current delegations."""
+        return read_delegations()
+
+    def access(self, request: OpenRequest) -> Access:
+        """Return whether the user may answer, whatever the answer is."""
+        has_assignees = request.state is not None and bool(request.state.question.assigned_users)
+        request = with_live_rules(request, self.user, self.delegations if has_assignees else ())
+        state = request.state
+        now = datetime.now(timezone.utc)
+        approver, admitted = self.admission(open_to(state, now) if state else ())
+        if denial := self.dag_denial(request.record.dag_id):
+            return Access(request, approver, denial)
+        if state is None:
+            return Access(request, approver, self._row_denial(request))
+        found = eligibility(state, approver, now, admitted=admitted)
+        if isinstance(found, MayNot):
+            return Access(request, approver, Denial(found.reason, found.because))
+        return Access(request, approver, self._inherited_vote(state, approver), found.on_behalf_of)
+
+    def admission(self, assignees: Iterable[Respondent]) -> tuple[Respondent, bool]:
+        """Return the user as these assignees refer to them, and whether the auth manager admits them."""
+        if (key := tuple(assignees)) not in self._admitted:
+            self._admitted[key] = respondent(self.user, key), may_answer(self.user, key)
+        return self._admitted[key]
+
+    def assume_permission(self, dag_ids: Iterable[str]) -> None:
+        """Record Dags for which the caller has already checked the permission to answer."""
+        self._dag_denials.update(dict.fromkeys(dag_ids))
+
+    def dag_denial(self, dag_id: str) -> Denial | None:
+        """Return why the user may not answer any request of a Dag."""
+        if accounts.is_deactivated(self.user):
+            return Denial("Your account is deactivated.", None)
+        if dag_id not in self._dag_denials:
+            if isinstance(self.user, SignedUser):
+                reason = link_denial(self.user, dag_id)
+                code = "barred"
+            else:
+                allowed = apiserver.may_access(self.user, "PUT", "HITL_DETAIL", dag_id)
+                reason = None if allowed else f"You may not answer requests of the Dag {dag_id}."
+                code = None
+            self._dag_denials[dag_id] = Denial(reason, code) if reason else None
+        return self._dag_denials[dag_id]
+
+    def _row_denial(self, request: OpenRequest) -> Denial | None:
+        """Apply Airflow's rule, which compares only IDs, to another provider's or a program's request."""
+        assigned = [one["id"] for one in request.record.row.assignees] if request.record.row else []
+        if isinstance(self.user, SignedUser) or (assigned and not apiserver.admits(self.user, assigned)):
+            return Denial(f"{self.user.get_name()} is not assigned to this request.", "not_assigned")
+        return None
+
+    def _inherited_vote(self, state: RequestState, approver: Respondent) -> Denial | None:
+        """Keep a new account from changing the vote of a deleted account with the same name."""
+        vote = state.vote_of(approver)
+        if (
+            vote is None
+            or vote.responded_at is None
+            or not accounts.is_newer(account_of(self.user), vote.responded_at)
+        ):
+            return None
+        return Denial(
+            f"An earlier account named {approver.name} has already voted on this request.", "excluded"
+        )

@@ -1,0 +1,131 @@
+"""User identity, shared by assignees, votes, links, delegations and self-approval.
+
+A user is their account ID. A request may refer to them by that ID, by username or by email address. Display
+names never grant anything, because users can edit them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from airflow_handoff._airflow import accounts
+from airflow_handoff._airflow.accounts import Account
+from airflow_handoff._store import requesters
+from airflow_handoff._store.records import RequestRecord
+from airflow_handoff.hitl.delivery.token import LinkClaim
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.errors import ApiError
+
+
+@dataclass(frozen=True)
+class SignedUser:
+    """A respondent without a login: the user of a signed link, or the sender of a signed callback.
+
+    Implements ``get_id`` and ``get_name`` like an auth manager's user.
+
+    :param claim: The link's claims, or ``None`` for a callback.
+    """
+
+    person: Respondent
+    claim: LinkClaim | None = None
+
+    @classmethod
+    def of(cls, claim: LinkClaim) -> SignedUser:
+        """Return the link's user, identified by their account if it can be found."""
+        account = find_account(claim.person)
+        return cls(claim.person if account is None else respondent(account, [claim.person]), claim)
+
+    def get_id(self) -> str:
+        """Return the ID."""
+        return self.person.id
+
+    def get_name(self) -> str:
+        """Return the name."""
+        return self.person.name
+
+
+def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
+    """Return *user* with their account ID, under the name by which *assignees* refer to them.
+
+    That is the username, unless they are listed in another case or only by email address. Tasks cannot look
+    up accounts, so this is how they match the answer to its assignee.
+    """
+    approver = Respondent(id=str(user.get_id()), name=str(user.get_name()))
+    assignees = list(assignees)
+    if not assignees or approver.is_one_of(assignees):
+        return approver
+    # Only the IDs of assignees are compared, because a name next to an ID may be a display name.
+    spelled = next((one.id for one in assignees if one.id.lower() == approver.name.lower()), None)
+    if spelled is not None and accounts.ignores_case():
+        return Respondent(id=approver.id, name=spelled)
+    if not (email := accounts.email_of(user)):
+        return approver
+    listed = (name for one in assignees for name in one.known_by if name.lower() == email.lower())
+    return Respondent(id=approver.id, name=next(listed, approver.name))
+
+
+def as_in_account(name: str) -> str:
+    """Return a username that a user has typed in the case in which its account has it."""
+    account = accounts.find([name]).get(name)
+    return account.username if account and account.username.lower() == name.lower() else name
+
+
+def require_session(user: Any) -> None:
+    """Raise 401 if the user's session has expired. Call this before omitting anything from a response.
+
+    The Keycloak auth manager then denies every permission, so an empty result would look complete.
+    """
+    if accounts.session_expired(user):
+        raise ApiError(401, "Your session has expired. Log in again.")
+
+
+def aliases(account: Account) -> list[Respondent]:
+    """Return each way in which a request can refer to an account."""
+    return [Respondent(id=account.id, name=name) for name in (account.username, account.email) if name]
+
+
+def find_account(user: Respondent) -> Any:
+    """Return the auth manager's active user, or ``None`` if there is none or it cannot look users up."""
+    try:
+        return accounts.account(user.id, user.name)
+    except accounts.NoAccount:
+        return None
+
+
+def account_of(user: Any) -> Any:
+    """Return the auth manager's user behind a login or a link, if there is one."""
+    if not isinstance(user, SignedUser):
+        return user
+    return find_account(user.person) if user.claim else None
+
+
+class Requester(NamedTuple):
+    """Who triggered a Dag run.
+
+    :param candidates: The recorded account, or else every account that has or had the run's user name.
+    :param is_user: Whether a logged-in user triggered the run, as opposed to the scheduler or the CLI.
+    """
+
+    candidates: tuple[Account, ...]
+    is_user: bool
+
+    @property
+    def unknown(self) -> bool:
+        """Whether any user could be the requester."""
+        return self.is_user and not self.candidates and accounts.has_directory()
+
+    def may_be(self, user: Any) -> bool:
+        """Return whether *user* is one of the candidates."""
+        return any(respondent(user).is_same_as(aliases(one)[0]) for one in self.candidates)
+
+
+def requester_of(record: RequestRecord) -> Requester:
+    """Identify the requester of a task's Dag run. Blocks on the database."""
+    name = record.started_by
+    is_user = record.triggered_by in ("ui", "rest_api")
+    if name and (account := requesters.recorded(record)):
+        return Requester((Account(**account),), is_user=True)
+    found = accounts.called(name, requesters.usernames_once_called(name)) if name else []
+    return Requester(tuple(found), is_user and bool(name))

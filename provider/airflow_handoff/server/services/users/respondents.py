@@ -1,0 +1,210 @@
+"""Authorize respondents through the auth manager and the current rules, for every channel."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime, timezone
+from typing import Any
+
+from airflow_handoff._airflow import accounts, apiserver
+from airflow_handoff._store import variables
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import CALLBACK_ID, delegation
+from airflow_handoff.hitl.delivery import revocations
+from airflow_handoff.hitl.delivery.token import LinkClaim
+from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
+from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.users import first_logins, identity
+from airflow_handoff.server.services.users.identity import SignedUser, account_of, respondent
+
+log = logging.getLogger(__name__)
+
+Delegations = tuple[delegation.Delegated, ...]
+
+
+def link_denial(user: SignedUser, dag_id: str) -> str | None:
+    """Return why a link is no longer valid for its user, or ``None``. Blocks on the database.
+
+    A link has its user's current permissions, if the auth manager can check them without a login.
+    """
+    approver = user.person
+    claim = user.claim
+    if claim is None:
+        return None
+    stored = variables.stored(revocations.VARIABLE)
+    names = identity.aliases(accounts.Account.of(account_of(user) or user))
+    if ended := revocations.ended_at(stored, (*names, claim.person), claim.made_at):
+        return f"All links of {approver.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
+    try:
+        account = accounts.account(approver.id, approver.name)
+    except accounts.NoAccount as error:
+        if not error.certain:
+            return (
+                f"{approver.name} has no active account yet. Log in to Airflow once, then reopen this link."
+            )
+        return (
+            f"This link is disabled because {approver.name} has no active account. If this is a mistake, "
+            "contact your Airflow administrator."
+        )
+    if account is not None and _is_successor(account, claim):
+        return f"This link is disabled because it was sent to an earlier account named {approver.name}."
+    if account is not None and not apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id):
+        return f"This link is disabled because {approver.name} may not answer requests of the Dag {dag_id}."
+    return None
+
+
+def _is_successor(account: Any, claim: LinkClaim) -> bool:
+    """Return whether a link was sent to an earlier account with the same name."""
+    if claim.made_at is None or not accounts.is_newer(account, claim.made_at):
+        return False
+    user = claim.person
+    name = user.id if accounts.find([user.id]) else user.name
+    return bool(first_logins.check_successors([(name, claim.made_at)]))
+
+
+def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
+    """Ask the auth manager whether *user* may answer a request assigned to *assignees*.
+
+    This does not check the permission on the Dag; see :func:`airflow_handoff._airflow.apiserver.may_access`.
+
+    :param user: The auth manager's user, or a :class:`SignedUser`.
+    :param assignees: The assignees. If empty, the request is unrestricted.
+    """
+    assignees = list(assignees)
+    account = account_of(user)
+    if account is None:
+        # Without an account, match the assignees directly. The worker created the link for one of them.
+        return not assignees or user.person.is_one_of(assignees)
+    ids: list[Any] = [approver.id for approver in assignees]
+    # Auth managers compare only IDs, without converting types. Add the user's own if they match otherwise.
+    if respondent(account, assignees).is_one_of(assignees):
+        ids.append(account.get_id())
+    return not assignees or apiserver.admits(account, ids)
+
+
+def unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
+    """Return the *assignees* that match no user by ID or name, or ``None`` if users cannot be listed."""
+    assignees = [user for user in assignees if user.id != CALLBACK_ID]
+    users = apiserver.known_users({name for user in assignees for name in (user.id, user.name)})
+    if users is None:
+        return None
+    return tuple(user for user in assignees if not {user.id, user.name} & users)
+
+
+def unknown_warning(user: Respondent) -> str:
+    """Return the warning about an unknown assignee."""
+    called = user.id if user.id == user.name else f"{user.id} or {user.name}"
+    return f"Unknown user {called} is assigned to this request. Check the username."
+
+
+def with_live_rules(request: OpenRequest, user: Any, delegations: Delegations | None = None) -> OpenRequest:
+    """Update a request's state with the current delegations and the requester's identity.
+
+    The copies in the resume kwargs may be outdated. Blocks on the database.
+
+    :param delegations: The result of :func:`read_delegations`, to share it between requests.
+    """
+    if (state := request.state) is None:
+        return request
+    if state.question.assigned_users:
+        delegations = read_delegations() if delegations is None else delegations
+        active = delegation.concerning(delegations, state, datetime.now(timezone.utc))
+        state = state.model_copy(update={"delegations": active})
+    if state.policy is not None:
+        state = _excluding(state, _further_exclusions(request, state.policy, user))
+    return replace(request, state=with_exclusions(user, state))
+
+
+def read_delegations() -> Delegations:
+    """Read all delegations from the database or a secrets backend."""
+    try:
+        name = delegation.VARIABLE
+        return without_inherited(
+            delegation.read(variables.stored(name) or variables.of_secrets_backend(name))
+        )
+    except HandoffError as error:
+        log.error("Ignoring all delegations: %s", error)
+        return ()
+
+
+def without_inherited(delegations: Delegations) -> Delegations:
+    """Drop the delegations from or to a deleted account whose name a new account has taken."""
+    dated = {one: {(one.delegator, one.at), (one.receiver, one.at)} for one in delegations if one.at}
+    inherited = first_logins.check_successors(set().union(*dated.values()))
+    return tuple(one for one in delegations if inherited.isdisjoint(dated.get(one, ())))
+
+
+def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterator[Excluded]:
+    """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
+    approver = respondent(user)
+    is_user = False
+    if by_name := rules.excludes_by_name(request.record.started_by):
+        requester = identity.requester_of(request.record)
+        aliases = [alias for account in requester.candidates for alias in identity.aliases(account)]
+        yield from (Excluded(person=alias, reason=by_name.reason) for alias in aliases)
+        if requester.unknown:
+            reason = f"The account of {by_name.person.name}, who triggered this run, is unknown, so "
+            yield Excluded(
+                person=approver, reason=f"{reason}self-approval cannot be ruled out. Trigger a new run."
+            )
+        is_user = requester.is_user
+    if not (isinstance(user, SignedUser) and user.claim and account_of(user) is None):
+        return
+    excluded = [one.person for one in rules.excluded if is_user or one is not by_name]
+    if not _is_distinguishable(approver, excluded, rules):
+        reason = "This link does not identify your account, which this approval requires. Log in to answer."
+        yield Excluded(person=approver, reason=reason)
+
+
+def _is_distinguishable(user: Respondent, excluded: Sequence[Respondent], rules: Rules) -> bool:
+    """Return whether a link without an account certainly belongs to no excluded user and no other voter."""
+    if not rules.first and needed_approvals(rules) > 1:
+        return False  # There are no assignees through which a link and a login could be matched.
+    for user_id in {one.id for one in excluded}:
+        names = {name for one in excluded if one.id == user_id for name in (one.id, one.name)}
+        if any(names & assignee.known_by for assignee in rules.first):
+            continue  # They are listed as another assignee.
+        comparable = (
+            any("@" in name for name in names) if "@" in user.id else len(names) > 1 or user.id == user.name
+        )
+        if not comparable:
+            return False
+    return True
+
+
+def with_exclusions(user: Any, state: RequestState) -> RequestState:
+    """Extend an exclusion under any of *user*'s names to their account ID."""
+    if state.policy is None or not state.policy.excluded or (account := account_of(user)) is None:
+        return state
+    spelled = respondent(account, (one.person for one in state.policy.excluded)).name
+    names = filter(None, (*apiserver.names(account), accounts.email_of(account), spelled))
+    reasons = filter(None, (state.policy.excludes(Respondent.of(name)) for name in names))
+    return _excluding(state, (Excluded(person=respondent(user), reason=reason) for reason in reasons))
+
+
+def _excluding(state: RequestState, more: Iterable[Excluded]) -> RequestState:
+    rules = state.policy and state.policy.model_copy(update={"excluded": (*state.policy.excluded, *more)})
+    return state.model_copy(update={"policy": rules})
+
+
+def screen_recipients(users: Iterable[Respondent], dag_id: str) -> list[str]:
+    """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known.
+
+    The others are about to get links, so this also records their accounts.
+    """
+    users = list(users)
+    first_logins.record([user.id for user in users])
+    found = []
+    for user in users:
+        try:
+            account = accounts.account(user.id, user.name)
+        except accounts.NoAccount as error:
+            found += [user.id] if error.certain else []
+        else:
+            if account is not None and not apiserver.may_access(account, "GET", "HITL_DETAIL", dag_id):
+                found.append(user.id)
+    return found

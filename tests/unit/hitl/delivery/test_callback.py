@@ -1,0 +1,28 @@
+"""Callback signatures."""
+
+from __future__ import annotations
+
+import pytest
+from tests.forged import forged_posts
+
+from airflow_handoff.hitl.delivery import callback
+from airflow_handoff.hitl.delivery.callback import Address, InvalidSignature
+from airflow_handoff.hitl.delivery.token import LinkKeys
+
+KEY, NOW = "a key for callbacks that is long enough", 1_800_000_000
+ADDRESS = Address("sales", "run", "paid")
+BODY = b'{"status": "success", "payload": {"id": 7}}'
+
+
+def test_invalid_signatures_are_rejected() -> None:
+    """Ten thousand forged, altered, late or swapped signatures fail, and the real one passes."""
+    keys = LinkKeys.parse(KEY)
+    forged = set(forged_posts(KEY, ADDRESS, BODY, NOW, 10_000))
+    assert len(forged) > 9_000, "nearly all differ"
+    for body, signature in forged:
+        with pytest.raises(InvalidSignature):
+            callback.verify(keys, ADDRESS, signature, body, NOW)
+    genuine = callback.sign(callback.secret_of(keys, ADDRESS), BODY, NOW)
+    assert callback.verify(keys, ADDRESS, genuine, BODY, NOW)
+    with pytest.raises(InvalidSignature):
+        callback.verify(keys, ADDRESS, genuine, BODY, NOW, "a key that was not signed")

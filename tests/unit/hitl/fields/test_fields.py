@@ -1,0 +1,209 @@
+"""Parsing, validating, comparing and displaying form values."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from babel.localedata import locale_identifiers
+from babel.numbers import format_decimal
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from airflow_handoff.hitl.fields import Formats, InvalidInput, command_line, display, type_of
+from airflow_handoff.hitl.presentation import markdown
+from airflow_handoff.hitl.question import Answer, FormField, Question
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.hitl.verdict import Accepted, validate_answer
+
+DECIMAL = {"type": ["string", "number"], "format": "decimal"}
+INSTANT = {"type": "string", "format": "date-time"}
+INVALID = object()
+
+
+@pytest.mark.parametrize(
+    ("locale", "text", "value"),
+    [
+        ("de_CH", "1'200.50", "1200.50"),
+        ("de_CH", "1\u2019200.50", "1200.50"),
+        ("de", "1200,50", "1200.50"),
+        ("de", "1.200,50", "1200.50"),
+        ("de", "1200.50", "1200.50"),
+        ("de", "1.200.000", "1200000"),
+        ("de", "1,1250", "1.1250"),
+        ("en", "1,200.50", "1200.50"),
+        ("en", "1,200.0", "1200.0"),
+        ("en_IN", "12,34,567.8", "1234567.8"),
+        ("fr", "\u22121 200,50", "-1200.50"),
+        ("ja", "\uff11\uff12", "12"),
+    ],
+)
+def test_numbers_are_parsed_by_locale(locale: str, text: str, value: str) -> None:
+    """No digit is lost."""
+    assert type_of(DECIMAL).parse(text, Formats(locale)) == value
+
+
+@pytest.mark.parametrize(
+    ("locale", "text", "suggestion"),
+    [
+        ("de", "1.200", "1200 or 1,20"),
+        ("de", "1,200", "1200 or 1,20"),
+        ("en", "1.200", "1200 or 1.20"),
+        ("fr_BE", "12.500", "12500 or 12,50"),
+        ("en", "1,125", "1125 or 1.1250"),
+        ("en", "12345678901234567.89", "rounded"),
+        ("en", "4200,50", "1,234.56"),
+        ("en", "1.200,50", "1,234.56"),
+        ("de", "1,200.50", "1.234,56"),
+        ("de", "1.2000", "1.234,56"),
+        ("en", "NaN", "1,234.56"),
+        ("en", "1e999999999", "1,234.56"),
+    ],
+)
+def test_doubtful_numbers_are_never_guessed(locale: str, text: str, suggestion: str) -> None:
+    """The error shows what to enter."""
+    with pytest.raises(InvalidInput, match=suggestion):
+        type_of({"type": "number"}).parse(text, Formats(locale))
+
+
+@settings(deadline=None)
+@given(st.decimals(-(10**15), 10**15, places=2), st.sampled_from(sorted(locale_identifiers())))
+def test_amounts_round_trip_in_every_locale(amount: Decimal, locale: str) -> None:
+    """What a control shows can be typed back."""
+    kind, formats = type_of(DECIMAL), Formats(locale)
+    assert Decimal(kind.parse(kind.edit(str(amount), formats), formats)) == amount
+
+
+@pytest.mark.slow
+def test_case_thousands_point() -> None:
+    """In every locale, each convention's spelling is read as its writer meant it, or refused."""
+    amounts = [
+        Decimal(text) for text in ("12500", "12.500", "12.345", "1250.50", "0.125", "-1234567.8", "125")
+    ]
+    spellings = {
+        locale: frozenset((format_decimal(n, locale=locale, decimal_quantization=False), n) for n in amounts)
+        for locale in locale_identifiers()
+    }
+    plain = {(str(amount), amount) for amount in amounts}
+    every = plain.union(*spellings.values(), [("12,500", Decimal("12.500"))])
+    kind = type_of(DECIMAL, "125")
+    for locale, own in spellings.items():
+        for text, amount in every:
+            try:
+                assert Decimal(kind.parse(text, Formats(locale))) == amount, (locale, text)
+            except InvalidInput:
+                is_ambiguous = any(other == text and meant != amount for other, meant in every)
+                # Older versions of Babel put the minus sign last in Syriac.
+                must_pass = text.isdecimal() or ((text, amount) in own and not text.endswith("-"))
+                assert is_ambiguous or not must_pass or abs(amount) == Decimal("12.345"), (locale, text)
+
+
+@pytest.mark.parametrize(
+    ("schema", "current", "text", "value"),
+    [
+        ({"type": "integer"}, 1, "1.200", 1200),
+        (DECIMAL, "1.250", "1,275", "1.275"),
+        (DECIMAL, "12.50", "1.200", "1200.00"),
+        ({}, 1250.5, "1.200", 1200),
+    ],
+)
+def test_the_field_can_settle_an_ambiguous_number(schema: Any, current: Any, text: str, value: Any) -> None:
+    """It has no decimal places or three, is an amount with cents, or is shown with a thousands separator."""
+    assert type_of(schema, current).parse(text, Formats("de")) == value
+
+
+@pytest.mark.parametrize(
+    ("schema", "other"),
+    [
+        (DECIMAL, "1.2340"),
+        ({**DECIMAL, "decimalPlaces": 2}, "round it to 2 decimal places"),
+        ({"type": "integer"}, "round it"),
+    ],
+)
+def test_an_ambiguous_number_gets_advice_for_both_readings(schema: Any, other: str) -> None:
+    """Suggesting only 1234 could make an amount a thousand times too large."""
+    with pytest.raises(InvalidInput, match=f"Enter 1234 or {other}$"):
+        type_of(schema, None).parse("1.234", Formats("en"))
+
+
+@pytest.mark.parametrize(
+    ("schema", "hint"),
+    [
+        ({"pattern": r"^\d{4}$"}, "enter 4 digits"),
+        ({"pattern": "^A", "examples": ["A1"]}, "for example, enter A1"),
+    ],
+)
+def test_a_pattern_is_explained(schema: Any, hint: str) -> None:
+    """Approvers do not read regular expressions."""
+    assert list(input_errors(FormField("f", schema), "47")) == [((), f"'47' has the wrong format: {hint}")]
+
+
+@pytest.mark.parametrize("locale", ["en", "de", "fr", "hi", "sv", "pt_BR"])
+def test_display_agrees_with_babel(locale: str) -> None:
+    """Digits are grouped by locale."""
+    assert type_of({}, 1.0).display(1234567.8, Formats(locale)) == format_decimal(1234567.8, locale=locale)
+
+
+def accepted(field: FormField, option: str = "Approve", **values: Any) -> Any:
+    """Return the value that the task receives for an answer."""
+    question = Question(subject="Pay?", options=("Approve", "Reject"), form={"f": field})
+    state = RequestState(approval_key="k", kind="approval", question=question)
+    verdict = validate_answer(state, Answer(chosen_options=(option,), params_input=values))
+    return verdict.answer.params_input["f"] if isinstance(verdict, Accepted) else INVALID
+
+
+@pytest.mark.parametrize(
+    ("schema", "default", "sent", "received"),
+    [
+        ({}, 4200, "4200,50", INVALID),
+        ({}, 4200, "4200.50", 4200.5),
+        ({}, 4200, True, INVALID),
+        ({"type": "integer"}, 1, 3.0, 3),
+        ({"type": "number", "multipleOf": 0.01}, 1, 19.99, 19.99),
+        ({"type": "number", "multipleOf": 0.01}, 1, 19.999, INVALID),
+        (DECIMAL, "42.00", "about forty", INVALID),
+        (DECIMAL, "42.00", 42, "42.00"),
+        (DECIMAL, "42.00", 0.1, "0.10"),
+        (DECIMAL, "42.00", 99999999999999999.99, INVALID),
+        ({"type": "array", "items": DECIMAL}, ["1"], [1234567890123.4567], INVALID),
+        ({**DECIMAL, "maximum": 100}, "1", "100.01", INVALID),
+        (INSTANT, "2026-07-02T10:00:00Z", "2026-07-02T06:00:00-04:00", "2026-07-02T10:00:00Z"),
+        (INSTANT, "2026-07-02T10:00:00Z", "soon", INVALID),
+    ],
+)
+def test_answers_are_validated_and_normalized(schema: Any, default: Any, sent: Any, received: Any) -> None:
+    """This applies to every channel. A value that means the same as the default is not a correction."""
+    assert repr(accepted(FormField("f", schema, None, True, default), f=sent)) == repr(received)
+
+
+@pytest.mark.parametrize("values", [{}, {"f": None}, {"f": "many"}])
+def test_rejecting_needs_no_form(values: dict[str, Any]) -> None:
+    """Invalid values do not reach the task."""
+    required = FormField("f", {"type": "integer"})
+    assert (accepted(required, "Reject", **values), accepted(required, **values)) == (None, INVALID)
+
+
+def test_command_line_keeps_every_digit() -> None:
+    """A decimal does not pass through a float."""
+    assert command_line.read("12345678901234567.89", DECIMAL) == "12345678901234567.89"
+
+
+def test_tables_are_compared_by_cell_and_escaped() -> None:
+    """Removing a row does not show the later ones as changed."""
+    line = {"type": "object", "properties": {"item": {"type": "string"}, "unit_price": DECIMAL}}
+    form = {"lines": FormField("lines", {"type": "array", "items": line})}
+    rows = [{"item": name, "unit_price": "1.00"} for name in ("a", "b | *c* &lt;", "d")]
+    after = {"lines": [rows[1], {"item": "d", "unit_price": "1200.50"}]}
+    removed, edited = display.changes(form, {"lines": rows}, after, Formats("de"))
+    assert str(removed) == "Lines, a removed: Item: a, Unit price: 1,00"
+    assert edited == ("Lines, row 2 (d), Unit price", "1,00", "1.200,50", ("lines", 1))
+    neighbors = display.changes(form, {"lines": rows}, {"lines": [rows[0], after["lines"][1]]}, Formats("de"))
+    assert [one.label for one in neighbors] == ["Lines, b | *c* &lt;", edited.label]
+    source = display.as_markdown(form, after, Formats("en"))
+    assert "<td>b | *c* &amp;lt;</td>" in markdown.as_html(source)
+    assert (
+        markdown.preview(source)
+        == "Lines · Item: b | *c* &lt;, Unit price: 1.00 · Item: d, Unit price: 1,200.50"
+    )

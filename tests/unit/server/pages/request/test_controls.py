@@ -1,0 +1,249 @@
+"""Forms as a browser sees them: the rendered HTML is parsed, edited and submitted."""
+
+from __future__ import annotations
+
+import enum
+import json
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from html.parser import HTMLParser
+from typing import Any, Literal
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+from babel.localedata import locale_identifiers
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from pydantic import BaseModel, Field, create_model
+from starlette.datastructures import QueryParams
+
+from airflow_handoff._request.arguments import form_fields
+from airflow_handoff._results import corrections, modelform
+from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.policy import Rules
+from airflow_handoff.hitl.question import Answer, FormField, Question
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import Counted, decide
+from airflow_handoff.server.pages import html
+from airflow_handoff.server.pages.localization import submitted_formats
+from airflow_handoff.server.pages.request.controls import Form
+
+BERLIN = Formats("de_DE", ZoneInfo("Europe/Berlin"))
+TEXT = {"type": "string"}
+
+
+class Entries(HTMLParser):
+    """Collects what a browser submits, following "constructing the entry list" in the HTML standard."""
+
+    def __init__(self, page: str) -> None:
+        super().__init__()
+        self.entries: dict[str, list[str]] = {}
+        self.select = self.textarea = self.text = ""
+        self.feed(page.replace("\r\n", "\n").replace("\r", "\n"))
+
+    def handle_starttag(self, tag: str, attrs: Any) -> None:
+        """Read a control."""
+        found = dict(attrs)
+        if tag == "input" and (found.get("type") not in ("checkbox", "radio") or "checked" in found):
+            self.entries.setdefault(found["name"], []).append(found.get("value", "").replace("\n", ""))
+        elif tag == "select":
+            self.select = found["name"]
+        elif tag == "option" and ("selected" in found or self.select not in self.entries):
+            self.entries[self.select] = [found["value"]]
+        elif tag == "textarea":
+            self.textarea, self.text = found["name"], ""
+
+    def handle_data(self, data: str) -> None:
+        """Collect the content of a text area."""
+        self.text += data
+
+    def handle_endtag(self, tag: str) -> None:
+        """Finish a text area."""
+        if tag == "textarea":
+            self.entries[self.textarea] = [self.text.removeprefix("\n").replace("\n", "\r\n")]
+
+
+def rendered(form: Form) -> str:
+    """Render the controls with the page's template."""
+    macros: Any = html._templates().get_template("_field.html").module
+    return "".join(macros.field(control, control.label) for control in form.controls.values())
+
+
+def submit(form: Form, edits: dict[str, Any] | None = None) -> Form:
+    """Submit the rendered form with some controls changed."""
+    entries = Entries(rendered(form)).entries | (edits or {})
+    pairs = [
+        (name, text) for name, one in entries.items() for text in ([one] if isinstance(one, str) else one)
+    ]
+    return Form(form.fields, form.formats, QueryParams(pairs))
+
+
+class Tax(enum.Enum):
+    """A tax rate."""
+
+    FULL, REDUCED = "full", "reduced"
+
+
+class Line(BaseModel):
+    """An invoice line."""
+
+    item: str
+    price: Decimal = Field(gt=0, decimal_places=2)
+    tax: Tax = Tax.FULL
+
+
+class Invoice(BaseModel):
+    """A form with a table and an optional nested model."""
+
+    cost_center: str = "North"
+    lines: list[Line] = [Line(item="Desk", price="1250.50"), Line(item="Lamp", price="19.99")]
+    shipping: Line | None = None
+
+
+def invoice() -> Form:
+    """The invoice form, with its keys reordered as PostgreSQL may do."""
+    fields = form_fields(modelform.params_of(Invoice))
+    stored = {n: FormField(**json.loads(json.dumps(vars(f), sort_keys=True))) for n, f in fields.items()}
+    return Form(stored, BERLIN)
+
+
+OFFSETS = st.none() | st.integers(-720, 840).map(lambda minutes: timezone(timedelta(minutes=minutes)))
+SCALARS = [
+    (int, st.integers(-(2**63), 2**63)),
+    (float, st.floats(allow_nan=False, allow_infinity=False)),
+    (Decimal, st.decimals(-(10**30), 10**30, allow_nan=False)),
+    (str, st.text(st.characters(codec="utf-8", exclude_characters="\0"))),
+    (bool, st.booleans()),
+    (date, st.dates()),
+    (time, st.times(timezones=OFFSETS)),
+    (datetime, st.datetimes(timezones=OFFSETS)),
+    (timedelta, st.timedeltas(timedelta(days=-9999), timedelta(days=9999))),
+    (UUID, st.uuids()),
+    (Tax, st.sampled_from(Tax)),
+    (Literal[1, 2, 3, 4, "1"], st.sampled_from([1, 4, "1"])),
+]
+
+
+def model_of(members: list[Any]) -> Any:
+    """Combine types and their strategies into a model and its strategy."""
+    model = create_model("Model", **{f"f{n}": (hint, ...) for n, (hint, _) in enumerate(members)})
+    return model, st.builds(model, **{f"f{n}": values for n, (_, values) in enumerate(members)})
+
+
+TYPES = st.recursive(
+    st.sampled_from(SCALARS),
+    lambda inner: st.one_of(
+        inner.map(lambda one: (one[0] | None, st.none() | one[1])),
+        inner.map(lambda one: (list[one[0]], st.lists(one[1], max_size=3))),
+        st.lists(inner, min_size=1, max_size=3).map(model_of),
+    ),
+    max_leaves=5,
+)
+MODELS = st.lists(TYPES, min_size=1, max_size=3).flatmap(lambda members: model_of(members)[1])
+
+
+@settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@given(MODELS, st.booleans(), st.sampled_from(sorted(locale_identifiers())), st.timezones())
+@pytest.mark.slow
+def test_untouched_form_returns_the_same_value(model: Any, as_dict: bool, locale: str, zone: Any) -> None:
+    """For any value, locale and time zone, approving without edits is not a correction."""
+    result = model.model_dump() if as_dict else model
+    fields = form_fields(corrections.correction_params(result, True))
+    form = submit(Form(fields, Formats(locale, zone)))
+    values = form.values()
+    assert form.errors() == []
+    assert repr(values) == repr(model.model_dump(mode="json"))
+    question = Question(subject="Pay?", options=("Approve", "Reject"), form=fields)
+    state = RequestState(
+        approval_key="k", kind="approval", question=question, policy=Rules(required_approvals=2)
+    )
+    answer = Answer(chosen_options=("Approve",), params_input=values, respondent="ada")
+    decision = decide(state, answer, datetime.now(timezone.utc))
+    assert type(decision) is Counted
+    assert repr(corrections.corrected(result, decision.vote.params_input, list(fields))) == repr(result)
+    assert type(model).model_validate(values) == model
+    assert "F0" in display.as_markdown(fields, values, form.formats)
+
+
+@pytest.mark.parametrize(
+    ("schema", "widget", "typed", "value"),
+    [
+        (TEXT, "text", "007", "007"),
+        ({"type": ["string", "null"]}, "text", "", None),
+        ({**TEXT, "format": "multiline"}, "long", "a\r\nb", "a\nb"),
+        ({"type": "integer"}, "number", "1.200", 1200),
+        ({"type": "number"}, "number", "1200,5", 1200.5),
+        ({**TEXT, "format": "date"}, "date", "2026-01-02", "2026-01-02"),
+        ({**TEXT, "format": "time"}, "time", "09:30", "09:30:00"),
+        ({**TEXT, "format": "date-time"}, "datetime-local", "2026-07-02T10:00", "2026-07-02T10:00:00+02:00"),
+        ({**TEXT, "format": "duration"}, "duration", "1 day 90 min", "P1DT1H30M"),
+        ({"type": "boolean"}, "boolean", "true", True),
+        ({"type": "boolean"}, "boolean", [], False),
+        ({"type": ["boolean", "null"]}, "choice", "false", False),
+        ({"enum": [1, "1"]}, "choice", '"1"', "1"),
+        ({"type": "array", "items": {"enum": ["a", "b"]}}, "choices", ['"b"'], ["b"]),
+        ({"type": "array", "examples": ["a", "b"]}, "choices", [], []),
+        ({"type": "array", "items": TEXT}, "lines", "a\n\n b \r\n1", ["a", "b", "1"]),
+        ({"type": "array", "items": {"type": "number"}}, "lines", "1\n2,5", [1, 2.5]),
+        ({"type": "object"}, "json", '{"a": [1]}', {"a": [1]}),
+        ({"const": 7}, "fixed", "8", 7),
+    ],
+)
+def test_schema_selects_control_and_value(schema: Any, widget: str, typed: Any, value: Any) -> None:
+    """Each type has a control, whose input becomes a value of that type."""
+    form = submit(Form({"f": FormField("f", schema)}, BERLIN), {"field-0": typed})
+    assert (form.controls["f"].widget, repr(form.values())) == (widget, repr({"f": value}))
+
+
+def test_rows_can_be_edited_added_and_removed() -> None:
+    """Edits survive "Add row", and an unused new row is ignored."""
+    form = submit(invoice(), {"field-1-1-1": "1.020,5", "field-1-remove": "field-1-0", "add": "field-1"})
+    form = submit(submit(form, {"field-1-2-0": "Cable", "field-1-2-1": "5", "add": "field-1"}))
+    lines = [Line(item="Lamp", price="1020.50"), Line(item="Cable", price="5.00")]
+    assert form.values() == Invoice(lines=lines).model_dump(mode="json")
+    assert form.controls["cost_center"].label == "Cost center"
+
+
+@pytest.mark.parametrize(
+    ("typed", "fact"), [("forty", "1.234,56"), ("0,001", "2 decimal"), ("-1", "than 0"), ("", "required")]
+)
+def test_error_is_shown_at_its_cell_and_input_is_kept(typed: str, fact: str) -> None:
+    """The location is correct even if an earlier row is removed."""
+    edits = {"field-0": ["South"], "field-1-remove": ["field-1-0"], "field-1-1-1": [typed]}
+    form = submit(invoice(), edits)
+    assert "lines" not in form.values()
+    ((message, target),) = form.errors()
+    assert (fact in message, target) == (True, "#field-1-1-1")
+    assert Entries(rendered(form)).entries.items() >= edits.items()
+
+
+def test_optional_model_is_validated_once_it_is_started() -> None:
+    """Its required fields do not apply while it is left out."""
+    form = submit(invoice(), {"field-2-0": "Express"})
+    assert "shipping" not in form.values()
+    assert [target for _, target in form.errors()] == ["#field-2-1"]
+    assert submit(form, {"field-2-1": "9"}).values()["shipping"]["price"] == "9.00"
+
+
+def test_repeated_hour_is_kept_or_asked_about() -> None:
+    """Berlin has 02:30 twice on this day."""
+    second = "2026-10-25T01:30:15.250000Z"
+    form = Form({"at": FormField("at", {**TEXT, "format": "date-time"}, None, True, second)}, BERLIN)
+    assert submit(form).values() == {"at": second}
+    edited = submit(form, {"field-0": "2026-10-25T02:45"})
+    assert edited.values() == {}
+    assert 'type="text"' in rendered(edited)
+    suggested = edited.errors()[0][0].split()[-1]
+    assert submit(edited, {"field-0": suggested}).values() == {"at": "2026-10-25T02:45:00+01:00"}
+
+
+def test_json_from_an_older_page_is_not_ignored() -> None:
+    """A tab that was opened before an upgrade has a text area instead of the table."""
+    assert submit(invoice(), {"field-1": "[]"}).values()["lines"] == []
+
+
+@pytest.mark.parametrize("name", ["", "Nowhere/Atall", "../../etc/passwd", "/etc/passwd", "\0", "zz-ZZ"])
+def test_unknown_locale_and_zone_fall_back(name: str) -> None:
+    """Both come from the browser."""
+    assert submitted_formats(QueryParams({"zone": name, "locale": name})) == Formats()

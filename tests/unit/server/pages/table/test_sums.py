@@ -1,0 +1,186 @@
+"""Which columns of a table are summed, and that the sums are exact."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.files import File
+from airflow_handoff.hitl.state import ShownTable
+from airflow_handoff.hitl.tables.review import Patch, Review
+from airflow_handoff.server.pages.table import index, rowsets, sums
+
+DECIMAL = {"type": "string", "format": "decimal"}
+
+
+def table_of(columns, schemas=None, **arguments):
+    """Return a table and the content of its file, from the cells of each column."""
+    rows = [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
+    content = json.dumps(rows).encode()
+    file = File.of("rows.json", content)
+    types = json.dumps({name: (schemas or {}).get(name, {}) for name in columns})
+    return ShownTable(
+        label="Rows", columns=types, proposed=file, released=file, rows=len(rows), **arguments
+    ), content
+
+
+def summed(columns, schemas=None, patch=None, **arguments):
+    """Return the sums of all rows as the page prints them. By default, rows have their number as a key."""
+    if "key" not in arguments:
+        count = len(next(iter(columns.values())))
+        columns = {"row": range(1, count + 1), **columns}
+        arguments["key"] = "row"
+    table, content = table_of(columns, schemas, **arguments)
+    loaded = index.TableIndex(Review.load(table, lambda _file: content))
+    totals = sums.sum_released_rows(index.Rows(loaded, patch or Patch()), range(table.rows))
+    printed = {}
+    for total in sums.format_sums(loaded, totals, Formats("en")):
+        printed[total.label] = [f"{text} {group}".strip() for group, text in total.by_group]
+        if total.note:
+            printed[total.label].append(total.note)
+    if withheld := sums.explain_withheld_sums(loaded):
+        printed["withheld"] = " ".join(withheld)
+    return printed
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["id", "customer_id", "accountNo", "tax_rate", "vat %", "unit_price", "latitude", "cost_center", "year"],
+)
+def test_ids_and_rates_are_not_summed(name):
+    """Even if they are decimals with two places."""
+    assert summed({name: ["1.10", "2.20"]}, {name: DECIMAL}) == {}
+
+
+def test_amounts_are_found_by_name_or_by_their_cents():
+    """The author can name other columns, or none."""
+    columns = {"betrag": ["1.10", "2.20"], "netAmount": [1, 2], "zip": [10115, 80331], "kwh": [1.25, 2.25]}
+    assert list(summed(columns, {"betrag": DECIMAL}).values()) == [["3.30"], ["3"]]
+    assert summed(columns, {"betrag": DECIMAL}, sum_columns=()) == {}
+    assert summed(columns, sum_columns=("kwh",)) == {"Kwh": ["3.50"]}
+
+
+@pytest.mark.parametrize("sum_columns", [None, ("amount",)])
+@pytest.mark.parametrize(
+    ("name", "cells", "expected"),
+    [
+        ("Währung", ["Euro", "Franken", "Euro"], ["5 Euro", "2 Franken"]),
+        ("c", ["EUR", "CHF", None], ["2 CHF", "1 EUR", "4 where C is empty"]),
+        ("currency_id", [1, 2, 1], ["5 where Currency id is 1", "2 where Currency id is 2"]),
+        ("unit", ["kg", "t", "kg"], ["5 where Unit is kg", "2 where Unit is t"]),
+        ("c", ["eur", "usd", "eur"], ["5 eur", "2 usd"]),
+        ("owner", ["Bob", "Bob", "Ron"], ["7"]),
+        ("owner", ["bob", "bob", "ada"], ["7"]),
+        ("country", ["DEU", "CHE", "DEU"], ["7"]),
+    ],
+)
+def test_currencies_are_never_added_up(name, cells, expected, sum_columns):
+    """Also if the author has named the columns, but no currency."""
+    assert summed({"amount": [1, 2, 4], name: cells}, sum_columns=sum_columns) == {"Amount": expected}
+
+
+def test_two_currency_columns_need_the_authors_choice():
+    """So does an amount that is in another currency than its row."""
+    columns = {"amount": [1, 2], "sold_in": ["EUR", "EUR"], "paid_in": ["CHF", "USD"]}
+    assert summed(columns) == {}
+    assert summed(columns, sum_by="sold_in") == {"Amount": ["3 EUR"]}
+    assert summed({"amount_usd": [1, 2], "currency": ["EUR", "CHF"]}) == {}
+
+
+def test_automatic_sums_need_a_row_key():
+    """The rows of other tables may be statistics."""
+    assert summed({"amount": [1, 2]}, key=None) == {}
+    assert summed({"amount": [1, 2]}, key=None, sum_columns=("amount",)) == {"Amount": ["3"]}
+
+
+def test_sum_by_does_not_merge_currencies():
+    """The supplier does not read as a unit."""
+    columns = {"amount": [100, 100], "supplier": ["Holm", "Holm"], "currency": ["EUR", "JPY"]}
+    assert summed(columns, sum_by="supplier") == {
+        "Amount": ["100 EUR where Supplier is Holm", "100 JPY where Supplier is Holm"]
+    }
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("amount", "6 JPY"),
+        ("amount_eur", "6"),
+        ("base_amount", "6 where Currency is JPY"),
+        ("units", "6 where Currency is JPY"),
+    ],
+)
+def test_a_currency_follows_only_an_amount_that_is_in_it(name, expected):
+    """The others may be in euros or in pieces."""
+    assert list(summed({name: [6], "currency": ["JPY"]}, sum_columns=(name,)).values()) == [[expected]]
+
+
+@pytest.mark.parametrize(
+    ("names", "amounts", "reason"),
+    [
+        (["a", "b", "All"], [100, 200, 300], "All appears to be a total"),
+        (["a", "b", "All"], [100, 200, 150], "All appears to be a total"),
+        (["Total", "a", "b"], [300, 200, 100], "Total appears to be a total"),
+        (["a", "b", "Gesamt"], [0.1, 0.2, 0.1 + 0.2], "Gesamt appears to be a total"),
+        (["a", "b"], ["1.250", "900"], '"1.250" can mean'),
+        (["a", "b"], ["1,250", "900"], '"1,250" can mean'),
+        (["a", "b"], ["Infinity", 1.5], "infinite"),
+    ],
+)
+def test_a_sum_that_could_be_wrong_is_withheld(names, amounts, reason):
+    """If the author has asked for it, the page says why."""
+    columns = {"name": names, "amount": amounts}
+    assert summed(columns, key="name") == {}
+    (explanation,) = summed(columns, key="name", sum_columns=("amount",)).values()
+    assert reason in explanation
+
+
+def test_a_masked_currency_or_an_unknown_amount_withholds_the_sum():
+    """Masked values may differ."""
+    assert "masked" in summed({"amount": [1], "c": ["***"]}, sum_by="c", hidden=("c",))["withheld"]
+    assert "sum_columns" in summed({"kwh": [1], "site": ["Bern"]}, sum_by="site")["withheld"]
+
+
+def test_one_coincidence_does_not_withhold_a_sum():
+    """Total is also the name of a company."""
+    assert summed({"amount": [100, 200, 300]}) == {"Amount": ["600"]}
+    assert summed({"name": ["Total", "Shell"], "amount": [1, 2]}, key="name") == {"Amount": ["3"]}
+    assert summed({"amount": ["1.250", "0.125"]}) == {"Amount": ["1.375"]}
+
+
+def test_sums_are_exact():
+    """Floats count as they are written, to 15 digits."""
+    assert summed({"amount": [0.1 * 3, 0.1 * 7]}) == {"Amount": ["1.0"]}
+    assert summed({"amount": [0.1, 0.2, None]}) == {"Amount": ["0.3"]}
+    large = summed({"amount": ["1" + "0" * 30, "0.01"]}, {"amount": DECIMAL})
+    assert large == {"Amount": [f"{10**30:,}.01"]}
+
+
+def test_a_sum_follows_the_patch_and_names_what_it_omits():
+    """A corrected currency moves an amount to another sum."""
+    columns = {"amount": ["1.50", "2.50", "4.00", "8.00"], "currency": ["EUR"] * 4}
+    patch = Patch({"1": {"currency": "CHF"}, "2": {"amount": "12oo"}}, {"3": "Paid"})
+    assert summed(columns, patch=patch) == {
+        "Amount": ["1.50 CHF", "8.00 EUR", "without 1 value that is not a number"]
+    }
+
+
+def test_the_cache_is_bounded_and_does_not_hide_a_missing_file(monkeypatch):
+    """Only parsing is saved."""
+    tables = [table_of({"amount": [number]}) for number in range(20)]
+    stored = {table.proposed.sha256: content for table, content in tables}
+    monkeypatch.setattr(index.request_files, "read", lambda _record, file: stored.get(file.sha256))
+    loaded = [index.load(None, table) for table, _ in tables]
+    assert index.load(None, tables[-1][0]) is loaded[-1]
+    assert index.load(None, tables[0][0]) is not loaded[0]
+    stored.clear()
+    assert index.load(None, tables[-1][0]) is None
+
+
+def test_a_set_of_rows_is_read_back_within_the_table():
+    """A form can send anything."""
+    assert rowsets.decode(rowsets.encode([19_999, 0, 8]), 20_000) == [0, 8, 19_999]
+    assert rowsets.decode(rowsets.encode([2, 3, 10**6]), 3) == [2]
+    assert rowsets.decode("nö set", 3) == []
