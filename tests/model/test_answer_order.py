@@ -74,7 +74,7 @@ def impatient(monkeypatch):
 
 
 @pytest.mark.parametrize("channel", [one for one in CHANNELS if one != "link"])
-def test_case_vote_after_the_deadline(airflow, channel):
+def test_a_vote_after_the_deadline_is_refused(airflow, channel):
     """A signed link expires at the deadline."""
     run = pending(airflow, APPROVAL, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
@@ -92,7 +92,7 @@ def test_late_vote_does_not_wait_for_the_task_that_applies_the_timeout(airflow):
 
 
 @pytest.mark.parametrize("channel", ["airflow", "link", "slack"])
-def test_case_veto_overtaken(airflow, channel):
+def test_an_approval_cannot_overtake_a_delayed_rejection(airflow, channel):
     run = counting(airflow)
     veto, approval = delayed(run, "bob", "Reject", channel=channel), delayed(run, "cleo")
     run.advance()

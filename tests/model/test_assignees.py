@@ -25,7 +25,7 @@ def pages(run, task_id="ask", user="rita"):
 
 
 @pytest.mark.parametrize("channel", ["airflow", "slack"])
-def test_case_name_in_another_case(airflow, channel):
+def test_an_assignee_is_matched_regardless_of_case(airflow, channel):
     run = pending(airflow, APPROVAL, "Ada")
     assert run.request()["handoff"]["warnings"] == []
     assert run.dag_id in airflow.call("ada", "GET", f"/handoff/v1/inbox?dag_id={run.dag_id}").text
@@ -68,7 +68,7 @@ def test_delegation_applies_to_names_in_another_case(airflow):
     run.revoke_delegation("ada", "dan")
 
 
-def test_case_quorum_cannot_be_met_after_a_deactivation(airflow):
+def test_quorum_cannot_be_met_after_a_deactivation(airflow):
     run = pending(airflow, QUORUM, "ada", "bob")
     assert not any("enough approvals" in page for page in pages(run))
     airflow.edit_user("bob", active=False)
@@ -100,7 +100,7 @@ def test_warning_appears_only_if_the_quorum_needs_the_inactive_user(airflow, arg
 
 
 @pytest.mark.parametrize("assignee", ["ada", "Ada"])
-def test_case_quorum_cannot_be_met_after_an_earlier_stage(airflow, assignee):
+def test_quorum_cannot_be_met_after_an_earlier_stage(airflow, assignee):
     def build():
         review = ApprovalOperator(task_id="review", subject="Review?")
         release = ApprovalOperator(

@@ -154,7 +154,7 @@ def test_markdown_is_an_option(airflow):
 
 
 @pytest.mark.parametrize("edit", [False, ["amount"]])
-def test_case_body_hides_result(airflow, teams, capsys, edit):
+def test_messages_with_a_body_hide_the_result_and_cannot_approve(airflow, teams, capsys, edit):
     """Messages show the body, and have no button that approves."""
     run = Approval(airflow, PAYMENT, body="Please check.", edit=edit, required_approvals=2)
     for text in run.views(capsys).values():
@@ -266,7 +266,7 @@ def test_a_result_in_a_question_is_shown(airflow):
     assert "Amount\t 99" in run.page()
 
 
-def test_case_line_items_in_airflow_ui(airflow):
+def test_line_items_can_be_edited_in_the_airflow_ui(airflow):
     """That UI edits a list as JSON only if its items have a type other than string."""
     row = Approval(airflow, INVOICE, edit=True).row(**{"sec-fetch-site": "same-origin"})
     assert row["params"]["lines"]["schema"]["items"]["type"] == "object"
@@ -274,7 +274,7 @@ def test_case_line_items_in_airflow_ui(airflow):
     assert "| Desk | 2 | 1,250.50 | 2,501.00 |" in row["body"]
 
 
-def test_case_no_total(airflow):
+def test_the_total_follows_each_correction(airflow):
     """The total follows each correction, and is hidden until the task has recalculated it."""
     run = Approval(airflow, INVOICE, edit=True, required_approvals=2)
     assert "Total\t 2.501,00" in run.page(**{"accept-language": "de"})
@@ -302,7 +302,7 @@ def test_case_no_total(airflow):
         pytest.param("12345678901234567890123", marks=pytest.mark.full),
     ],
 )
-def test_case_decimal_loses_digits(airflow, entered):
+def test_decimals_keep_their_digits(airflow, entered):
     """Nested decimals keep their digits too."""
     others = {"rows": [(Decimal("0.10"),)], "zero": Decimal("0.00")}
     run = Approval(airflow, {"amount": Decimal("1250.50"), **others}, edit=["amount"])
@@ -328,7 +328,7 @@ class Receipt(BaseModel):
         return self
 
 
-def test_case_approved_then_reopened(airflow):
+def test_an_approver_learns_that_the_request_was_reopened(airflow):
     """The account's ID is numeric, and she is assigned by name."""
     receipt = Receipt(net="100.00", vat="19.00", gross="119.00", tags=INVOICE.lines * 2)
     run = Approval(airflow, receipt, edit=True)
@@ -347,7 +347,7 @@ def test_case_approved_then_reopened(airflow):
     assert [(one.net, len(one.tags)) for one in run.paid] == [(90, 1)]
 
 
-def test_case_required_checkbox(airflow):
+def test_a_required_checkbox_is_enforced(airflow):
     """A result may also have keys with the names that Airflow and Handoff reserve."""
     terms = {"terms": Param(False, type="boolean", const=True)}
     run = Approval(airflow, {"comment": "draft", "map_index": 1}, edit=True, params=terms)
@@ -359,7 +359,7 @@ def test_case_required_checkbox(airflow):
 
 
 @pytest.mark.parametrize("ending", ["Reject", "timeout"])
-def test_case_one_notifier_for_everything(airflow, ending):
+def test_a_notifier_that_is_listed_twice_is_called_once(airflow, ending):
     """A notifier that is also listed for one event is called once."""
     events = []
 

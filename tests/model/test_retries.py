@@ -50,7 +50,7 @@ def messages(airflow):
 
 
 @pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
-def test_case_vote_not_saved(airflow, channel, user):
+def test_a_retried_vote_keeps_its_place_and_input(airflow, channel, user):
     """The retry keeps its place and its input."""
     run = counting(airflow)
     page = send_again(airflow, user, run.answer("bob", "Reject", 77, channel))

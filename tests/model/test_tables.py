@@ -133,7 +133,7 @@ def test_an_input_says_what_it_conceals(airflow, row_key):
     assert "Name Remark At Id" in run.open("ada").text
 
 
-def test_case_correction_dropped(airflow):
+def test_a_correction_follows_its_row_without_a_key(airflow):
     """Without ``row_key``, an edit follows its row when another approver removes an earlier one."""
     run = Review(airflow, invoices.payment_run(60), PaymentRun, edit=True, required_approvals=2)
     bob = run.open("bob").enter("Invoices, row 38, Amount", "125050").enter("Invoices, row 2, Amount", "3.00")
@@ -158,7 +158,7 @@ def test_case_correction_dropped(airflow):
 
 
 @pytest.mark.parametrize("edit", [False, True])
-def test_case_sixty_cards(airflow, edit):
+def test_rows_without_a_key_take_one_line_each(airflow, edit):
     """250 rows without ``row_key`` have one numbered line each, after the totals."""
     page = Review(airflow, invoices.payment_run(250), PaymentRun, edit=edit).open("ada")
     assert [next(iter(row.values())) for row in page.table()] == [str(number + 1) for number in range(250)]
@@ -379,7 +379,7 @@ def test_a_signed_link_reviews_a_table(airflow):
     assert "INV-4200 excluded" in bob.text
 
 
-def test_case_link_without_reject(airflow):
+def test_an_approve_link_can_reject_but_not_the_reverse(airflow):
     """An Approve link can reject, but a Reject link cannot approve."""
     run = Review(airflow, {"amount": 5}, signed_links=True)
     page = run.open(None, link(run, "ada", "Reject"))

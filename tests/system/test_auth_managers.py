@@ -107,7 +107,7 @@ ANSWERS: dict[str, tuple[str, Any, str]] = {
 }
 
 
-def test_case_auth_manager_decides(fab: Stack, collector: Collector) -> None:
+def test_the_auth_manager_decides_who_may_answer(fab: Stack, collector: Collector) -> None:
     """Answers through each channel resume the task and appear in traces and metrics."""
     sent_before = len(collector.metrics)
     fab.trigger(DAG, run_id="run")
@@ -133,7 +133,7 @@ def let_in(fab: Stack, name: str, active: bool) -> None:
         database.execute("UPDATE ab_user SET active = ? WHERE username = ?", (active, name))
 
 
-def test_case_links_end_with_their_person(fab: Stack) -> None:
+def test_links_of_a_deactivated_user_stop_working(fab: Stack) -> None:
     """A deactivated user's link stops working, and they receive no further emails."""
     for run_id in ("before", "after"):
         fab.trigger("auth_mailed", run_id=run_id)

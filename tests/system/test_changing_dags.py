@@ -210,7 +210,9 @@ def test_a_run_executes_the_program_of_its_own_version(changing: Stack, reposito
     assert f"the Dag bundle 'programs' at {first[:12]}" in one.task_log("inside", 2)
 
 
-def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Path) -> None:
+def test_a_new_commit_does_not_affect_a_running_program(
+    changing: Stack, repository: Path, tmp_path: Path
+) -> None:
     """A new commit does not affect a running program."""
     manifest = {**MANIFEST, "dags": {"reading": {"tasks": ["stub", "inside"]}}}
     program = READER.format(manifest=json.dumps(manifest), marker=str(tmp_path))
@@ -234,7 +236,7 @@ def test_case_one_run_one_commit(changing: Stack, repository: Path, tmp_path: Pa
     assert [run.xcom("stub"), run.xcom("inside")] == [["before", "before"]] * 2
 
 
-def test_case_arguments_lost(changing: Stack) -> None:
+def test_undeliverable_arguments_are_a_dag_error(changing: Stack) -> None:
     """Arguments that cannot reach the program are a Dag error."""
     (changing.dags_folders[0] / "pricing.py").write_text(PRICING)
     marker = "but got rows, limit"

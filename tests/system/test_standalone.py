@@ -11,7 +11,7 @@ COUNT = 16
 
 
 @pytest.mark.full
-def test_case_sqlite_answer_while_a_task_starts(airflow_version: str) -> None:
+def test_sqlite_accepts_answers_while_tasks_start(airflow_version: str) -> None:
     """Eight concurrent answers are accepted while their tasks start."""
     dags = Path(__file__).parent / "dags"
     env = {"HANDOFF_TEST_MANY": str(COUNT)}

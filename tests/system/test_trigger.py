@@ -16,7 +16,7 @@ TASKS = ("answered", "both", "late")
 
 @pytest.mark.alone
 @pytest.mark.database("sqlite")  # on PostgreSQL the api-server resumes what is answered, and no trigger
-def test_case_deadline_race_and_default_replayed_while_nobody_looks(stack):
+def test_stored_answers_take_precedence_over_the_deadline(stack):
     """Answers are delivered and take precedence over the deadline. Defaults have no respondent.
 
     The component restarts after the deadline, with one answered and one unanswered request. The default that

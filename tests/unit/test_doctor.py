@@ -106,7 +106,7 @@ def test_broken_coordinator(configure, spec, check, said):
     assert "'mine'" in one.subject or one.subject == "mine"
 
 
-def test_case_misspelt_queue(configure, monkeypatch):
+def test_a_misspelled_queue_is_reported(configure, monkeypatch):
     """Covers an unmapped queue and a queue with an unknown coordinator."""
     configure({"java": entry(PYTHON, module="m")}, {"java": "java", "other": "jva"})
     monkeypatch.setattr(
@@ -117,7 +117,7 @@ def test_case_misspelt_queue(configure, monkeypatch):
     assert "did you mean 'java'?" in found("unknown-coordinator", probing=False).said
 
 
-def test_case_doctor_knows_the_dags(configure, monkeypatch, tmp_path):
+def test_stub_tasks_without_a_program_are_reported(configure, monkeypatch, tmp_path):
     """Covers a mismatched task name and a Dag without a bundle."""
     executable(tmp_path / "prices", "prices")
     configure({"c": entry(EXECUTABLE, executables_root=str(tmp_path))}, {"c": "c"})
@@ -174,7 +174,7 @@ def bundle(folder, name="b", body="", dag_id="d"):
     return folder / "root" / name
 
 
-def test_case_bundle_rejected_and_edited(configure, tmp_path):
+def test_an_edited_bundle_is_reported(configure, tmp_path):
     """The file and the reason."""
     invalid = executable(tmp_path / "root" / "a", "sales")
     invalid.write_bytes(invalid.read_bytes()[:-9] + b"?AFBNDL01")
@@ -187,7 +187,7 @@ def test_case_bundle_rejected_and_edited(configure, tmp_path):
     assert "the manifest was changed after packing" in one.said
 
 
-def test_case_bundle_duplicate(configure, tmp_path):
+def test_duplicate_bundles_are_both_named(configure, tmp_path):
     """Both are named."""
     executable(tmp_path / "root" / "a", "sales")
     executable(tmp_path / "root" / "b", "sales")
@@ -196,7 +196,7 @@ def test_case_bundle_duplicate(configure, tmp_path):
     assert f"{tmp_path}/root/a and {tmp_path}/root/b" in one.said
 
 
-def test_case_schema_skew(configure, tmp_path):
+def test_a_newer_wire_schema_is_reported(configure, tmp_path):
     """The finding says whether a newer schema is supported."""
     path = tmp_path / "root" / "x.mjs"
     path.parent.mkdir()
@@ -233,7 +233,7 @@ def test_a_bundle_connects_and_its_body_does_not_run(configure, tmp_path):
     assert set(psutil.Process().children(recursive=True)) <= before
 
 
-def test_case_slow_start(configure, tmp_path):
+def test_a_program_that_does_not_connect_is_reported(configure, tmp_path):
     """A program that does not connect in time: the limit, and what it printed."""
     path = bundle(tmp_path)
     (tmp_path / "b.py").write_text("import time\nprint('booting', flush=True)\ntime.sleep(60)\n")
@@ -244,7 +244,7 @@ def test_case_slow_start(configure, tmp_path):
     assert "booting" in one.said
 
 
-def test_case_early_log_of_a_program_that_dies(configure, tmp_path):
+def test_the_output_of_a_crashed_program_is_masked(configure, tmp_path):
     """The output is shown with secrets masked."""
     bundle(tmp_path)
     (tmp_path / "b.py").write_text("import sys\nprint('no library, password=hunter2')\nsys.exit(3)\n")
@@ -384,7 +384,7 @@ def unsealed(data):
         (unsealed, "rejected", "a mapping"),
     ],
 )
-def test_case_bundle_rejected_by_each_rule(configure, tmp_path, how, check, said):
+def test_each_invalid_bundle_is_reported_with_its_reason(configure, tmp_path, how, check, said):
     """Whatever is wrong with a file, the doctor names the file and the reason."""
     path = broken(tmp_path / "root", how)
     configure({"mine": entry(EXECUTABLE, executables_root=str(tmp_path / "root"))})
@@ -410,7 +410,7 @@ while True:
 
 
 @pytest.mark.needs("setsid", "mv")
-def test_case_guard_killed_with_its_host(configure, tmp_path):
+def test_an_orphaned_child_process_is_reported(configure, tmp_path):
     """An orphaned child process is reported until it is killed."""
     configure({})
     assert not [one for one in examine(probing=False) if one.check == "left-behind"]

@@ -34,7 +34,7 @@ def clone(tmp_path):
 
 
 @pytest.mark.needs("git")
-def test_case_version_grows(clone, tmp_path):
+def test_the_version_increases_with_each_commit(clone, tmp_path):
     """Versions increase with each commit. Tags and source distributions have fixed versions."""
     built = [clone() for _ in range(5)]
     assert sorted(set(built), key=Version) == built

@@ -61,7 +61,7 @@ def test_every_option_is_documented_and_read_somewhere():
 
 
 @pytest.mark.slow
-def test_case_config_shown():
+def test_each_option_is_fully_described():
     """Each option has what Airflow's own listing shows of any provider's: default, version, type, example."""
     options = INFO["config"]["handoff"]["options"]
     for name, option in options.items():

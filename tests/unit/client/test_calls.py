@@ -252,9 +252,7 @@ def test_waiting_ends_after_its_timeout(server: ScriptedServer, client: HandoffC
 
 
 @pytest.mark.parametrize("status", [429, 502, 503])
-def test_case_client_waits_through_a_restart(
-    server: ScriptedServer, client: HandoffClient, status: int
-) -> None:
+def test_client_waits_through_a_restart(server: ScriptedServer, client: HandoffClient, status: int) -> None:
     """The client retries until its own timeout."""
     path = "/prod/handoff/v1/runs/run-1"
     away = httpx.Response(status, headers={"Retry-After": "7"})
@@ -285,7 +283,7 @@ def test_case_client_waits_through_a_restart(
     assert pauses == [7, 7, 7]
 
 
-def test_case_client_waits_through_a_restart_of_a_server_that_has_replied() -> None:
+def test_client_waits_only_for_a_server_that_has_replied() -> None:
     """A server that never responded may have the wrong URL."""
     looks = iter([None, "Running", None, "Completed"])
 
@@ -319,7 +317,7 @@ def certificate(folder: Path) -> Path:
     return path
 
 
-def test_case_company_ca(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_certificate_error_names_the_ca_variable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The error names the CA variable, and setting it works."""
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     own = certificate(tmp_path)

@@ -246,7 +246,7 @@ def test_try_and_digest_pin_the_question(server: ScriptedServer) -> None:
     assert (entry["digest"], entry["warnings"]) == ("abc", ["nobody is called ada"])
 
 
-def test_case_cli_text_field(server: ScriptedServer) -> None:
+def test_a_number_in_a_text_field_stays_text(server: ScriptedServer) -> None:
     """The form's schema decides how a value is read: a number in a text field is the text."""
     texts = {"code": "12345", "zip": "007", "flag": "true", "none": "null", "exp": "1e5", "day": "2026-03-01"}
     form = {name: {"value": "", "schema": {"type": ["null", "string"]}} for name in texts}
@@ -267,7 +267,7 @@ def test_case_cli_text_field(server: ScriptedServer) -> None:
     assert server.bodies[-1]["data"] == {**texts, "n": 5}
 
 
-def test_case_cli_one_reference(server: ScriptedServer) -> None:
+def test_every_command_accepts_the_printed_reference(server: ScriptedServer) -> None:
     """Every command accepts the references that ``pending`` prints, as well as RUN KEY."""
     known = {**detail(), "handoff": {"approval_key": "manager", "digest": "abc"}}
     page = httpx.Response(200, json={"hitl_details": [known], "total_entries": 1})
@@ -365,7 +365,7 @@ def test_run_id_with_slash_round_trips(server: ScriptedServer) -> None:
     )
 
 
-def test_case_mine_by_name(server: ScriptedServer) -> None:
+def test_requests_that_the_user_may_answer_are_identified(server: ScriptedServer) -> None:
     """The server decides which requests are mine. Without the plugin, the token identifies the user."""
     listed = [{**detail(name), "mine": mine} for name, mine in (("a", True), ("b", False))]
     page = httpx.Response(200, json={"hitl_details": listed, "total_entries": 2})
@@ -378,7 +378,7 @@ def test_case_mine_by_name(server: ScriptedServer) -> None:
     assert [entry["task_id"] for entry in named] == ["c", "e"]
 
 
-def test_case_audit_without_permission(server: ScriptedServer) -> None:
+def test_hidden_audit_entries_are_pointed_out(server: ScriptedServer) -> None:
     """The note about hidden entries is printed outside the table."""
     withheld = {"entries": [], "withheld": "Of expenses only your own answers are listed."}
     server.script("GET", "/handoff/v1/audit", httpx.Response(200, json=withheld))
@@ -531,7 +531,7 @@ def test_csv_is_text_in_a_spreadsheet_that_splits_at_semicolons(server: Scripted
 
 
 @pytest.mark.parametrize("sent", ["door", "channel"])
-def test_case_csv_column(server: ScriptedServer, sent: str) -> None:
+def test_both_csv_column_names_are_written(server: ScriptedServer, sent: str) -> None:
     """Both column names work with any server version."""
     entry = {(sent if name == "channel" else name): value for name, value in ENTRY.items()}
     page = httpx.Response(200, json={"entries": [entry], "next_offset": None})
@@ -736,7 +736,7 @@ def test_callback_with_login(server: ScriptedServer, tmp_path: Path) -> None:
         ("SSL_CERT_FILE", "/nowhere", "SSL_CERT_FILE"),
     ],
 )
-def test_case_proxy_in_the_environment(
+def test_a_proxy_in_the_environment_is_handled(
     monkeypatch: pytest.MonkeyPatch, variable: str, value: str, reported: str
 ) -> None:
     """An invalid proxy setting is reported as a connection error."""

@@ -49,7 +49,7 @@ def reported() -> str:
 
 
 @pytest.mark.parametrize("name", sorted({*CASES, *WRONG}))
-def test_case_detects_its_defect(reported: str, name: str) -> None:
+def test_each_case_detects_its_defect(reported: str, name: str) -> None:
     """The correct result passes, and the mutated one fails."""
     right, wrong = WRONG[name]
     assert right in reported

@@ -71,7 +71,7 @@ def responded_by(dag_id: str) -> Any:
     ids=["deactivated", "deleted", "role"],
 )
 @pytest.mark.asyncio
-async def test_case_links_end_with_their_person(
+async def test_links_of_a_deactivated_user_stop_working(
     api: Api, dag_id: str, leaves: Callable[[str], AbstractContextManager[None]], said: str
 ) -> None:
     """The link and any open page stop working. Other users' links still work."""
@@ -90,7 +90,7 @@ async def test_case_links_end_with_their_person(
 
 
 @pytest.mark.asyncio
-async def test_case_nobody_is_left(api: Api, dag_id: str) -> None:
+async def test_an_op_can_reassign_an_abandoned_request(api: Api, dag_id: str) -> None:
     """Only an Op can reassign a request whose only assignee has left."""
     from airflow_handoff._airflow import apiserver
 

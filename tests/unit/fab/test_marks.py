@@ -32,7 +32,9 @@ groups = pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="Airflow marks groups
     ],
 )
 @pytest.mark.asyncio
-async def test_case_cancel_is_not_approve(api: Api, dag_id: str, path: str, body: dict[str, Any]) -> None:
+async def test_marking_success_cannot_replace_an_answer(
+    api: Api, dag_id: str, path: str, body: dict[str, Any]
+) -> None:
     """Bob can edit task instances but is not assigned. Olaf can delegate to himself."""
     with DAG(dag_id, schedule=None) as dag:
         with TaskGroup("gate"):

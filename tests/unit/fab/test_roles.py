@@ -89,7 +89,7 @@ async def our_inbox(api: Api, dag_id: str, task_id: str, user: str) -> int:
 
 
 @pytest.mark.parametrize("answer", [airflows_page, our_route, our_page, our_inbox])
-async def test_case_auth_manager_decides(
+async def test_the_auth_manager_decides_who_may_answer(
     api: Api, dag_id: str, answer: Callable[[Api, str, str, str], Awaitable[int]]
 ) -> None:
     """Unauthorized users get 403, even admins."""
@@ -102,7 +102,7 @@ async def test_case_auth_manager_decides(
         assert rows.stored(dag_id, "run", task_id)[1].responded_by == {"id": number, "name": who}  # type: ignore[union-attr]
 
 
-async def test_case_mine_by_name(api: Api, dag_id: str) -> None:
+async def test_requests_that_the_user_may_answer_are_identified(api: Api, dag_id: str) -> None:
     """Requests match by ID, name and group."""
     ask(dag_id)
     for user, mine in MINE.items():
@@ -113,7 +113,7 @@ async def test_case_mine_by_name(api: Api, dag_id: str) -> None:
         assert set(re.findall(r'aria-label="Select (?!all")([^"]+)"', inbox.text)) == mine, user
 
 
-async def test_case_audit_without_permission(api: Api, dag_id: str) -> None:
+async def test_hidden_audit_entries_are_pointed_out(api: Api, dag_id: str) -> None:
     """Only Admin can read audit logs. Others see their own answers and a note."""
     ask(dag_id)
     for task_id, who in {"by_id": "alice", "group": "carol"}.items():
@@ -141,7 +141,7 @@ async def test_administrative_permissions(api: Api) -> None:
         assert (delegated.status_code, ended.status_code) == (others, others), user
 
 
-async def test_case_inbox_for_approvers(api: Api, dag_id: str) -> None:
+async def test_the_doctor_names_roles_that_cannot_see_the_inbox(api: Api, dag_id: str) -> None:
     """The doctor names roles that cannot see plugins. They can still open requests from the task."""
     with DAG(dag_id, schedule=None) as dag:
         ApprovalOperator(task_id="gate", subject="Go?")

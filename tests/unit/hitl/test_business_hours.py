@@ -68,7 +68,7 @@ def test_invalid_calendars_are_rejected(wrong: dict[str, Any]) -> None:
         ("24:00", "00:00"),
     ],
 )
-def test_case_business_hours_integers(written: Any, read: str) -> None:
+def test_an_integer_is_read_as_an_hour(written: Any, read: str) -> None:
     """A number is an hour."""
     assert f"{BusinessHours(timezone='UTC', end=written).end:%H:%M:%S}" == f"{read}:00"
 

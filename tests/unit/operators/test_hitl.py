@@ -706,7 +706,7 @@ def test_options_mapping_names_tasks_and_groups(driver: Driver) -> None:
 
 
 @pytest.mark.parametrize("arguments", [{"options": ["one", "zzz"]}, {"options_mapping": {"one": "late"}}])
-def test_case_branch_in_group_parse_error(arguments: dict[str, Any]) -> None:
+def test_an_invalid_branch_option_fails_at_parse_time(arguments: dict[str, Any]) -> None:
     """An option that is direct downstream is an error when the Dag is parsed."""
     dag, _ = branch(**arguments)
     with pytest.raises(InvalidQuestion, match=r"downstream.*\['g.one'"):

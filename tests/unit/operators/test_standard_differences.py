@@ -105,7 +105,7 @@ TESTS = {
     "The Dag has `params`": "test_dag_params_are_not_form_fields",
     "A text field is left empty": "tests/model/test_reason.py::test_an_empty_text_is_accepted_unless",
     "An answer arrives after the": "tests/model/test_reason.py::test_a_late_answer",
-    "An answer arrives after `": "tests/model/test_answer_order.py::test_case_vote_after_the_deadline",
+    "An answer arrives after `": "tests/model/test_answer_order.py::test_a_vote_after_the_deadline_is_refused",
     "A request with `defaults=[]`": "test_empty_defaults_are_no_defaults",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",

@@ -264,7 +264,7 @@ def test_a_killed_guard_ends_the_runtime(stage: Stage) -> None:
     assert stage.host.exit_code == -signal.SIGKILL
 
 
-def test_case_guard_killed(stage: Stage, tmp_path: Path) -> None:
+def test_a_child_does_not_outlive_a_killed_watchdog(stage: Stage, tmp_path: Path) -> None:
     """A child in a session of its own, whose parent is gone, does not outlive a watchdog that is killed."""
     pids = tmp_path / "pids"
     stage.python(

@@ -36,7 +36,7 @@ async def test_blocking_call_does_not_block_main_loop():
         await run_apart(fails())
 
 
-async def test_case_sqlite_answer_while_a_task_starts(api, dag_id, monkeypatch):
+async def test_sqlite_accepts_answers_while_tasks_start(api, dag_id, monkeypatch):
     """Both requests complete without a deadlock."""
     from airflow.utils.session import create_session
     from sqlalchemy import text
@@ -57,7 +57,7 @@ async def test_case_sqlite_answer_while_a_task_starts(api, dag_id, monkeypatch):
     assert answered.status_code == 200, answered.text
 
 
-async def test_case_sqlite_an_answer_that_airflow_rolled_back_is_tried_again(api, dag_id, monkeypatch):
+async def test_an_answer_that_sqlite_rolled_back_is_retried(api, dag_id, monkeypatch):
     """The user gets an error only if the database stays locked."""
     rows.add_task(dag_id, "run", "gate")
     rows.add_task(dag_id, "run", "stuck")

@@ -77,7 +77,7 @@ def test_amounts_round_trip_in_every_locale(amount: Decimal, locale: str) -> Non
 
 
 @pytest.mark.slow
-def test_case_thousands_point() -> None:
+def test_a_thousands_separator_is_never_misread() -> None:
     """In every locale, each convention's spelling is read as its writer meant it, or refused."""
     amounts = [
         Decimal(text) for text in ("12500", "12.500", "12.345", "1250.50", "0.125", "-1234567.8", "125")

@@ -41,7 +41,7 @@ def test_result_as_a_table():
     ]
 
 
-def test_case_read_only_values():
+def test_read_only_values_use_the_formats_of_the_reader():
     """Numbers and times follow the reader's formats, and a number never wraps."""
     value = [{"sum": Decimal("1234567.80"), "at": datetime(2027, 1, 15, 14, 30, tzinfo=timezone.utc)}]
     html = as_html(source(value, Formats("de")))

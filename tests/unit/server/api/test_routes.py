@@ -244,7 +244,7 @@ async def test_viewer_has_no_own_requests(api, dag_id):
         assert page["hitl_details"][0]["handoff"]["mine"] is mine
 
 
-async def test_case_audit_without_permission(api, dag_id, monkeypatch):
+async def test_hidden_audit_entries_are_pointed_out(api, dag_id, monkeypatch):
     """Users without audit log permission see their own answers and a note."""
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
@@ -272,7 +272,7 @@ async def test_case_audit_without_permission(api, dag_id, monkeypatch):
     assert unknown.status_code == 403
 
 
-async def test_case_mine_by_name(api, dag_id):
+async def test_requests_that_the_user_may_answer_are_identified(api, dag_id):
     """Every request says whether the caller may answer it, those of other operators by Airflow's own rule."""
     by_name = rows.question(assigned_users=({"id": "3", "name": "bob"},))
     rows.add_task(dag_id, "run", "ours", asked=by_name)

@@ -53,7 +53,7 @@ async def marked(api: Api, dag_id: str, user: str, state: str = "success", **kno
         return await client.patch(path, json={"new_state": state}, headers=api.headers(user, **known))
 
 
-async def test_case_cancel_is_not_approve(api: Api, dag_id: str) -> None:
+async def test_marking_success_cannot_replace_an_answer(api: Api, dag_id: str) -> None:
     """Assignees must answer. Users who can edit Variables can mark the task."""
     rows.add_task(dag_id, "run", "ask")
     for cookie in (True, False):

@@ -156,7 +156,7 @@ def test_validation_error_precedes_question() -> None:
 
 
 @pytest.mark.parametrize(("try_number", "value"), [(2, "ti-2:abc"), (1, shown_question.NOTHING)])
-def test_case_stale_tab_on_the_page_of_one_try(try_number: int, value: str) -> None:
+def test_the_page_of_one_try_identifies_its_question(try_number: int, value: str) -> None:
     """Airflow describes one try without an id: its number says which it is."""
     task = {name: part for name, part in QUESTION["task_instance"].items() if name != "id"}
     body = {**QUESTION, "task_instance": {**task, "try_number": try_number}}
@@ -164,7 +164,7 @@ def test_case_stale_tab_on_the_page_of_one_try(try_number: int, value: str) -> N
     assert blanks(ask(path, PAGE, body=body)[1]) == shown_question.blanks(value)
 
 
-def test_case_stale_tab_in_a_list_from_which_one_can_answer() -> None:
+def test_a_list_identifies_each_displayed_question() -> None:
     """Airflow 3.3 lists questions and answers them in one place."""
     page = {"hitl_details": [QUESTION, {**QUESTION, "response_received": True}], "total_entries": 2}
     body = ask("/api/v2/dags/~/dagRuns/~/hitlDetails", "http://host/required_actions", body=page)[1]

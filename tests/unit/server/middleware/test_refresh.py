@@ -74,7 +74,7 @@ NEW = {
 }
 
 
-async def test_case_fresh_question(api, dag_id):
+async def test_the_question_is_updated_before_the_response(api, dag_id):
     """The row is updated before the response is sent."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", age=500)
     sent = await _upsert(Upsert(), ti_id, NEW)

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.asyncio
 
 
 @pytest.mark.slow
-async def test_case_back_to_the_standard_provider(api, dag_id, capfd):
+async def test_only_requests_with_one_approver_are_migrated(api, dag_id, capfd):
     """Requests with multiple approvers are not migrated."""
     ends = rows.utcnow() + timedelta(days=1)
     rows.add_task(dag_id, "run", "plain", asked=rows.question(form={}), deadline=ends)

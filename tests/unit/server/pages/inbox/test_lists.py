@@ -167,7 +167,7 @@ async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
     assert "2 answered with Approve." in (await batch(api, path, page, "Approve", ticked)).text
 
 
-async def test_case_batch_with_forms(api: Api, dag_id: str) -> None:
+async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> None:
     """Requests that the list cannot show in full are excluded."""
     price = {"price": FormField(name="price", schema={"type": "integer"}, has_default=True, value=420)}
     ask(dag_id, "plain", body="| Item | EUR |\n|-|-|\n| Chairs | 420 |", age=90)
@@ -360,7 +360,7 @@ async def page_of(api: Api, dag_id: str, name: str) -> str:
     return (await api.call("GET", f"/handoff/answer?{query}", cookie=True)).text
 
 
-async def test_case_answers_outlive_their_process_in_the_history(
+async def test_the_history_keeps_the_answers_of_earlier_attempts(
     api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each answer shows whether an outcome, a crash, a clear or a retry followed."""
@@ -415,7 +415,7 @@ async def test_task_that_has_not_asked_yet_has_no_outcome(api, dag_id):
     assert "cleared or retried" not in page
 
 
-async def test_case_quorum_on_one_thing_in_the_history(api: Api, dag_id: str) -> None:
+async def test_the_history_marks_outdated_votes(api: Api, dag_id: str) -> None:
     """Votes from before a correction or a clear are marked as outdated."""
     amount = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}
     ask(dag_id, "upstream", state="success")

@@ -131,7 +131,7 @@ async def test_validation_error_preserves_input(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_case_stale_tab_on_our_page(api: Api, dag_id: str) -> None:
+async def test_the_page_of_an_earlier_attempt_cannot_answer(api: Api, dag_id: str) -> None:
     """The page of an earlier attempt gets 409 and the open question."""
     rows.add_task(dag_id, "run", "ask")
     old = form_of(await api.call("GET", address(dag_id), cookie=True))
@@ -150,7 +150,7 @@ async def test_case_stale_tab_on_our_page(api: Api, dag_id: str) -> None:
 
 
 @pytest.mark.asyncio
-async def test_case_answered_elsewhere_on_page_and_link(api: Api, dag_id: str) -> None:
+async def test_page_and_link_cannot_answer_a_failed_task(api: Api, dag_id: str) -> None:
     """A task that was marked failed returns 409."""
     token = token_of(*linked(dag_id))
     page = form_of(await api.call("GET", address(dag_id), cookie=True))
@@ -164,7 +164,7 @@ async def test_case_answered_elsewhere_on_page_and_link(api: Api, dag_id: str) -
 
 
 @pytest.mark.asyncio
-async def test_case_long_option(api: Api, dag_id: str) -> None:
+async def test_long_options_are_shown_in_full(api: Api, dag_id: str) -> None:
     """Forty long options are shown in full as labeled radio buttons."""
     options = tuple(f"{n:02} " + "x" * 77 for n in range(40))
     rows.add_task(dag_id, "run", "ask", asked=rows.question(options=options))
@@ -475,7 +475,7 @@ async def test_without_a_key_there_are_no_links(
 
 
 @pytest.mark.asyncio
-async def test_case_quorum_on_one_thing_on_our_page(api: Api, dag_id: str) -> None:
+async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_id: str) -> None:
     """A correction is shown above the body, and earlier approvers can vote again."""
     form = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}
     asked = rows.question(body="A claim of 500", form=form)

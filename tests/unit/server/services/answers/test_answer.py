@@ -55,7 +55,7 @@ async def test_valid_answer_records_the_caller(api, dag_id, channel):
         pytest.param({"zzz": 1}, id="unknown-keys"),
     ],
 )
-async def test_case_reserved_keys_and_late_validation(api, dag_id, channel, params):
+async def test_an_invalid_answer_leaves_the_request_open(api, dag_id, channel, params):
     """An invalid answer gets 400, and the request stays open."""
     rows.add_task(dag_id, "run", "gate")
     response = await give(api, channel, dag_id, "gate", params=params)
@@ -79,7 +79,7 @@ async def test_unknown_option_is_invalid(api, dag_id):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_route_without_auth(api, dag_id, channel):
+async def test_anonymous_users_and_viewers_cannot_answer(api, dag_id, channel):
     """Anonymous users get 401, and viewers get 403."""
     rows.add_task(dag_id, "run", "gate")
     assert (await give(api, channel, dag_id, "gate", user=None)).status_code == 401
@@ -102,7 +102,7 @@ async def test_case_route_without_auth(api, dag_id, channel):
         ("GET", "/handoff/v1/service"),
     ],
 )
-async def test_case_route_without_auth_at_every_route(api, method, path):
+async def test_every_route_requires_authentication(api, method, path):
     """Plugin apps do not inherit Airflow's authentication."""
     rest = {"json": {"approved": True, "options": ["a"]}} if method == "POST" else {}
     if "answer" in path:
@@ -231,7 +231,7 @@ async def test_clear_discards_delayed_answer(api, dag_id, channel, monkeypatch):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_answer_before_suspension(api, dag_id, channel):
+async def test_an_early_answer_is_accepted_after_the_suspension(api, dag_id, channel):
     """An answer to a running task is accepted once the task is suspended."""
     rows.add_task(dag_id, "run", "gate", state="running", queued_age=90)
     pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
@@ -269,7 +269,7 @@ async def test_late_answer_to_non_python_task_is_not_accepted(api, dag_id, minut
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="programs in other languages ask from Airflow 3.3 on")
-async def test_case_stale_tab_of_a_program_that_asks_twice_in_one_attempt(api, dag_id):
+async def test_questions_without_a_digest_differ_by_creation_time(api, dag_id):
     """Questions without a digest are distinguished by their creation time."""
     from airflow.models.hitl import HITLDetail
     from airflow.utils.session import create_session
@@ -333,7 +333,7 @@ def _shorten_waits(api, monkeypatch):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_answer_after_clear(api, dag_id, channel, monkeypatch):
+async def test_an_answer_to_a_cleared_task_is_refused(api, dag_id, channel, monkeypatch):
     """Cleared and not asked again yet: 409 at once, whatever state the new attempt is in."""
     rows.add_task(dag_id, "run", "gate")
     rows.clear_task(dag_id, "run", "gate")
@@ -350,7 +350,7 @@ async def test_case_answer_after_clear(api, dag_id, channel, monkeypatch):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 @pytest.mark.parametrize("state", ["success", "failed", "skipped", "removed"])
-async def test_case_answered_elsewhere(api, dag_id, channel, state):
+async def test_an_answer_to_a_marked_task_is_refused(api, dag_id, channel, state):
     """A task that was marked manually returns 409."""
     rows.add_task(dag_id, "run", "gate", state=state)
     response = await give(api, channel, dag_id, "gate")
@@ -359,7 +359,7 @@ async def test_case_answered_elsewhere(api, dag_id, channel, state):
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
 
-async def test_case_stale_tab(api, dag_id):
+async def test_an_answer_to_an_outdated_question_is_refused(api, dag_id):
     """An answer to an outdated question gets 409 and a link to the current one."""
     first = rows.question("try 1")
     rows.add_task(dag_id, "run", "gate", asked=rows.question("try 2"))
@@ -376,7 +376,7 @@ async def test_case_stale_tab(api, dag_id):
     assert good.status_code == 200
 
 
-async def test_case_stale_tab_on_airflows_page(api, dag_id):
+async def test_the_airflow_ui_answers_only_the_displayed_question(api, dag_id):
     """An answer is accepted only while the displayed question is open."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question("try 1"))
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
@@ -504,7 +504,7 @@ async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
     assert taken.status_code == 200, taken.text
 
 
-async def test_case_stale_tab_of_a_client_with_a_header(api, dag_id):
+async def test_a_header_with_an_outdated_question_is_refused(api, dag_id):
     """A header that identifies an outdated question causes 409."""
     rows.add_task(dag_id, "run", "gate")
     ti_id = rows.stored(dag_id, "run", "gate")[1].ti_id
@@ -517,7 +517,7 @@ async def test_case_stale_tab_of_a_client_with_a_header(api, dag_id):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 @pytest.mark.parametrize("person", [{"id": "alice", "name": "A"}, {"id": "4711", "name": "alice"}])
-async def test_case_respondent_ids(api, dag_id, channel, person):
+async def test_assignees_match_by_id_or_name(api, dag_id, channel, person):
     """Assignees match by ID or name. Other users get 403, even admins."""
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(person,)))
     assert (await give(api, channel, dag_id, "gate", user="admin")).status_code == 403
@@ -529,7 +529,7 @@ async def test_case_respondent_ids(api, dag_id, channel, person):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_respondent_ids_that_are_integers(api, dag_id, channel, monkeypatch):
+async def test_integer_user_ids_match_their_text(api, dag_id, channel, monkeypatch):
     """An auth manager whose ids are integers: 7 is the "7" that the Dag author wrote."""
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
 

@@ -86,7 +86,7 @@ async def test_duplicate_vote_error(api, dag_id):
     assert last.json()["progress"] == "2 of 2: alice approved, bob approved."
 
 
-async def test_case_vote_that_ends_it(api, dag_id):
+async def test_the_last_voter_sees_the_outcome(api, dag_id):
     """The last voter sees the outcome."""
     ask(dag_id, ALICE, BOB, required_approvals=2)
     path = f"/handoff/v1/dags/{dag_id}/runs/run/approve/gate"
@@ -403,7 +403,7 @@ async def test_restarted_task_uses_recovered_answer(api, dag_id):
     assert result["responded_by_user"] == {"id": "alice", "name": "alice"}
 
 
-async def test_case_answered_while_the_package_was_away(api, dag_id):
+async def test_an_answer_stored_without_the_plugin_is_recovered(api, dag_id):
     """The answer is only in Airflow's row. One from before a clear does not count."""
     rows.add_task(dag_id, "run", "gate")
     rows.answer_directly(dag_id, "run", "gate", ["Approve"], {"n": 4, "comment": "fine"})

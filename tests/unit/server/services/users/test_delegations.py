@@ -190,7 +190,7 @@ async def test_delegates_are_notified(api, dag_id):
     assert woken == {"gate": HAS_AWAITING_INPUT, "silent": False}
 
 
-async def test_case_nobody_is_left(api, dag_id):
+async def test_an_op_can_reassign_an_abandoned_request(api, dag_id):
     """Pages, metrics and the doctor report abandoned requests, and an Op can reassign them."""
 
     carol = Respondent.of("carol")

@@ -36,7 +36,7 @@ def manager(monkeypatch):
 
 @pytest.mark.parametrize("channel", CHANNELS)
 @pytest.mark.usefixtures("manager")
-async def test_case_auth_manager_decides_for_everybody(api, dag_id, channel, monkeypatch):
+async def test_anyone_can_answer_if_all_users_are_admins(api, dag_id, channel, monkeypatch):
     """With ``simple_auth_manager_all_admins``, unassigned users can answer."""
     monkeypatch.setenv("AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS", "True")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(BOB,)))
@@ -50,7 +50,7 @@ async def test_case_auth_manager_decides_for_everybody(api, dag_id, channel, mon
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_auth_manager_decides_whom_ids_mean(api, dag_id, channel, manager):
+async def test_an_auth_manager_can_treat_ids_as_groups(api, dag_id, channel, manager):
     """A custom auth manager can treat IDs as groups. Non-members get 403."""
     groups = {"alice": {"finance"}}
 
@@ -104,7 +104,7 @@ async def test_auth_manager_receives_native_user_id(api, person, found):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-async def test_case_auth_manager_decides_where_the_row_names_others(api, dag_id, channel, manager):
+async def test_the_decision_of_the_auth_manager_reaches_the_task(api, dag_id, channel, manager):
     """The decision is passed to the task without changing its suspension time."""
     manager(lambda *, assigned_users, user: user.get_id() == "alice" and "bob" in assigned_users)
     asked = rows.question(assigned_users=(BOB,))
