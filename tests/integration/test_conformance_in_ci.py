@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 import yaml
+from tests.unit.conformance.manual_page import PAGE
 from tests.unit.conformance.miniatures import write_reference
-from tests.unit.conformance.test_suite import PAGE
 
 from airflow_handoff.capabilities.evidence import Evidence, Proof, write_evidence_beside
 

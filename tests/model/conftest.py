@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import os
 
+import httpx
 import pytest
+from click.testing import CliRunner
 from tests.model.databases import database
+
+from airflow_handoff.cli import handoff
+from airflow_handoff.client import backup, download
+from airflow_handoff.client import cli as client_cli
+from airflow_handoff.client.client import HandoffClient
 
 pytest.importorskip("airflow.providers.fab", reason="requires an environment with the FAB auth manager")
 
@@ -62,3 +71,35 @@ def configure_fab(airflow, monkeypatch, tmp_path):
                 monkeypatch.setitem(app.config, name, value)
 
     return configure
+
+
+@pytest.fixture
+def cli(airflow, monkeypatch):
+    """Run the CLI as admin against the deployment."""
+
+    def forward(request):
+        with contextlib.redirect_stdout(io.StringIO()):  # The server logs to standard output.
+            response = airflow.call("admin", request.method, str(request.url))
+        headers = {"content-type": response.headers["content-type"]}
+        return httpx.Response(response.status_code, content=response.content, headers=headers)
+
+    def client_of(_):
+        return HandoffClient("http://airflow.example", transport=httpx.MockTransport(forward))
+
+    for module in (client_cli, download, backup):
+        monkeypatch.setattr(module, "client_of", client_of)
+    return lambda *args: CliRunner().invoke(
+        handoff, [*map(str, args), "--url=http://airflow.example", "--token=t"]
+    )
+
+
+@pytest.fixture
+def configure(airflow, monkeypatch):
+    """Set options as if the API server had been restarted."""
+    from airflow_handoff.server.middleware import dispatch
+
+    middleware = airflow.client.app.middleware_stack
+    while not isinstance(middleware, dispatch.HandoffMiddleware):
+        middleware = middleware.app
+    monkeypatch.setattr(middleware, "_switches", {})
+    return lambda name, value: monkeypatch.setenv(f"AIRFLOW__HANDOFF__{name.upper()}", value)

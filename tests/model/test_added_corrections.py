@@ -7,8 +7,7 @@ from decimal import Decimal
 import httpx
 import pytest
 from click.testing import CliRunner
-from tests.model.reviews import Review
-from tests.model.test_tables import payments, released
+from tests.model.reviews import Review, payments, released
 
 from airflow_handoff.client import HandoffClient, cli
 from airflow_handoff.client.errors import InvalidUse, NotOpen

@@ -9,62 +9,27 @@ import pytest
 from airflow.models import Log
 from airflow.utils.session import create_session
 from sqlalchemy import select
-from tests.model.generated.concurrency import Call
-from tests.model.run import CHANNELS, Run
-from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, TIMEOUT
+from tests.model.delayed_answers import (
+    MINUTE,
+    counting,
+    delayed,
+    no_call_is_left,  # noqa: F401
+    pending,
+    run_once,
+    sent,
+    status,
+)
+from tests.model.run import CHANNELS
+from tests.model.scenarios import APPROVAL, CALLBACK, TIMEOUT
 
 from airflow_handoff._store.answers import can_wake
 from airflow_handoff.operators.hitl import Question
-
-MINUTE = timedelta(minutes=1)
-CALLS = []
-
-
-def pending(airflow, scenario=QUORUM, **arguments):
-    run = Run(airflow, scenario, **arguments)
-    run.advance()
-    return run
-
-
-def counting(airflow, **arguments):
-    """Return a run whose task is about to count ada's approval."""
-    run = pending(airflow, **arguments)
-    assert run.answer("ada").status_code == 200
-    return run
-
-
-def sent(run, *arguments, **keywords):
-    CALLS.append(Call(lambda: run.answer(*arguments, **keywords)))
-    return CALLS[-1]
-
-
-def delayed(run, *arguments, **keywords):
-    call = sent(run, *arguments, **keywords)
-    assert not call.resume(), call.result.result().text
-    return call
-
-
-def status(call):
-    assert call.resume(), "the answer is still delayed"
-    code = call.result.result().status_code
-    return 200 if code == 303 else code  # The answer page redirects.
-
-
-def run_once(run):
-    run.airflow.execute(run.airflow.schedule(run.dag_id)[0])
 
 
 def tickets(run):
     query = select(Log).filter_by(dag_id=run.dag_id, event="handoff_ticket").order_by(Log.id)
     with create_session() as session:
         return [(entry.owner, "released" in json.loads(entry.extra)) for entry in session.scalars(query)]
-
-
-@pytest.fixture(autouse=True)
-def no_call_is_left():
-    yield
-    while CALLS:
-        CALLS.pop().abort()
 
 
 @pytest.fixture
@@ -74,7 +39,7 @@ def impatient(monkeypatch):
 
 
 @pytest.mark.parametrize("channel", [one for one in CHANNELS if one != "link"])
-def test_a_vote_after_the_deadline_is_refused(airflow, channel):
+def test_a_late_vote_is_refused(airflow, channel):
     """A signed link expires at the deadline."""
     run = pending(airflow, APPROVAL, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from airflow.sdk import DAG, Param, task
 from tests.model import scenarios
+from tests.model.history_pages import request_page, rows
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
-from tests.model.test_history import request_page, rows
 
 from airflow_handoff._results.comparison import first_difference
 from airflow_handoff.decorators import ask, once

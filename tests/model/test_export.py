@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import io
 import json
 import tempfile
 from datetime import datetime, timedelta, timezone
@@ -15,24 +14,13 @@ from airflow.sdk import DAG, Param, task
 from airflow.utils.session import create_session
 from pydantic import BaseModel, computed_field
 from sqlalchemy import delete, select
+from tests.model.audit_downloads import download, entries
+from tests.model.history_pages import request_page, text
+from tests.model.history_pages import rows as history_rows
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
-from tests.model.test_history import request_page, text
-from tests.model.test_history import rows as history_rows
-from tests.unit.spreadsheets import read_sheets
 
 from airflow_handoff.decorators import ask
-
-
-def entries(run, user="admin", **query):
-    """Return all entries, read in pages so short that most requests span several."""
-    query, found = {"dag_id": run.dag_id, "full": True, "limit": 2, **query}, []
-    while query.get("cursor", "") is not None:
-        response = run.airflow.call(user, "GET", "/handoff/v1/audit", params=query)
-        assert response.status_code == 200, response.text
-        found += response.json()["entries"]
-        query["cursor"] = response.json()["next_cursor"]
-    return found
 
 
 def effects(run, **query):
@@ -43,15 +31,6 @@ def vote(run, user, option="Approve", **body):
     run.advance()
     run.ok(user, "POST", f"{run.handoff_path}/answer/ask", options=[option], **body)
     run.advance()
-
-
-def download(run, user="admin", **query):
-    response = run.airflow.call(user, "GET", "/handoff/history/export", params={"dag": run.dag_id, **query})
-    assert response.status_code == 200, response.text
-    sheets = read_sheets(io.BytesIO(response.content))
-    headings, *rows = sheets["Decisions"]
-    rows = [dict(zip(headings, row, strict=False)) for row in rows]
-    return [row for row in rows if row["Dag"] == run.dag_id], dict(sheets["About"])
 
 
 def test_correction_cancels_earlier_votes(airflow):

@@ -23,8 +23,8 @@ FIXTURES = Path(__file__).parents[1] / "upgrade_fixtures"
 RECORDED = Path(__file__).with_name("earlier_exports.json")
 #: One database of each release.
 RELEASES = {
-    "769aa2f": "3.1",
-    "d1a843a": "3.4",
+    "769aa2f": "769aa2f-3.1",
+    "d1a843a": "d1a843a-3.4",
     "71488e8": "0.2.0",
     "698f95c9": "698f95c9-3.4",
     "12108e0c": "0.3.0",

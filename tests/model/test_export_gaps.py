@@ -14,14 +14,13 @@ from airflow.utils.session import create_session
 from dev import invoices
 from dev.invoices import PaymentRun
 from sqlalchemy import delete, select, update
+from tests.model.audit_downloads import entries
+from tests.model.exports import FILES, LARGE, as_cells, changes, exported, record_page, released
 from tests.model.generated.ledger import LOGS_ATTEMPTS
+from tests.model.history_pages import rows as listed
 from tests.model.reviews import INVOICES, Review
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
-from tests.model.test_export import entries
-from tests.model.test_export_rows import FILES, LARGE, as_cells, changes, cli, exported, record_page, released  # noqa: F401
-from tests.model.test_guard_failures import configure  # noqa: F401
-from tests.model.test_history import rows as listed
 from tests.unit.spreadsheets import read_sheets, records
 
 RETRY = {"retries": 1, "retry_delay": 0}
@@ -29,7 +28,7 @@ PATCH = {"row_changes": {"INV-4100": {"amount": "119.00"}}, "excluded_rows": {"I
 
 
 @pytest.fixture
-def both(cli):  # noqa: F811
+def both(cli):
     """Return the workbooks of the History page and of the CLI."""
 
     def export(run):
@@ -176,7 +175,7 @@ def test_shortened_subject_is_marked(airflow):
 
 
 @pytest.mark.parametrize("setting", ["guards", "guard_airflow_api"])
-def test_answer_that_bypassed_the_plugin_is_reported(airflow, both, configure, setting):  # noqa: F811
+def test_answer_that_bypassed_the_plugin_is_reported(airflow, both, configure, setting):
     configure(setting, "False")
     run = table(airflow)
     run.answer("review", "Approve")
@@ -214,7 +213,7 @@ DAMAGES = {
 @pytest.mark.parametrize(
     "damage", [pytest.param(name, marks=[] if name == "cut off" else pytest.mark.full) for name in DAMAGES]
 )
-def test_unreadable_entry_is_reported_and_the_rest_works(airflow, both, cli, event, damage):  # noqa: F811
+def test_unreadable_entry_is_reported_and_the_rest_works(airflow, both, cli, event, damage):
     run = table(airflow, required_approvals=2)
     run.approve("ada")
     run.approve("bob")
@@ -239,7 +238,7 @@ def test_unreadable_entry_is_reported_and_the_rest_works(airflow, both, cli, eve
         rewrite(entry_id, extra)
 
 
-def test_backup_has_everything_that_cleaning_the_log_deletes(airflow, cli, tmp_path):  # noqa: F811
+def test_backup_has_everything_that_cleaning_the_log_deletes(airflow, cli, tmp_path):
     run = table(airflow, attachments=FILES, assigned_users=["ada"])
     assert run.call("ada", "POST", f"{run.api}/requests/review/hand-over", to="bob", note="Away").is_success
     run.approve("bob", **PATCH)
@@ -268,7 +267,7 @@ def test_backup_has_everything_that_cleaning_the_log_deletes(airflow, cli, tmp_p
     assert (result.exit_code, "'statement.pdf'" in result.stderr) == (0, True)
 
 
-def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airflow, cli, tmp_path):  # noqa: F811
+def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airflow, cli, tmp_path):
     run = Run(airflow, QUORUM)
     run.approve()
     run.delegate("ada", "bob")

@@ -2,90 +2,34 @@
 
 from __future__ import annotations
 
-import contextlib
 import csv
 import hashlib
 import html
 import io
 import json
-import random
 import re
-from datetime import date
 from decimal import Decimal
 
-import httpx
 import pytest
 from airflow.models import Log
 from airflow.sdk import task
 from airflow.utils.session import create_session
-from click.testing import CliRunner
 from dev import invoices
 from dev.invoices import PaymentRun
 from dev.payments import Payments
 from dev.receivers import web_server
 from sqlalchemy import delete
+from tests.model.exports import FILES, LARGE, as_cells, changes, exported, record_page, released
+from tests.model.history_pages import rows as listed
+from tests.model.history_pages import text
 from tests.model.reviews import INVOICES, Review
-from tests.model.test_history import rows as listed
-from tests.model.test_history import text
 from tests.unit.spreadsheets import read_sheets, records
 
-from airflow_handoff.cli import handoff
-from airflow_handoff.client import backup, download
-from airflow_handoff.client import cli as client_cli
-from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.decorators import Question
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.notifications.webhook import RequestWebhook
-
-LARGE = random.Random(0).randbytes(300_000)
-FILES = {"query.sql": "SELECT 1", "statement.pdf": LARGE}
-
-
-@pytest.fixture
-def cli(airflow, monkeypatch):
-    """Run the CLI as admin against the deployment."""
-
-    def forward(request):
-        with contextlib.redirect_stdout(io.StringIO()):  # The server logs to standard output.
-            response = airflow.call("admin", request.method, str(request.url))
-        headers = {"content-type": response.headers["content-type"]}
-        return httpx.Response(response.status_code, content=response.content, headers=headers)
-
-    def client_of(_):
-        return HandoffClient("http://airflow.example", transport=httpx.MockTransport(forward))
-
-    for module in (client_cli, download, backup):
-        monkeypatch.setattr(module, "client_of", client_of)
-    return lambda *args: CliRunner().invoke(
-        handoff, [*map(str, args), "--url=http://airflow.example", "--token=t"]
-    )
-
-
-def exported(run, user="admin"):
-    response = run.airflow.call(user, "GET", "/handoff/history/export", params={"dag": run.dag_id})
-    return read_sheets(io.BytesIO(response.content))
-
-
-def as_cells(rows):
-    """Return what a spreadsheet holds for Python values. Its dates count days from 30 December 1899."""
-    convert = {Decimal: float, date: lambda day: (day - date(1899, 12, 30)).days, str: str, int: int}
-    return [{name: convert[type(one)](one) for name, one in row.items() if one is not None} for row in rows]
-
-
-def released(sheets):
-    return [
-        {name: one for name, one in row.items() if name.islower()} for row in records(sheets["Released rows"])
-    ]
-
-
-def changes(sheets, *columns):
-    return [tuple(map(row.get, columns)) for row in records(sheets["Changes"])]
-
-
-def record_page(run):
-    return run.airflow.call("ada", "GET", run.url.replace("/answer", "/record")).text
 
 
 def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, cli):

@@ -10,8 +10,8 @@ import pytest
 from airflow.models import xcom
 from airflow.utils.session import create_session
 from sqlalchemy import delete, select
+from tests.model.exports import exported, released
 from tests.model.reviews import Review
-from tests.model.test_export_rows import exported, released
 
 from airflow_handoff._request import uploads
 from airflow_handoff.decorators import Question

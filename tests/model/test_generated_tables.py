@@ -9,8 +9,8 @@ from decimal import Decimal
 
 import pytest
 from pydantic import BaseModel
+from tests.model.exports import exported, released
 from tests.model.reviews import Review
-from tests.model.test_export_rows import exported, released
 
 from airflow_handoff.decorators import Question
 from airflow_handoff.server.pages.table import grid

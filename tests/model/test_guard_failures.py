@@ -38,16 +38,6 @@ def fail(*_):
 
 
 @pytest.fixture
-def configure(airflow, monkeypatch):
-    """Set options as if the API server had been restarted."""
-    middleware = airflow.client.app.middleware_stack
-    while not isinstance(middleware, dispatch.HandoffMiddleware):
-        middleware = middleware.app
-    monkeypatch.setattr(middleware, "_switches", {})
-    return lambda name, value: monkeypatch.setenv(f"AIRFLOW__HANDOFF__{name.upper()}", value)
-
-
-@pytest.fixture
 def move_model(monkeypatch):
     """Return a function that makes the plugin load again, with an Airflow that has moved a model."""
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import re
 from datetime import datetime, timedelta, timezone
 
@@ -11,6 +10,7 @@ from airflow.providers.fab.auth_manager.models import Role
 from airflow.sdk import Param
 from airflow.utils.session import create_session
 from sqlalchemy import select
+from tests.model.history_pages import request_page, rows, text
 from tests.model.reviews import Review
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
@@ -18,23 +18,6 @@ from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
 from airflow_handoff.hitl.delivery import callback
 
 pytestmark = pytest.mark.full
-
-
-def text(markup):
-    return " ".join(html.unescape(re.sub(r"<[^>]+>", " ", markup)).split())
-
-
-def rows(run, page="history", user="admin", **query):
-    """Return the text of the run's rows in a list."""
-    response = run.airflow.call(user, "GET", f"/handoff/{page}", params={"dag": run.dag_id, **query})
-    assert response.status_code == 200, response.text
-    found = re.findall(r"<tr.*?</tr>", response.text, re.DOTALL)
-    return [text(row) for row in found if f"dag_id={run.dag_id}&" in row]
-
-
-def request_page(run, user="admin"):
-    query = {"dag_id": run.dag_id, "run_id": "R", "task_id": "ask"}
-    return run.airflow.call(user, "GET", "/handoff/answer", params=query, follow_redirects=True)
 
 
 @pytest.fixture

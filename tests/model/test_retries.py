@@ -7,10 +7,8 @@ import re
 from datetime import datetime
 
 import pytest
-from tests.model.reviews import Review
-from tests.model.run import Run
-from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT
-from tests.model.test_answer_order import (  # noqa: F401
+from tests.model.audit_downloads import download
+from tests.model.delayed_answers import (  # noqa: F401
     MINUTE,
     counting,
     delayed,
@@ -19,7 +17,9 @@ from tests.model.test_answer_order import (  # noqa: F401
     run_once,
     status,
 )
-from tests.model.test_export import download
+from tests.model.reviews import Review
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT
 
 from airflow_handoff._store.answers import can_wake
 

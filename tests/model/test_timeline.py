@@ -7,9 +7,9 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import DAG, task
+from tests.model.history_pages import rows, text
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT
-from tests.model.test_history import rows, text
 
 from airflow_handoff._store.answers import is_sqlite
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT

@@ -5,36 +5,13 @@ from __future__ import annotations
 import csv
 import io
 import json
-import os
-import subprocess
-import sys
 from typing import Any
 
 import pytest
-from dev.stack import Stack
 
 from airflow_handoff.client import HandoffClient, RunInterrupted
 from airflow_handoff.client.errors import RunFailed
-
-HANDOFF = [sys.executable, "-m", "airflow_handoff.cli"]
-
-
-def environment(stack: Stack) -> dict[str, str]:
-    """Return an environment in which ``handoff`` reaches this stack as its admin."""
-    token = stack.client().headers["authorization"].removeprefix("Bearer ")
-    return {**os.environ, "HANDOFF_URL": stack.url, "HANDOFF_TOKEN": token, "NO_PROXY": "127.0.0.1"}
-
-
-def handoff(stack: Stack, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run one command to its end."""
-    return subprocess.run(
-        [*HANDOFF, *arguments],
-        env=environment(stack),
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
+from tests.system.commands import environment, handoff
 
 
 @pytest.mark.run("client_form")

@@ -15,8 +15,8 @@ import pytest
 import yaml
 from dev.stack import ROOT, Stack
 
+from tests.system.commands import environment
 from tests.system.conftest import SETTINGS
-from tests.system.test_client import environment
 
 PRICES = ROOT / "example_dags" / "prices_runtime.py"
 EXPENSE = ROOT / "example_dags" / "expense_approval.py"

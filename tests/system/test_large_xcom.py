@@ -7,7 +7,7 @@ from dev.stack import NEWEST, Stack
 
 from tests.system.coordinator_settings import COORDINATOR_ENV
 from tests.system.languages import available
-from tests.system.test_parity import build
+from tests.system.parity_programs import build
 
 pytestmark = pytest.mark.full
 

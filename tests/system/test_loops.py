@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.system.test_client import handoff
+from tests.system.commands import handoff
 
 
 @pytest.mark.since("3.4")

@@ -3,26 +3,23 @@
 from __future__ import annotations
 
 import functools
-import html
 import json
 import os
-import re
 import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import httpx
 import pytest
 from dev.receivers import mail_server
 
 from airflow_handoff.sdk_path import python_sdk_path
 from tests.system.conftest import Run
 from tests.system.coordinator_settings import CACHE, PROGRAMS, SDKS
+from tests.system.email_answers import approve_by_email
 from tests.system.languages import available, tool
 from tests.system.languages import run as built
-from tests.system.pages import form_of
 
 pytestmark = pytest.mark.since("3.4")
 
@@ -145,16 +142,6 @@ def build_payments() -> None:
     """Pack the examples with an approval policy."""
     for build in (build_rust, build_go, build_python):
         build("payment")
-
-
-def approve_by_email(stack: Any, mail: Any) -> None:
-    """Open the Approve link of an email, without a login, and confirm."""
-    link = re.search(r'href="([^"]+)"[^>]*>Approve</a>', mail.get_body(("html",)).get_content())[1]
-    form = form_of(httpx.get(html.unescape(link), trust_env=False))
-    reply = httpx.post(
-        f"{stack.url}/handoff/link", data={**form, "option": "Approve"}, trust_env=False, timeout=90
-    )
-    assert reply.is_success, reply.text
 
 
 def test_two_of_three_approve_by_email(stack: Any) -> None:

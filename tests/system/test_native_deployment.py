@@ -15,9 +15,9 @@ from dev.stack import NEWEST, Stack
 from tests.runtimes import native
 from tests.system.conftest import Run
 from tests.system.coordinator_settings import SOURCES
+from tests.system.email_answers import approve_by_email
 from tests.system.keys import LINK_KEY
 from tests.system.languages import write_jar
-from tests.system.test_native_dags import approve_by_email
 from tests.unit.bundles.artifacts import layout_bundle
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql")]

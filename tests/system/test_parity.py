@@ -2,18 +2,12 @@
 
 from __future__ import annotations
 
-import functools
 import re
-import shutil
-import sys
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.system import languages
-from tests.system.coordinator_settings import CACHE
-from tests.unit.sdks import programs
+from tests.system.parity_programs import build
 
 EXTRA = '{"sslmode": "require"}'
 #: The outcome of the Python task in each scenario. It succeeds unless a state is given.
@@ -52,22 +46,6 @@ WITHOUT_ARGUMENTS = {
 }
 #: Airflow 3.2 and 3.3 pass the result of a group with one instance as a value instead of a list.
 WITH_SINGLE_VALUE = {"group_argument": {"return_value": [5]}}
-
-
-@functools.cache
-def build() -> None:
-    """Build the compiled programs and pack them for their coordinators."""
-    work = CACHE / "differential"
-    shutil.rmtree(work, ignore_errors=True)
-    languages.fresh_root("differential-none")
-    for language in ("go", "rust"):
-        (program,) = programs.build(language, "differential", work)
-        metadata, root = work / "metadata.yaml", languages.fresh_root(f"differential-{language}")
-        metadata.write_text(languages.run([program, "--airflow-metadata"], work))
-        handoff = Path(sys.executable).with_name("handoff")
-        languages.run(
-            [handoff, "bundle", "pack", program, "--metadata", metadata, "-o", root / "tasks"], work
-        )
 
 
 def fill_database(stack: Any) -> None:

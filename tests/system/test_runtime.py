@@ -9,8 +9,8 @@ from typing import Any
 import psutil
 import pytest
 
-from tests.system import test_sdk_go, test_sdks
-from tests.system.test_coordinators import children, mark_failed, wait_until_gone
+from tests.system import go_programs, sdk_programs
+from tests.system.running_programs import children, mark_failed, wait_until_gone
 
 
 @pytest.mark.compat
@@ -88,8 +88,8 @@ def test_values_of_a_program_are_values_of_a_task(run: Any) -> None:
 
 def build_sdks() -> None:
     """Build the compiled programs."""
-    test_sdks.build_rust()
-    test_sdk_go.build()
+    sdk_programs.build_rust()
+    go_programs.build()
 
 
 @pytest.mark.run("runtime_arguments", build=build_sdks)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import re
 import shutil
@@ -12,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from tests.system.coordinator_settings import CACHE, OLDEST_PYTHON, README_ROOT, SDKS
-from tests.system.languages import fresh_root, run, tool
+from tests.system.coordinator_settings import OLDEST_PYTHON, README_ROOT, SDKS
+from tests.system.languages import run, tool
+from tests.system.sdk_programs import RUST, build_rust
 
 pytestmark = pytest.mark.since("3.3")
 
-RUST = SDKS / "rust"
 STATES = {
     "succeed": "success",
     "fail": "failed",
@@ -52,17 +51,6 @@ VALUES = {
     "everything": [3, ["db.example", {"a": 1}], "gone", {"rows": 3}, [3]],
 }
 ASKING = dict.fromkeys(("ask", "interview", "defer_then_ask"), "awaiting_input")
-
-
-@functools.cache  # Other tests may be running the binary.
-def build_rust() -> None:
-    """Build the Rust SDK's example and pack it with the SDK's own packer."""
-    root = fresh_root("sdk-rust")
-    run([tool("cargo"), "build", "--example", "states", "--bin", "airflow-handoff-pack"], RUST)
-    built = RUST / "target" / "debug"
-    source = RUST / "examples" / "states.rs"
-    packer = built / "airflow-handoff-pack"
-    run([packer, built / "examples" / "states", "--source", source, "-o", root / "states"], CACHE)
 
 
 def blocks(language, kind):

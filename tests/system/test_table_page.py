@@ -12,7 +12,7 @@ from dev import supplier_invoices
 
 from tests.system.browser import Browser
 from tests.system.pages import log_in, page_of
-from tests.system.test_tables import arrive, check, enter, go
+from tests.system.table_steps import arrive, check, enter, go
 from tests.unit.spreadsheets import read_sheets, records
 
 pytestmark = pytest.mark.needs("chromium", "chromedriver")

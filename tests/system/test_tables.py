@@ -6,41 +6,12 @@ import pytest
 from dev.mysql import mysql
 from dev.stack import NEWEST, ROOT, Stack
 
-from tests.system.browser import ENTER, SPACE, TAB, Browser, press
+from tests.system.browser import ENTER, SPACE, TAB, Browser
 from tests.system.conftest import Run
-from tests.system.pages import faults, keep, link_of, log_in, page_of, walk
+from tests.system.pages import link_of, log_in, page_of, walk
+from tests.system.table_steps import arrive, check, enter, go
 
 pytestmark = pytest.mark.needs("chromium", "chromedriver")
-
-
-def enter(browser, label, value):
-    """Type into the control with this name, or click it."""
-    script = """
-      const control = [...document.querySelectorAll('input, textarea')].find(
-        one => [one.ariaLabel, one.name].includes(arguments[0]));
-      if (arguments[1] === true) return control.click();
-      control.value = arguments[1];
-      control.dispatchEvent(new Event('input', {bubbles: true}))"""
-    browser.run(script, label, value)
-
-
-def go(browser, button, text):
-    """Press a button, and wait for the next page to show *text*."""
-    browser.run("window.isPrevious = true")
-    press(browser, button)
-    arrive(browser, text)
-
-
-def arrive(browser, text):
-    """Wait until a page after the marked one has loaded and shows *text*."""
-    loaded = "return !window.isPrevious && document.readyState === 'complete'"
-    browser.until(text, lambda: browser.run(loaded) and text in browser.text(), timeout=120)
-
-
-def check(browser, name, axe):
-    """Take screenshots, and expect no accessibility violation of any impact."""
-    keep(browser, name, height=900)
-    assert faults(browser, axe, minor=True) == []
 
 
 def visible_rows(browser):

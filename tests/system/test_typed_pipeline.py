@@ -9,7 +9,7 @@ import pytest
 
 from tests.system import languages
 from tests.system.coordinator_settings import CACHE, SDKS
-from tests.system.test_sdks import build_rust
+from tests.system.sdk_programs import build_rust
 
 pytestmark = pytest.mark.since("3.4")
 

@@ -21,7 +21,7 @@ import psutil
 import pytest
 from click.testing import CliRunner
 from tests.unit.bundles.artifacts import executable, metadata
-from tests.unit.bundles.test_cli import broken, flip, tail
+from tests.unit.bundles.damaged import broken, flip, tail
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.doctor import deployment, examination

@@ -8,22 +8,16 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 
 import click
 import pytest
 import tomli
 import yaml
+from tests.unit.code_blocks import FENCE, PAGES, ROOT, blocks
 
 from airflow_handoff.cli import COMMANDS, handoff
 from airflow_handoff.exceptions import EnvironmentUnfit
 
-ROOT = Path(__file__).resolve().parents[2]
-PAGES = [
-    *sorted(ROOT.glob("*.md")),
-    *(ROOT / name for name in ("benchmarks/README.md", "tests/README.md", "docs/index.md")),
-    *sorted(ROOT.glob("docs/[!_]*/*.md")),
-]
 #: The guides of the SDKs have tests of their own, for their code.
 GUIDES = sorted(ROOT.glob("sdks/*/README.md"))
 READERS = {
@@ -32,17 +26,6 @@ READERS = {
     "toml": tomli.loads,
     "ini": configparser.ConfigParser().read_string,
 }
-FENCE = re.compile(r"^```([\w-]+)[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
-
-
-def blocks(*languages: str) -> Iterator[pytest.param]:
-    """Yield each code block of the languages, named by its page and line."""
-    for page in PAGES:
-        text = page.read_text()
-        for found in FENCE.finditer(text):
-            if found[1] in languages:
-                line = text.count("\n", 0, found.start()) + 2
-                yield pytest.param(found[2], id=f"{page.relative_to(ROOT)}:{line}")
 
 
 @pytest.mark.parametrize("source", list(blocks("python")))

@@ -9,7 +9,7 @@ import sys
 
 import pytest
 from airflow.sdk import BaseOperator
-from tests.unit.test_documentation import ROOT, blocks
+from tests.unit.code_blocks import ROOT, blocks
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS
 from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier

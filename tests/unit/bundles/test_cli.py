@@ -18,6 +18,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 from tests.unit.bundles.artifacts import executable, jar, layout_bundle
+from tests.unit.bundles.damaged import broken, flip, tail
 
 from airflow_handoff.bundles import readers
 from airflow_handoff.bundles.index import BundleIndex
@@ -247,40 +248,11 @@ def test_file_size_limit(program):
     assert list((program / "out").iterdir()) == []
 
 
-def broken(folder: Path, how) -> Path:
-    """Return a bundle with one defect."""
-    path = executable(folder / "b", "sales")
-    data = bytearray(path.read_bytes())
-    how(data)
-    path.write_bytes(data)
-    path.chmod(0o755)
-    return path
-
-
-def flip(at):
-    """Flip one byte."""
-
-    def do(data):
-        data[at] ^= 1
-
-    return do
-
-
 def replace(old, new):
     """Replace bytes by as many others."""
 
     def do(data):
         data[:] = bytes(data).replace(old, new)
-
-    return do
-
-
-def tail(at, value):
-    """Set four bytes of the trailer."""
-
-    def do(data):
-        start = len(data) - 64 + at
-        data[start : start + 4] = value.to_bytes(4, "little")
 
     return do
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-import functools
 import io
 import json
 import re
@@ -14,36 +13,14 @@ from pathlib import Path
 
 import httpx
 import pytest
-from click.testing import CliRunner, Result
+from tests.unit.client.commands import ANSWER, run
 from tests.unit.client.scripted_server import ScriptedServer, detail
 from tests.unit.spreadsheets import read_sheets
 
-from airflow_handoff import cli as root
 from airflow_handoff.client import audit
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.request import Request
 from airflow_handoff.client.watch import NewRequests
-
-ANSWER = "/api/v2/dags/expenses/dagRuns/run-1/taskInstances/review/-1/hitlDetails"
-
-
-@pytest.fixture
-def server(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> ScriptedServer:
-    """Put a scripted server in the place of every connection that a command opens."""
-    scripted = ScriptedServer(detail())
-    monkeypatch.setenv("HANDOFF_URL", "http://airflow.test")
-    monkeypatch.setenv("HANDOFF_TOKEN", "token")
-    monkeypatch.setenv("HANDOFF_PROFILES", str(tmp_path / "profiles.yaml"))
-    transport = httpx.MockTransport(scripted)
-    for module in ("cli", "login"):
-        client = functools.partial(HandoffClient, transport=transport)
-        monkeypatch.setattr(f"airflow_handoff.client.{module}.HandoffClient", client)
-    return scripted
-
-
-def run(*arguments: str, stdin: str | None = None) -> Result:
-    """Run ``handoff`` with these arguments."""
-    return CliRunner().invoke(root.handoff, list(arguments), input=stdin)
 
 
 @pytest.mark.parametrize(
@@ -736,7 +713,7 @@ def test_callback_with_login(server: ScriptedServer, tmp_path: Path) -> None:
         ("SSL_CERT_FILE", "/nowhere", "SSL_CERT_FILE"),
     ],
 )
-def test_a_proxy_in_the_environment_is_handled(
+def test_an_invalid_proxy_is_a_connection_error(
     monkeypatch: pytest.MonkeyPatch, variable: str, value: str, reported: str
 ) -> None:
     """An invalid proxy setting is reported as a connection error."""

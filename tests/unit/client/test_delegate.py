@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import httpx
 import pytest
-from tests.unit.client.scripted_server import ScriptedServer
-from tests.unit.client.test_cli import ANSWER, detail, run, server  # noqa: F401 - a fixture
+from tests.unit.client.commands import ANSWER, run
+from tests.unit.client.scripted_server import ScriptedServer, detail
 
 PATH = "/handoff/v1/delegations"
 ONE = {"from": "ada", "to": "bob", "until": "2026-12-24T22:59:59Z", "by": "ada", "at": None}
@@ -26,7 +26,7 @@ def utc(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     time.tzset()
 
 
-def test_until_date_includes_the_whole_day(server: ScriptedServer) -> None:  # noqa: F811
+def test_until_date_includes_the_whole_day(server: ScriptedServer) -> None:
     """The delegator defaults to the caller."""
     made = {"delegation": ONE, "open_requests": 2, "checked": False}
     server.script("POST", PATH, httpx.Response(200, json=made))
@@ -39,7 +39,7 @@ def test_until_date_includes_the_whole_day(server: ScriptedServer) -> None:  # n
 
 
 @pytest.mark.parametrize("flag", ["--revoke", "--end"])
-def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:  # noqa: F811
+def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:
     """As a table, as JSON, and one at a time."""
     listed = httpx.Response(200, json={"delegations": [ONE]})
     server.script("GET", PATH, listed, listed, httpx.Response(200, json={"delegations": []}))
@@ -53,7 +53,7 @@ def test_list_and_revoke_delegations(server: ScriptedServer, flag: str) -> None:
 
 
 @pytest.mark.parametrize("command", ["reassign", "hand-over"])
-def test_reassign(server: ScriptedServer, command: str) -> None:  # noqa: F811
+def test_reassign(server: ScriptedServer, command: str) -> None:
     """Covers the caller, another assignee, and a mapped task in a loop."""
     path = "/handoff/v1/dags/d/runs/r/requests/ask/hand-over"
     server.script("POST", path, httpx.Response(200, json={"from": "ada", "to": "bob"}))
@@ -72,7 +72,7 @@ def test_reassign(server: ScriptedServer, command: str) -> None:  # noqa: F811
         (["--to", "bob", "--until", "Christmas"], "expected a date or a time"),
     ],
 )
-def test_missing_arguments(server: ScriptedServer, arguments: list[str], words: str) -> None:  # noqa: F811
+def test_missing_arguments(server: ScriptedServer, arguments: list[str], words: str) -> None:
     """The command exits with 2 and sends nothing."""
     result = run("delegate", *arguments)
     assert result.exit_code == 2
@@ -80,7 +80,7 @@ def test_missing_arguments(server: ScriptedServer, arguments: list[str], words: 
     assert not server.calls
 
 
-def test_forbidden_delegation(server: ScriptedServer) -> None:  # noqa: F811
+def test_forbidden_delegation(server: ScriptedServer) -> None:
     """Exit code 3: not allowed."""
     refused = httpx.Response(403, json={"detail": "Only ada, or somebody who may edit Variables, can."})
     server.script("POST", PATH, refused)
@@ -88,7 +88,7 @@ def test_forbidden_delegation(server: ScriptedServer) -> None:  # noqa: F811
     assert (result.exit_code, "Only ada" in result.output) == (3, True)
 
 
-def test_show_prints_voting_progress(server: ScriptedServer) -> None:  # noqa: F811
+def test_show_prints_voting_progress(server: ScriptedServer) -> None:
     """It includes votes, missing approvals and the escalation level."""
     vote = {
         "by": "bob",
@@ -117,7 +117,7 @@ def test_show_prints_voting_progress(server: ScriptedServer) -> None:  # noqa: F
     "command",
     [("approve", "run-1", "review", "--dag-id", "expenses"), ("answer", "expenses/run-1/review", "Approve")],
 )
-def test_vote_messages(server: ScriptedServer, command: tuple[str, ...]) -> None:  # noqa: F811
+def test_vote_messages(server: ScriptedServer, command: tuple[str, ...]) -> None:
     """A duplicate vote prints the server's error, and a counted vote prints the progress."""
     reported = "You approved at 10:02 UTC; one more is needed."
     progress = "1 of 2: ada approved. Needs one more."

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 
 import httpx
+from tests.unit.client.commands import run
 from tests.unit.client.scripted_server import ScriptedServer
-from tests.unit.client.test_cli import run, server  # noqa: F401 - a fixture
 
 PATH = "/handoff/v1/links/end"
 
 
-def test_revoke_and_its_alias(server: ScriptedServer) -> None:  # noqa: F811
+def test_revoke_and_its_alias(server: ScriptedServer) -> None:
     """The output names the user and the number of pending requests. A denied call exits with 3."""
     ended = {"person": "carol", "ended_at": "2026-12-24T09:00:00Z", "open_requests": 2}
     refused = httpx.Response(403, json={"detail": "Only carol, or somebody who may edit Variables, can."})

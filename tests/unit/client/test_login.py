@@ -6,7 +6,7 @@ import base64
 
 import httpx
 import pytest
-from tests.unit.client.test_cli import run, server  # noqa: F401 - a fixture
+from tests.unit.client.commands import run
 
 from airflow_handoff.client.identity import user_of
 from airflow_handoff.client.profile import Connection, profiles_path, resolve, write_profile
@@ -17,7 +17,7 @@ EMPTY = httpx.Response(200, json={"hitl_details": []})
 
 
 @pytest.fixture
-def sso(server, monkeypatch, tmp_path):  # noqa: F811
+def sso(server, monkeypatch, tmp_path):
     """A server, and a profile whose token command prints the file ``token``."""
     monkeypatch.delenv("HANDOFF_TOKEN")
     server.script("GET", "/api/v2/dags", httpx.Response(200, json={}))

@@ -6,7 +6,7 @@ import time
 
 import httpx
 import pytest
-from tests.unit.client.test_cli import run, server  # noqa: F401 - a fixture
+from tests.unit.client.commands import run
 
 NEW_YORK, TOKYO = "America/New_York", "Asia/Tokyo"
 SINCE = ("audit", "--since", "since")
@@ -40,7 +40,7 @@ def zone(request):
     ],
     indirect=["zone"],
 )
-def test_ambiguous_time_uses_the_wider_range(server, zone, option, value, sent, warns):  # noqa: F811
+def test_ambiguous_time_uses_the_wider_range(server, zone, option, value, sent, warns):
     """A warning appears on stderr only if the two interpretations differ."""
     command, flag, parameter = option
     server.details = []
@@ -52,7 +52,7 @@ def test_ambiguous_time_uses_the_wider_range(server, zone, option, value, sent, 
 
 
 @pytest.mark.parametrize("value", ["yesterday", "", "9" * 30, "0001-01-01T00:00+14:00"])
-def test_invalid_time_is_a_usage_error(server, value):  # noqa: F811
+def test_invalid_time_is_a_usage_error(server, value):
     """The server is not called."""
     assert run("audit", "--since", value).exit_code == 2
     assert not server.calls

@@ -12,11 +12,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner
 from tests.tools import require_tools
+from tests.unit.conformance.projects import ROOT, run
 
 from airflow_handoff._scaffold.language import pieces
-from airflow_handoff.cli import handoff
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.runner import make_target
@@ -24,7 +23,6 @@ from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.conformance.trial import try_task
 from airflow_handoff.sdk_path import python_sdk_path
 
-ROOT = Path(__file__).resolve().parents[3]
 FILES = [
     "sdks/cpp/capabilities.yaml",
     "sdks/cpp/conformance/TARGET.md",
@@ -44,11 +42,6 @@ def checkout(tmp_path, monkeypatch):
     )
     monkeypatch.chdir(tmp_path)
     return tmp_path
-
-
-def run(*arguments):
-    """Run ``handoff``."""
-    return CliRunner().invoke(handoff, [str(argument) for argument in arguments])
 
 
 def test_new_language_creates_four_files(checkout):

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 from tests.unit.conformance.miniatures import REFERENCE
-from tests.unit.conformance.test_language import ROOT, run
+from tests.unit.conformance.projects import ROOT, run
 
 from airflow_handoff._scaffold import standalone
 

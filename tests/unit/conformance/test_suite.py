@@ -8,13 +8,13 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.unit.conformance.manual_page import PAGE
 from tests.unit.conformance.miniatures import MINIATURES, write_reference
 
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: with the newest Airflow")
 
-PAGE = (Path(__file__).parents[3] / "docs" / "language-sdks/conformance.md").read_text(encoding="utf-8")
 SKIP = next(each for each in MINIATURES if each.caught_by == "states/skipped-exits-with-zero")
 
 #: The evidence before the suite has run.

@@ -17,7 +17,7 @@ from starlette.responses import JSONResponse
 from starlette.routing import Route
 from tests.unit.fab import accounts
 from tests.unit.server.conftest import Api
-from tests.unit.server.pages.request.test_pages import form_of, send
+from tests.unit.server.pages.forms import form_of, send
 
 from airflow_handoff._airflow.assignees import abandoned
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys

@@ -17,7 +17,7 @@ from airflow.serialization.serialized_objects import LazyDeserializedDAG
 from dev import rows
 from tests.system.auth_managers.groups_auth_manager import GroupsAuthManager
 from tests.unit.server.conftest import ROOT_PATH, Api
-from tests.unit.server.pages.request.test_pages import form_of, send
+from tests.unit.server.pages.forms import form_of, send
 
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.operators.hitl import ApprovalOperator

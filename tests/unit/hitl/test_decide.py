@@ -164,7 +164,9 @@ def test_a_result_is_read_with_types() -> None:
 
 def test_votes_on_different_values_from_an_earlier_release() -> None:
     """That release stored values per vote, so the voter is asked again."""
-    tables = json.loads((Path(__file__).parents[2] / "upgrade_fixtures" / "3.3.json").read_text())["tables"]
+    tables = json.loads((Path(__file__).parents[2] / "upgrade_fixtures" / "769aa2f-3.3.json").read_text())[
+        "tables"
+    ]
     raw = next(row["next_kwargs"] for row in tables["task_instance"] if row["task_id"] == "invoice")
     state = RequestState.from_kwargs(json.loads(raw) if isinstance(raw, str) else raw)
     assert state is not None

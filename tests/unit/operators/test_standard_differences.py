@@ -12,7 +12,7 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
 from dev.harness import SINCE_32, SUSPENDED, event, supervised
 from tests.standard_provider import needs_current_standard_provider
-from tests.unit.operators.test_standard_surface import Case, computing, observe, subclass
+from tests.unit.operators.standard_cases import Case, computing, observe, subclass
 
 from airflow_handoff.operators import hitl as ours
 
@@ -105,7 +105,7 @@ TESTS = {
     "The Dag has `params`": "test_dag_params_are_not_form_fields",
     "A text field is left empty": "tests/model/test_reason.py::test_an_empty_text_is_accepted_unless",
     "An answer arrives after the": "tests/model/test_reason.py::test_a_late_answer",
-    "An answer arrives after `": "tests/model/test_answer_order.py::test_a_vote_after_the_deadline_is_refused",
+    "An answer arrives after `": "tests/model/test_answer_order.py::test_a_late_vote_is_refused",
     "A request with `defaults=[]`": "test_empty_defaults_are_no_defaults",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",

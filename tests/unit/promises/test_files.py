@@ -1,4 +1,4 @@
-"""Files that an earlier version wrote (``tests/upgrade_fixtures/files``) are read."""
+"""Files that commit 769aa2f wrote are read."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from airflow_handoff.bundles.metadata import Bundle
 from airflow_handoff.bundles.readers import read_executable
 from airflow_handoff.client.profile import resolve
 
-FILES = Path(__file__).parents[2] / "upgrade_fixtures" / "files"
+FILES = Path(__file__).parents[2] / "upgrade_fixtures" / "commit_769aa2f" / "files"
 #: When the program was packed: the index knows it by that, and git keeps no times.
 PACKED = 1_767_225_600
 

@@ -40,7 +40,7 @@ Rows = Mapping[str, list[dict[str, Any]]]
 @cache
 def tables(name: str) -> Rows:
     """The rows of one database."""
-    return json.loads((FIXTURES / f"{name}.json").read_text())["tables"]  # type: ignore[no-any-return]
+    return json.loads((FIXTURES / f"769aa2f-{name}.json").read_text())["tables"]  # type: ignore[no-any-return]
 
 
 @pytest.fixture(params=["3.1", "3.2", "3.3", "3.3-postgresql"])

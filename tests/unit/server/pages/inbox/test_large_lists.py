@@ -13,7 +13,7 @@ pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 from airflow.api_fastapi.app import get_auth_manager
 from dev import rows
 from tests.unit.server.conftest import Api
-from tests.unit.server.pages.inbox.test_lists import _secret, ask, subjects  # noqa: F401
+from tests.unit.server.pages.inbox.listed_requests import _secret, ask, subjects  # noqa: F401
 
 from airflow_handoff._airflow import apiserver, permissions
 from airflow_handoff.server.services.audit import history

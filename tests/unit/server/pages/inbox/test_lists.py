@@ -20,7 +20,12 @@ pytest.importorskip("airflow.models.hitl", reason="needs Airflow")
 
 from dev import rows
 from tests.unit.server.conftest import ROOT_PATH, Api
-from tests.unit.server.pages.request.test_pages import form_of, send
+from tests.unit.server.pages.forms import form_of, send
+from tests.unit.server.pages.inbox.listed_requests import (
+    _secret,  # noqa: F401
+    ask,
+    subjects,
+)
 
 from airflow_handoff._store.audit_log import read_audit
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -28,33 +33,6 @@ from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
 
 pytestmark = pytest.mark.asyncio
-
-
-@pytest.fixture(autouse=True)
-def _secret(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A key for the forms."""
-    from airflow_handoff.compat import secrets
-
-    monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
-
-
-def ask(dag_id: str, name: str, **rest: Any) -> str:
-    """Create a request whose subject is its task's name."""
-    people = tuple(Respondent.of(person) for person in rest.pop("people", ()))
-    question = rows.question(
-        name, form=rest.pop("form", {}), assigned_users=people, body=rest.pop("body", None)
-    )
-    return rows.add_task(dag_id, "run", name, asked=question, **rest)
-
-
-async def subjects(
-    api: Api, dag_id: str, user: str = "admin", where: str = "inbox", **query: Any
-) -> list[str]:
-    """The subjects on a page, in order."""
-    path = f"/handoff/{where}?{urlencode({'dag': dag_id, **query})}"
-    shown = await api.call("GET", path, user=user, cookie=True)
-    assert shown.status_code == 200, shown.text
-    return re.findall(r'<a href="[^"]*/answer\?[^"]*">([^<]*)</a>', shown.text)
 
 
 async def test_users_see_the_requests_they_may_answer(api: Api, dag_id: str) -> None:

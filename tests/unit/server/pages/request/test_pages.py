@@ -17,6 +17,7 @@ import httpx
 from dev import rows
 from tests.forged import forged_tokens
 from tests.unit.server.conftest import ROOT_PATH, Api
+from tests.unit.server.pages.forms import form_of, send
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
@@ -41,22 +42,6 @@ def _keys(monkeypatch: pytest.MonkeyPatch) -> None:
 def address(dag_id: str, **more: Any) -> str:
     """The answer page of the task ``ask``."""
     return "/handoff/answer?" + urlencode({"dag_id": dag_id, "run_id": "run", "task_id": "ask", **more})
-
-
-def form_of(page: httpx.Response) -> dict[str, str]:
-    """The hidden controls of a page's form."""
-    found = re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)"', page.text)
-    return {name: html.unescape(value) for name, value in found}
-
-
-async def send(
-    api: Api, path: str, values: dict[str, Any], user: str | None = "admin", **rest: Any
-) -> httpx.Response:
-    """Send a form as a browser does."""
-    headers = {"content-type": "application/x-www-form-urlencoded", **rest.pop("headers", {})}
-    return await api.call(
-        "POST", path, user=user, cookie=True, content=urlencode(values, doseq=True), headers=headers, **rest
-    )
 
 
 def token_of(ti_id: str, digest: str, **changed: Any) -> str:

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 from airflow.utils.session import create_session
 from dev import rows
-from tests.unit.server.conftest import Api
+from tests.unit.server.services.answers.channels import CHANNELS, give
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, records
@@ -22,16 +22,6 @@ from airflow_handoff.server.middleware.dispatch import VALIDATED
 from airflow_handoff.server.services.answers import answer, shown_question
 
 pytestmark = pytest.mark.asyncio
-
-CHANNELS = ["airflow", "approve"]
-
-
-async def give(api: Api, channel: str, dag_id: str, task_id: str, approved: bool = True, **rest):
-    """Answer through one of the channels."""
-    if channel == "approve":
-        params = rest.pop("params", None)
-        return await api.approve(dag_id, task_id, approved, data=params or {}, **rest)
-    return await api.patch(dag_id, task_id, ["Approve" if approved else "Reject"], **rest)
 
 
 @pytest.mark.parametrize("channel", CHANNELS)

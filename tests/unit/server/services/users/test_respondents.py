@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from dev import rows
-from tests.unit.server.services.answers.test_answer import CHANNELS, give
+from tests.unit.server.services.answers.channels import CHANNELS, give
 
 from airflow_handoff._store import records
 from airflow_handoff.hitl.approvers import was_admitted

@@ -1,4 +1,7 @@
-"""Record ``3.4.json``. Run it with the Python of a checkout of d1a843a, and that checkout as PYTHONPATH."""
+"""Record ``d1a843a-3.4.json``.
+
+Run it with the Python of a checkout of d1a843a, and that checkout as PYTHONPATH.
+"""
 
 from __future__ import annotations
 
@@ -66,4 +69,4 @@ if __name__ == "__main__":
         with deployment(folder, f"sqlite:///{folder}/airflow.db?timeout=120", PARKING="1") as stack:
             prepare(stack)
         text = dump(folder / "airflow.db", "d1a843a", stack.url, (folder, stack.home, HERE, ROOT))
-        (HERE.parent / "3.4.json").write_text(text)
+        (HERE.parent / "d1a843a-3.4.json").write_text(text)

@@ -32,10 +32,10 @@ def test_requests_of_an_earlier_version_are_finished(recorded: str, version: str
     """The answers come from ``answers.json``. This also covers an Airflow upgrade."""
     env = {"AIRFLOW__HANDOFF__SECRET_KEY": KEY}
     with (
-        database(recorded, tmp_path) as url,
-        Stack(version, FIXTURES / "dags", database=url, env=env, users=USERS) as stack,
+        database(f"769aa2f-{recorded}", tmp_path) as url,
+        Stack(version, FIXTURES / "commit_769aa2f" / "dags", database=url, env=env, users=USERS) as stack,
     ):
-        runs = json.loads((FIXTURES / "answers.json").read_text())
+        runs = json.loads((FIXTURES / "commit_769aa2f" / "answers.json").read_text())
         for place, requests in runs.items():
             dag_id, run_id = place.split("/")
             stack.wait_dag(dag_id)

@@ -1,4 +1,4 @@
-"""The deployment that recorded ``3.4.json`` and that the upgrade test starts again."""
+"""The deployment that recorded ``d1a843a-3.4.json`` and that the upgrade test starts again."""
 
 from __future__ import annotations
 

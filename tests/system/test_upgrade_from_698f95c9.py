@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.system.restored import database, find_environment
-from tests.upgrade_fixtures.c698f95c9.record import MAPPED, answer, deployment
+from tests.upgrade_fixtures.commit_698f95c9.record import MAPPED, answer, deployment
 
 pytestmark = pytest.mark.full
 

@@ -11,7 +11,7 @@ from dev.stack import Stack
 
 from tests.system.languages import available
 from tests.system.restored import answer_by_link, database
-from tests.upgrade_fixtures.d1a843a.deployment import build_dags, deployment
+from tests.upgrade_fixtures.commit_d1a843a.deployment import build_dags, deployment
 
 pytestmark = pytest.mark.full
 
@@ -23,7 +23,7 @@ def upgraded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     """Airflow with the current code on the recorded database."""
     folder = tmp_path_factory.mktemp("upgrade")
     available(lambda: build_dags(folder))
-    with database("3.4", folder) as url, deployment(folder, url) as stack:
+    with database("d1a843a-3.4", folder) as url, deployment(folder, url) as stack:
         yield stack
 
 

@@ -1,0 +1,60 @@
+"""Hold and release delayed answers."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from tests.model.generated.concurrency import Call
+from tests.model.run import Run
+from tests.model.scenarios import QUORUM
+
+MINUTE = timedelta(minutes=1)
+CALLS = []
+
+
+def pending(airflow, scenario=QUORUM, **arguments):
+    """Return a run that waits for an answer."""
+    run = Run(airflow, scenario, **arguments)
+    run.advance()
+    return run
+
+
+def counting(airflow, **arguments):
+    """Return a run whose task is about to count ada's approval."""
+    run = pending(airflow, **arguments)
+    assert run.answer("ada").status_code == 200
+    return run
+
+
+def sent(run, *arguments, **keywords):
+    """Prepare an answer, which runs when its call is resumed."""
+    CALLS.append(Call(lambda: run.answer(*arguments, **keywords)))
+    return CALLS[-1]
+
+
+def delayed(run, *arguments, **keywords):
+    """Send an answer that the server must delay."""
+    call = sent(run, *arguments, **keywords)
+    assert not call.resume(), call.result.result().text
+    return call
+
+
+def status(call):
+    """Resume a delayed answer, and return its HTTP status."""
+    assert call.resume(), "the answer is still delayed"
+    code = call.result.result().status_code
+    return 200 if code == 303 else code  # The answer page redirects.
+
+
+def run_once(run):
+    """Run the first task that is ready."""
+    run.airflow.execute(run.airflow.schedule(run.dag_id)[0])
+
+
+@pytest.fixture(autouse=True)
+def no_call_is_left():
+    """Abort the answers that a test has left waiting."""
+    yield
+    while CALLS:
+        CALLS.pop().abort()
