@@ -677,15 +677,15 @@ def outputs() -> dict[Path, str]:
     python, docs = SDKS / "python" / "src" / "airflow_handoff_sdk", ROOT / "docs"
     pages = {page: page.read_text(encoding="utf-8") for page in docs.glob("[!_]*/*.md")}
     tables = {
-        "hitl/audit-export.md": {
+        "reference/export.md": {
             "decisions": export_columns(export.COLUMNS.values()),
             "changes": export_columns(
                 column for name, column in export.CHANGE_COLUMNS.items() if name not in export.COLUMNS
             ),
         },
-        "hitl/operators.md": {"operators": operators()},
+        "reference/operators.md": {"operators": operators()},
         "language-sdks/compatibility-matrix.md": {"operations": operations(), "dimensions": dimensions()},
-        "language-sdks/native-dags.md": {"options": options_table()},
+        "reference/native-dags.md": {"options": options_table()},
         "operations/airflow-changes.md": {
             "shared": patches("shared"),
             "patches": patches("handoff"),

@@ -112,7 +112,7 @@ def test_documented_conversions(human: Human, library: str) -> None:
         {"id": 1, "units": None, "due": date(2027, 1, 4), "amount": Decimal("1250.50")},
         {"id": 2, "units": 2**60 + 1, "due": None, "amount": Decimal("7.00")},
     ]
-    page = (ROOT / "docs" / "hitl/data-review.md").read_text()
+    page = (ROOT / "docs" / "reference/tables.md").read_text()
     (recipe,) = re.findall(rf"^\| {library} \| `(.*)` \|$", page, re.MULTILINE)
     names = {"frame": polars.DataFrame(rows), "table": pyarrow.Table.from_pylist(rows), "pd": pandas}
     with DAG("converted") as dag:

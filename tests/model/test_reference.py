@@ -15,7 +15,7 @@ from tests.standard_provider import needs_current_standard_provider
 
 SEED = 1
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), len(SHAPES)))
-PAGE = Path(__file__).parents[2] / "docs" / "getting-started" / "standard-provider.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "standard-differences.md"
 
 
 @pytest.fixture(scope="module")

@@ -32,7 +32,7 @@ EXPECTED: dict[str, dict[str, Any]] = {
     "check_limit": {"state": "failed", "downstream": "upstream_failed"},
     "no_program": {"state": "failed", "downstream": "upstream_failed"},
 }
-#: The differences that ``docs/language-sdks/coordinators.md`` lists for stubs: the state, and the log's text.
+#: The differences that ``docs/reference/coordinators.md`` lists for stubs: the state, and the log's text.
 STUB_DIFFERENCES = {
     "callback": ("success", "on_success_callback"),
     "outputs": ("success", "multiple_outputs"),

@@ -41,7 +41,7 @@ stays_skipped:
   situation: A task that a rejection or branch excludes is cleared, added or renamed afterwards.
   standard: It can run.
   handoff: It is skipped.
-  reason: "[Changing the task state](../operations/security.md#changing-the-task-state)"
+  reason: "[Changing the task state](guards.md#changing-the-task-state)"
 
 finished_task:
   situation: On Airflow 3.1, a rejection arrives after a downstream task has finished, as `one_success` allows.

@@ -64,7 +64,8 @@ def test_table_has_every_keyword_with_its_default() -> None:
 
     from airflow_handoff.coordinators import SubprocessCoordinator
 
-    rows = dict(re.findall(r"^\| `([a-z_]+)` \| `?([^|`]+)`? \|", TEXT, re.MULTILINE))
+    reference = (DOCS / "reference/coordinators.md").read_text()
+    rows = dict(re.findall(r"^\| `([a-z_]+)` \| `?([^|`]+)`? \|", reference, re.MULTILINE))
     shown = {"none": None, "{}": None, "[]": (), "false": False}
     parameters = inspect.signature(SubprocessCoordinator).parameters
     assert set(rows) == set(parameters) - {"bundles_root", "unknown"}

@@ -116,7 +116,7 @@ TESTS = {
 
 def test_every_row_has_a_test():
     """The differences in task states have their own table and comparison."""
-    page = (ROOT / "docs/getting-started/standard-provider.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/standard-differences.md").read_text(encoding="utf-8")
     table = page.partition("| Situation |")[2].partition("\n\n")[0]
     situations = re.findall(r"^\| (.*?) \|", table, re.MULTILINE)
     known = [*ROWS, *TESTS]
