@@ -35,7 +35,8 @@ FATAL_PREFIX = "The callback reported a fatal result:"
 PROGRESS_PREFIX = "**Progress** at "
 #: Maximum difference, in seconds, between a signature's timestamp and the API server's clock.
 MAX_SKEW = 300
-_SALT = "airflow_handoff.hitl.delivery.callback"
+#: Not a module path. Changing it invalidates the secret of every pending callback.
+_SALT = "airflow_handoff.hitl.callback"
 # Replays are detected by comparing headers, so each signature must have exactly one valid spelling.
 _HEADER = re.compile(r"t=([1-9][0-9]{0,11}),k=([0-9a-f]{10}),v1=([0-9a-f]{64})")
 
@@ -64,15 +65,24 @@ class Post(BaseModel):
     @field_validator("message")
     @classmethod
     def _one_line(cls, value: str | None) -> str | None:
-        return value and " ".join(value.split())
+        if value is None:
+            return None
+        return " ".join(value.split())
 
 
-def queue_entry(post: Post, at: datetime, idempotency: str, attempt: str | None = None) -> dict[str, Any]:
+def queue_entry(
+    post: Post, received_at: datetime, idempotency: str, attempt: str | None = None
+) -> dict[str, Any]:
     """Serialize a callback for the Variable that queues it until its task is ready.
 
     :param attempt: The only attempt that may consume it, or ``None`` for the next attempt that waits.
     """
-    return {**post.model_dump(), "at": at.isoformat(), "idempotency": idempotency, "attempt": attempt}
+    return {
+        **post.model_dump(),
+        "at": received_at.isoformat(),
+        "idempotency": idempotency,
+        "attempt": attempt,
+    }
 
 
 @dataclass(frozen=True)
@@ -103,9 +113,10 @@ class Address:
         return hmac.new(key.encode(), self._salted(), hashlib.sha256).hexdigest()
 
     def _salted(self) -> bytes:
-        looped = [] if self.iteration is None else [self.iteration]
-        text = json.dumps([self.dag_id, self.run_id, self.key, self.map_index, *looped])
-        return f"{_SALT}:{text}".encode()
+        parts = [self.dag_id, self.run_id, self.key, self.map_index]
+        if self.iteration is not None:
+            parts.append(self.iteration)
+        return f"{_SALT}:{json.dumps(parts)}".encode()
 
 
 def secret_of(keys: LinkKeys, address: Address) -> str:
@@ -124,9 +135,9 @@ def sign(secret: str, body: bytes, now: int, idempotency_key: str = "") -> str:
     :param secret: The result of :func:`secret_of`.
     :param now: Unix time in seconds.
     """
-    named, _, key = secret.partition(".")
+    signing_key_id, _, key = secret.partition(".")
     text = f"{now}.{idempotency_key}.".encode() + body
-    return f"t={now},k={named},v1={hmac.new(key.encode(), text, hashlib.sha256).hexdigest()}"
+    return f"t={now},k={signing_key_id},v1={hmac.new(key.encode(), text, hashlib.sha256).hexdigest()}"
 
 
 def verify(
@@ -136,27 +147,29 @@ def verify(
 
     :raises InvalidSignature: If verification fails. The message never reveals the expected signature.
     """
-    if (shape := _HEADER.fullmatch(header)) is None:
+    if (match := _HEADER.fullmatch(header)) is None:
         raise InvalidSignature('The signature must have the format "t=SECONDS,k=KEY ID,v1=HMAC".')
-    timestamp = int(shape[1])
-    named = shape[2]
+    timestamp = int(match[1])
+    signing_key_id = match[2]
     if abs(now - timestamp) > MAX_SKEW:
         raise InvalidSignature(
             f"The signature's timestamp differs from the server time by more than {MAX_SKEW} seconds."
         )
-    key = keys.named(named)
-    expected = sign(f"{named}.{address.secret(key or 'no key')}", body, timestamp, idempotency_key)
+    key = keys.named(signing_key_id)
+    # An unknown key takes the same steps as a known one.
+    secret = address.secret(key or "no key")
+    expected = sign(f"{signing_key_id}.{secret}", body, timestamp, idempotency_key)
     if not hmac.compare_digest(expected, header) or key is None:
         raise InvalidSignature("The signature does not match.")
-    return named
+    return signing_key_id
 
 
 def form() -> dict[str, FormField]:
     """Return the form fields of a callback request. Their descriptions are part of stored digests."""
     statuses = {"type": "string", "enum": ["success", "fatal"]}
     return {
-        STATUS: FormField(STATUS, statuses, "How it ended", True, "success"),
-        PAYLOAD: FormField(PAYLOAD, {}, "What the system returned, as JSON", True, None),
+        STATUS: FormField(STATUS, statuses, "How it ended", has_default=True, value="success"),
+        PAYLOAD: FormField(PAYLOAD, {}, "What the system returned, as JSON", has_default=True, value=None),
     }
 
 
@@ -165,9 +178,9 @@ def post_of(values: Mapping[str, Any]) -> Post:
     return Post(status=values.get(STATUS) or "success", payload=values.get(PAYLOAD))
 
 
-def queued(stored: str | None) -> list[dict[str, Any]]:
+def queued(variable_value: str | None) -> list[dict[str, Any]]:
     """Parse the Variable that queues early callbacks."""
-    posts = json.loads(stored or "[]")
+    posts = json.loads(variable_value or "[]")
     formats.EARLY_CALLBACKS.check(posts)
     return list(posts)
 

@@ -21,7 +21,8 @@ from airflow_handoff.hitl.question import Respondent
 
 #: Shorter keys are too easy to guess.
 MIN_KEY_CHARS = 16
-_SALT = "airflow_handoff.hitl.delivery.token"
+#: Not a module path. Changing it invalidates every link that has been sent.
+_SALT = "airflow_handoff.hitl.token"
 # The length limit is above that of any valid token.
 _SHAPE = re.compile(r"([0-9a-f]{10})\.([A-Za-z0-9_-]{1,4000})\.[A-Za-z0-9_-]{43}")
 
@@ -49,7 +50,7 @@ class LinkClaim:
     :param ti_id: The task attempt. Clearing or retrying the task changes it.
     :param expires_at: The expiry time, with a precision of one second.
     :param option: The only option that the link may choose, or ``None`` for any.
-    :param made_at: The creation time. ``None`` for links from 0.1.
+    :param created_at: The creation time. ``None`` for links from 0.1.
     """
 
     ti_id: str
@@ -95,32 +96,38 @@ class LinkKeys:
             )
         user = claim.person
         expires = int(claim.expires_at.timestamp())
-        facts = [claim.ti_id, claim.digest, user.id, user.name, expires, claim.option]
-        made = [] if claim.made_at is None else [claim.made_at.timestamp()]
-        return _signed(self.keys[0], encoded([*facts, *made]))
+        claims: list[object] = [claim.ti_id, claim.digest, user.id, user.name, expires, claim.option]
+        if claim.made_at is not None:
+            claims.append(claim.made_at.timestamp())
+        return _signed(self.keys[0], encoded(claims))
 
     def read(self, token: str, now: datetime) -> LinkClaim:
         """Verify *token* and return its claims. Does not check whether the request is still pending.
 
         :raises InvalidLink: If the signature is invalid or the token has expired.
         """
-        if (shape := _SHAPE.fullmatch(token)) is None:
+        if (match := _SHAPE.fullmatch(token)) is None:
             raise InvalidLink("This link is incomplete. Open it again from the original message.")
-        key = self.named(shape[1])
-        body = shape[2]
+        key = self.named(match[1])
+        body = match[2]
         # Compare the encoded strings, because base64 has several encodings of the same bytes.
         if key is None or not hmac.compare_digest(_signed(key, body), token):
             raise InvalidLink("This link is invalid, or its signing key is no longer in use.")
-        formats.LINK_TOKEN.check(claims := decoded(body))
-        ti_id, digest, user, name, expires, option, *made = claims
-        expires_at, *made_at = (datetime.fromtimestamp(at, timezone.utc) for at in (expires, *made))
+        claims = decoded(body)
+        formats.LINK_TOKEN.check(claims)
+        ti_id, digest, user_id, name, expires, option, *optional_claims = claims
+        expires_at = datetime.fromtimestamp(expires, timezone.utc)
+        created_at = None
+        if optional_claims:
+            (created_timestamp,) = optional_claims
+            created_at = datetime.fromtimestamp(created_timestamp, timezone.utc)
         if now >= expires_at:
             raise InvalidLink("This link has expired.", expired=True)
-        return LinkClaim(ti_id, digest, Respondent(id=user, name=name), expires_at, option, *made_at)
+        return LinkClaim(ti_id, digest, Respondent(id=user_id, name=name), expires_at, option, created_at)
 
-    def named(self, name: str) -> str | None:
+    def named(self, identifier: str) -> str | None:
         """Return the key with this :func:`key_id`, if it is still in use."""
-        return next((key for key in self.keys if key_id(key) == name), None)
+        return next((key for key in self.keys if key_id(key) == identifier), None)
 
 
 def key_id(key: str) -> str:
@@ -136,7 +143,7 @@ def _signed(key: str, body: str) -> str:
     return signer.sign(f"{key_id(key)}.{body}").decode()
 
 
-def encoded(value: Any) -> str:
+def encoded(value: object) -> str:
     """Encode a value as URL-safe base64 JSON."""
     text = json.dumps(value, separators=(",", ":"))
     return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
