@@ -19,7 +19,7 @@ def airflow_commands() -> list[Any]:
     from airflow.cli.cli_config import ActionCommand, Arg
 
     make_argument: Any = Arg  # not annotated by Airflow
-    everything = make_argument(
+    remaining_arguments = make_argument(
         ("arguments",),
         nargs=argparse.REMAINDER,
         metavar="COMMAND ...",
@@ -30,6 +30,6 @@ def airflow_commands() -> list[Any]:
             name="handoff",
             help="Manage human-in-the-loop requests and non-Python tasks",
             func=_run,
-            args=(everything,),
+            args=(remaining_arguments,),
         )
     ]

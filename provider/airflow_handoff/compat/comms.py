@@ -25,12 +25,15 @@ def status_of(error: Exception) -> int | None:
     detail = getattr(getattr(error, "error", None), "detail", None)
     if not isinstance(detail, Mapping):
         return None
+    status: int | None = detail.get("status_code")
+    if status:
+        return status
     # If the response is not JSON, as from a proxy, the supervisor passes on only the HTTP client's message.
-    quoted = re.search(r"error '(\d{3}) ", str(detail.get("message")))
-    return detail.get("status_code") or (int(quoted[1]) if quoted else None)
+    match = re.search(r"error '(\d{3}) ", str(detail.get("message")))
+    return int(match[1]) if match else None
 
 
-def is_running(context: Any) -> bool:
+def is_running(context: Mapping[str, Any]) -> bool:
     """Return whether *context* comes from a task runner, as opposed to a unit test."""
     from airflow.sdk.execution_time.task_runner import RuntimeTaskInstance
 
@@ -85,8 +88,8 @@ def count_instances(
 ) -> int:
     """Count the task instances of *task_ids* in the run of *ti*.
 
-    :param map_index: only those with this index.
-    :param states: only those in one of these states.
+    :param map_index: Count only those with this index.
+    :param states: Count only those in one of these states.
     """
     count: int = ti.get_ti_count(
         dag_id=ti.dag_id,
@@ -107,8 +110,8 @@ def pull_of_all_indexes(
 
     :param index: Read only this instance.
     """
-    only: dict[str, Any] = {} if index is None else {"map_indexes": index}
-    pulled = ti.xcom_pull(task_ids=task_id or ti.task_id, key=key, **only)
+    index_filter: dict[str, Any] = {} if index is None else {"map_indexes": index}
+    pulled = ti.xcom_pull(task_ids=task_id or ti.task_id, key=key, **index_filter)
     values = pulled if isinstance(pulled, Sequence) else [pulled]
     return [value for value in values if isinstance(value, dict)]
 
@@ -118,7 +121,7 @@ def is_expanded_over(ti: Any) -> bool:
     return not ti.is_mapped and any(ti.task.iter_mapped_dependants())
 
 
-def push_result(ti: RuntimeTaskInstanceProtocol, result: Any, log: Any) -> None:
+def push_result(ti: RuntimeTaskInstanceProtocol, result: object, log: Any) -> None:
     """Push the return value of a task that ends with an exception, for which the runner pushes nothing."""
     from airflow.sdk.execution_time import task_runner
 
@@ -141,7 +144,7 @@ def has_triggering_user() -> bool:
     return "triggering_user_name" in DagRun.model_fields
 
 
-def push_plainly(ti: RuntimeTaskInstanceProtocol, key: str, value: Any) -> None:
+def push_plainly(ti: RuntimeTaskInstanceProtocol, key: str, value: object) -> None:
     """Push a JSON value to the database, bypassing any XCom backend."""
     from airflow.sdk.execution_time.xcom import XCom
 
@@ -155,14 +158,14 @@ def pull_plainly(ti: RuntimeTaskInstanceProtocol, key: str) -> Any:
     return XCom._get_xcom_db_ref(key=key, **_own(ti)).value
 
 
-def as_pulled(value: Any) -> Any:
+def as_pulled(value: object) -> Any:
     """Return *value* after an XCom round trip, which can change its type."""
     from airflow.sdk.bases.xcom import BaseXCom
 
     return BaseXCom.deserialize_value(SimpleNamespace(value=encoded(value)))
 
 
-def encoded(value: Any) -> Any:
+def encoded(value: object) -> Any:
     """Serialize *value* as Airflow does for an XCom."""
     from airflow.sdk.bases.xcom import BaseXCom
 
@@ -177,8 +180,10 @@ def iteration(ti: Any) -> int | None:
 
 def common_iteration(ti: Any, task: Any) -> int | None:
     """Return the iteration of a running task if *task* is in the same loop."""
-    found = iteration(ti)
-    return found if found is not None and _loop_of(ti.task) == _loop_of(task) else None
+    index = iteration(ti)
+    if index is None or _loop_of(ti.task) != _loop_of(task):
+        return None
+    return index
 
 
 def _loop_of(task: Any) -> str | None:
@@ -195,9 +200,13 @@ def region(ti: Any) -> dict[str, str]:
     return {"region_id": str(ti.region_id), "region_index": str(ti.region_index)}
 
 
+def get_map_index(ti: RuntimeTaskInstanceProtocol) -> int:
+    """Return the map index of a task instance, or -1 if it is not mapped."""
+    return -1 if ti.map_index is None else int(ti.map_index)
+
+
 def _own(ti: RuntimeTaskInstanceProtocol) -> dict[str, Any]:
-    index = -1 if ti.map_index is None else int(ti.map_index)
-    return {"dag_id": ti.dag_id, "task_id": ti.task_id, "run_id": ti.run_id, "map_index": index}
+    return {"dag_id": ti.dag_id, "task_id": ti.task_id, "run_id": ti.run_id, "map_index": get_map_index(ti)}
 
 
 def set_task_state(store: Any, key: str, value: Any) -> None:

@@ -32,7 +32,7 @@ class _Digits:
         """Pickle the decimal, for custom XCom backends."""
         return self.number.__reduce__()
 
-    def __deepcopy__(self, _memo: Any) -> _Digits:
+    def __deepcopy__(self, _memo: object) -> _Digits:
         """Survive ``dataclasses.asdict``, which would otherwise use :meth:`__reduce__`."""
         return self
 
@@ -44,15 +44,18 @@ _Digits.__name__ = "Decimal"
 def preserved(value: Any) -> Any:
     """Prepare a value for an XCom. Pydantic models already keep their digits."""
     if isinstance(value, Decimal):
-        return _Digits(value) if value.is_finite() and not _survives(value) else value
+        loses_digits = value.is_finite() and not _survives(value)
+        return _Digits(value) if loses_digits else value
     if isinstance(value, dict):
         items = {key: preserved(item) for key, item in value.items()}
-        return items if any(items[key] is not value[key] for key in items) else value
+        is_changed = any(items[key] is not value[key] for key in items)
+        return items if is_changed else value
     if isinstance(value, list | tuple | set | frozenset):
-        listed = [preserved(item) for item in value]
-        if all(new is old for new, old in zip(listed, value, strict=True)):
+        new_items = [preserved(item) for item in value]
+        if all(new is old for new, old in zip(new_items, value, strict=True)):
             return value
-        return next(cls for cls in (list, tuple, set, frozenset) if isinstance(value, cls))(listed)
+        builtin_class = next(cls for cls in (list, tuple, set, frozenset) if isinstance(value, cls))
+        return builtin_class(new_items)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         value = copy.copy(value)
         for field in dataclasses.fields(value):
@@ -62,5 +65,6 @@ def preserved(value: Any) -> Any:
 
 def _survives(number: Decimal) -> bool:
     is_whole = int(number.as_tuple().exponent) >= 0
-    # Larger integers do not fit in the task SDK's messages.
-    return number.adjusted() < 18 if is_whole else str(float(number)) == str(number)
+    if is_whole:
+        return number.adjusted() < 18  # Larger integers do not fit in the task SDK's messages.
+    return str(float(number)) == str(number)

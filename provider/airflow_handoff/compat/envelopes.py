@@ -13,11 +13,11 @@ _FRAME = "pandas.core.frame.DataFrame"
 class _StandIn:
     """Serializes as another object. Airflow takes the class name of the envelope from the subclass."""
 
-    def __init__(self, original: Any, data: Any) -> None:
+    def __init__(self, original: object, data: object) -> None:
         self.original = original
         self.data = data
 
-    def serialize(self) -> Any:
+    def serialize(self) -> object:
         """Return the data of the envelope."""
         return self.data
 
@@ -31,7 +31,7 @@ class _StandIn:
         """Pickle the original, for custom XCom backends."""
         return next, (iter([self.original]),)
 
-    def __deepcopy__(self, _memo: Any) -> _StandIn:
+    def __deepcopy__(self, _memo: object) -> _StandIn:
         """Survive ``dataclasses.asdict``, which would otherwise use :meth:`__reduce__`."""
         return self
 
@@ -41,7 +41,7 @@ def _class_named(module: str, name: str, version: int) -> type[_StandIn]:
     return type(name, (_StandIn,), {"__module__": module, "__qualname__": name, "__version__": version})
 
 
-def stand_in(original: Any, data: Any, version: int) -> Any:
+def stand_in(original: object, data: object, version: int) -> Any:
     """Return an object that Airflow stores as the class of *original*, with this *data*."""
     cls = type(original)
     return _class_named(cls.__module__, cls.__qualname__, version)(original, data)

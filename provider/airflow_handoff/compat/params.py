@@ -17,14 +17,16 @@ if TYPE_CHECKING:
     from airflow.sdk import DAG
 
 
-def own_params(params: Mapping[str, Any] | None, dag: DAG | None, given: Collection[str]) -> dict[str, Param]:
+def own_params(
+    params: Mapping[str, Any] | None, dag: DAG | None, task_param_names: Collection[str]
+) -> dict[str, Param]:
     """Return the params of the task itself, without those that Airflow has merged in from the Dag.
 
     Airflow 3.2 and later record each param's source. On 3.1, a param belongs to the Dag if it is not in
-    *given* and equals the Dag's param.
+    *task_param_names* and equals the Dag's param.
 
     :param params: The merged params that the constructor received.
-    :param given: The names that the Dag author passed to the task.
+    :param task_param_names: The names that the Dag author passed to the task.
     """
     merged = params if isinstance(params, ParamsDict) else ParamsDict(dict(params or {}))
     entries = {name: merged.get_param(name) for name in merged}
@@ -34,18 +36,20 @@ def own_params(params: Mapping[str, Any] | None, dag: DAG | None, given: Collect
     return {
         name: param
         for name, param in entries.items()
-        if name in given or name not in inherited or not _same(param, inherited.get_param(name))
+        if name in task_param_names or name not in inherited or not _same(param, inherited.get_param(name))
     }
 
 
-def _same(one: Param, other: Param) -> bool:
-    same_default = one.value == other.value or not (has_default(one) or has_default(other))
-    return same_default and (one.schema, one.description) == (other.schema, other.description)
+def _same(param: Param, other: Param) -> bool:
+    same_default = param.value == other.value or not (has_default(param) or has_default(other))
+    return same_default and (param.schema, param.description) == (other.schema, other.description)
 
 
 def inherited_names(dag: DAG | None) -> tuple[str, ...]:
     """Return the Dag's params if the standard operators add them to their form, as on Airflow 3.1."""
-    return () if dag is None or hasattr(ParamsDict, "filter_params_by_source") else tuple(dag.params)
+    if dag is None or hasattr(ParamsDict, "filter_params_by_source"):
+        return ()
+    return tuple(dag.params)
 
 
 def raise_invalid_value(name: str, schema: Mapping[str, Any], value: Any, reason: str) -> NoReturn:

@@ -13,21 +13,21 @@ def link_keys() -> str:
     """Return ``[handoff] secret_key`` from any source, including commands and secrets backends, or ""."""
     from airflow.configuration import conf
 
-    found = conf.get("handoff", "secret_key", fallback="")
-    if not found and _load_provider_options():
-        found = conf.get("handoff", "secret_key", fallback="")
-    return str(found or "")
+    secret_key = conf.get("handoff", "secret_key", fallback="")
+    if not secret_key:
+        _load_provider_options()
+        secret_key = conf.get("handoff", "secret_key", fallback="")
+    return str(secret_key or "")
 
 
 @functools.cache
-def _load_provider_options() -> bool:
+def _load_provider_options() -> None:
     """Load provider options, so that Airflow 3.1 workers know which ones can come from a command."""
     from airflow.providers_manager import ProvidersManager
 
     load = getattr(ProvidersManager, "initialize_providers_configuration", None)
     if load is not None:
         load(ProvidersManager())  # type: ignore[no-untyped-call]
-    return True
 
 
 def api_secret() -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import functools
 import logging
 import math
-from typing import Any
 
 from airflow_handoff.get_provider_info import get_provider_info
 
@@ -45,30 +44,30 @@ def number(name: str) -> float:
 def optional_number(name: str) -> float | None:
     """Read a number in :data:`BOUNDS`, or return ``None`` if it is empty or invalid."""
     lowest, highest = BOUNDS[name]
-    found = _read(name)
-    if not found and not default(name):
+    text = _read(name)
+    if not text and not default(name):
         return None
     try:
-        value = float(found)
+        value = float(text)
     except ValueError:
         value = math.nan
     if lowest <= value <= highest:
         return value
-    _complain(name, found, f"a number from {lowest:g} to {highest:g}")
+    _complain(name, text, f"a number from {lowest:g} to {highest:g}")
     return None
 
 
 def switch(name: str) -> bool:
     """Read a boolean, falling back to the default if it is invalid."""
-    found = _read(name)
+    text = _read(name)
     if name in GUARDS and not switch("guards"):
         return False
-    if name == "guard_mark_success" and found.strip().lower() not in BOOLEANS:
+    if name == "guard_mark_success" and text.strip().lower() not in BOOLEANS:
         return switch("guard_airflow_api")
-    value = BOOLEANS.get(found.strip().lower())
+    value = BOOLEANS.get(text.strip().lower())
     if value is not None:
         return value
-    _complain(name, found, "True or False")
+    _complain(name, text, "True or False")
     return BOOLEANS[default(name).lower()]
 
 
@@ -76,11 +75,10 @@ def _read(name: str) -> str:
     from airflow.configuration import conf
 
     # A worker that has not loaded provider metadata knows no default.
-    found: Any = conf.get("handoff", name, fallback=default(name))
-    return str(found)
+    return str(conf.get("handoff", name, fallback=default(name)))
 
 
 @functools.lru_cache(maxsize=64)
-def _complain(name: str, found: str, expected: str) -> None:
-    used = default(name) or "the default"
-    log.error("[handoff] %s = %s is not %s: %s is used instead", name, found, expected, used)
+def _complain(name: str, text: str, expected: str) -> None:
+    replacement = default(name) or "the default"
+    log.error("[handoff] %s = %s is not %s: %s is used instead", name, text, expected, replacement)

@@ -75,7 +75,7 @@ def register_virtual_subclasses(*, load: bool) -> bool:
     if module is None:
         return False
     for name, replacement in REPLACEMENTS.items():
-        standard = getattr(module, name, None)
-        if standard is not None and not issubclass(replacement, standard):
-            standard.register(replacement)
+        standard_class = getattr(module, name, None)
+        if standard_class is not None and not issubclass(replacement, standard_class):
+            standard_class.register(replacement)
     return True

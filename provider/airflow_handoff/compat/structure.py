@@ -34,13 +34,13 @@ class CheckedPartial(OperatorPartial):
 
     def expand(self, **mapped_kwargs: Any) -> MappedOperator:
         """Map over lists; see Airflow's ``expand``."""
-        in_dag = self._validate(mapped_kwargs, True)
-        return _when_dag_is_complete(super().expand(**mapped_kwargs), in_dag)
+        check_in_dag = self._validate(mapped_kwargs, strict=True)
+        return _when_dag_is_complete(super().expand(**mapped_kwargs), check_in_dag)
 
     def expand_kwargs(self, kwargs: Any, *, strict: bool = True) -> MappedOperator:
         """Map over dictionaries of arguments; see Airflow's ``expand_kwargs``."""
-        in_dag = self._validate(kwargs, strict)
-        return _when_dag_is_complete(super().expand_kwargs(kwargs, strict=strict), in_dag)
+        check_in_dag = self._validate(kwargs, strict)
+        return _when_dag_is_complete(super().expand_kwargs(kwargs, strict=strict), check_in_dag)
 
     def _validate(self, mapped: Any, strict: bool) -> Callable[[MappedOperator], None]:
         self._expand_called = True  # Suppress the "never mapped" warning even if validation raises.
@@ -75,8 +75,13 @@ def _when_dag_is_complete(task: MappedOperator, check: Callable[[MappedOperator]
 
 def expand_inputs(node: Any) -> list[Any]:
     """Return the lists and ``XComArg`` objects that a mapped task or task group expands over, in order."""
-    found = node._get_specified_expand_input() if isinstance(node, MappedOperator) else node._expand_input
-    return list(found.value.values()) if isinstance(found.value, Mapping) else [found.value]
+    if isinstance(node, MappedOperator):
+        value = node._get_specified_expand_input().value
+    else:
+        value = node._expand_input.value
+    if isinstance(value, Mapping):
+        return list(value.values())
+    return [value]
 
 
 def checking_mapped(decorator: Any, check: Callable[[MappedOperator], None]) -> Any:

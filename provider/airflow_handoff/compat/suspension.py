@@ -61,7 +61,9 @@ class _Named:
         return self._serialized
 
 
-def wait_for(classpath: str, kwargs: Mapping[str, Any], *, method_name: str, timeout: Any) -> NoReturn:
+def wait_for(
+    classpath: str, kwargs: Mapping[str, Any], *, method_name: str, timeout: timedelta | None
+) -> NoReturn:
     """Defer to a trigger without importing it.
 
     :param classpath: The trigger's class path.
@@ -132,16 +134,16 @@ def at_most(seconds: float) -> Iterator[None]:
         yield
         return
 
-    def interrupt(number: int, frame: Any) -> NoReturn:
+    def raise_timeout(signal_number: int, frame: object) -> NoReturn:
         raise TookTooLong
 
-    handler = signal.signal(signal.SIGALRM, interrupt)
+    previous_handler = signal.signal(signal.SIGALRM, raise_timeout)
     signal.setitimer(signal.ITIMER_REAL, seconds)
     try:
         yield
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, handler)
+        signal.signal(signal.SIGALRM, previous_handler)
 
 
 @contextmanager
@@ -153,12 +155,12 @@ def execution_timeout_paused() -> Iterator[None]:
     if not hasattr(signal, "setitimer"):
         yield
         return
-    left, _ = signal.setitimer(signal.ITIMER_REAL, 0)
-    handler = signal.getsignal(signal.SIGALRM)
+    seconds_left, _ = signal.setitimer(signal.ITIMER_REAL, 0)
+    previous_handler = signal.getsignal(signal.SIGALRM)
     try:
         yield
     finally:
-        if left:
+        if seconds_left:
             # The block might have replaced the handler.
-            signal.signal(signal.SIGALRM, handler)
-            signal.setitimer(signal.ITIMER_REAL, left)
+            signal.signal(signal.SIGALRM, previous_handler)
+            signal.setitimer(signal.ITIMER_REAL, seconds_left)

@@ -36,11 +36,11 @@ def allow_deserialization(cls: type) -> None:
         from airflow.serialization import serde  # type: ignore[no-redef,attr-defined]
     # Version 0.1 stored the name with the hash.
     serde._extra_allowed.add(f"{cls.__module__}.{cls.__qualname__}")
-    name, found = _OF_A_PATH.subn("handoff_dag_file_", cls.__module__)
-    if found and cls.__module__ in sys.modules and not _is_taken(name, cls.__module__):
-        sys.modules[name] = sys.modules[cls.__module__]
-        cls.__module__ = name
-        serde._extra_allowed.add(f"{name}.{cls.__qualname__}")
+    alias, replacement_count = _OF_A_PATH.subn("handoff_dag_file_", cls.__module__)
+    if replacement_count and cls.__module__ in sys.modules and not _is_taken(alias, cls.__module__):
+        sys.modules[alias] = sys.modules[cls.__module__]
+        cls.__module__ = alias
+        serde._extra_allowed.add(f"{alias}.{cls.__qualname__}")
 
 
 def _is_taken(alias: str, module_name: str) -> bool:

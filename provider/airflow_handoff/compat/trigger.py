@@ -85,10 +85,12 @@ async def _ask(message: Any) -> Any:
 def _stored(response: Any) -> StoredAnswer | None:
     if not getattr(response, "response_received", False):
         return None
-    user = response.responded_by_user
+    user = None
+    if response.responded_by_user is not None:
+        user = {"id": str(response.responded_by_user.id), "name": str(response.responded_by_user.name)}
     return StoredAnswer(
         chosen_options=list(response.chosen_options or []),
         params_input=dict(response.params_input or {}),
         responded_at=response.responded_at,
-        responded_by_user=None if user is None else {"id": str(user.id), "name": str(user.name)},
+        responded_by_user=user,
     )

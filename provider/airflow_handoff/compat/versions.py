@@ -23,26 +23,26 @@ def _installed_release() -> tuple[int, ...]:
 
 
 def installed_airflow() -> tuple[int, int] | None:
-    """Return ``(major, minor)`` of the installed ``apache-airflow-core`` or ``None`` where there is none."""
+    """Return ``(major, minor)`` of the installed ``apache-airflow-core``, or ``None`` if there is none."""
     release = _installed_release()
     return (release[0], release[1]) if release else None
 
 
-def require_airflow(what: str) -> None:
+def require_airflow(feature: str) -> None:
     """Raise unless Airflow 3.1 or later is installed.
 
-    :param what: the name of the thing that needs it, as a user wrote it.
-    :raises EnvironmentUnfit: with one sentence that says what to install.
+    :param feature: The module or command that needs it, for the error message.
+    :raises EnvironmentUnfit: If Airflow is missing or too old.
     """
-    found = installed_airflow()
-    if found is None:
+    version = installed_airflow()
+    if version is None:
         raise EnvironmentUnfit(
-            f"{what} needs Apache Airflow 3.1 or later and none is installed: "
+            f"{feature} needs Apache Airflow 3.1 or later and none is installed: "
             "run `pip install 'apache-airflow>=3.1'`."
         )
-    if found < MINIMUM:
+    if version < MINIMUM:
         raise EnvironmentUnfit(
-            f"{what} needs Apache Airflow 3.1 or later and {found[0]}.{found[1]} is installed: "
+            f"{feature} needs Apache Airflow 3.1 or later and {version[0]}.{version[1]} is installed: "
             "upgrade apache-airflow."
         )
 
@@ -97,14 +97,16 @@ HAS_REPORTED_TIMEOUT = _VERSION >= (3, 4)
 HAS_XCOM_COORDINATES = _VERSION >= (3, 4)
 #: A coordinator can parse native Dags (3.4 and later).
 HAS_NATIVE_DAGS = _VERSION >= (3, 4)
+#: Runs and responses record a user's display name instead of the username (3.4 and later).
+HAS_DISPLAY_NAMES = _VERSION >= (3, 4)
 
 
 def installed_versions(names: tuple[str, ...]) -> dict[str, str]:
     """Return the version of each named distribution that is installed."""
     from importlib.metadata import distributions
 
-    return {name: found.version for name in names if (found := next(iter(distributions(name=name)), None))}
-
-
-#: Runs and responses record a user's display name instead of the username (3.4+).
-HAS_DISPLAY_NAMES = _VERSION >= (3, 4)
+    versions = {}
+    for name in names:
+        if distribution := next(iter(distributions(name=name)), None):
+            versions[name] = distribution.version
+    return versions
