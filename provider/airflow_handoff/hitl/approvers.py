@@ -15,7 +15,8 @@ from airflow_handoff.hitl.state import Delegation, RequestState
 
 #: Minimum interval between resolver calls triggered by an unlisted user trying to answer.
 LOOK_UP_EVERY = timedelta(minutes=1)
-_UNITS = ((24 * 60, "day"), (60, "hour"), (1, "minute"))
+_MINUTES_PER_HOUR = 60
+_MINUTES_PER_DAY = 24 * _MINUTES_PER_HOUR
 
 Because = Literal["excluded", "not_assigned", "person"]
 
@@ -30,7 +31,7 @@ class MayNot(msgspec.Struct, frozen=True):
     """The user is not eligible.
 
     :param reason: A one-sentence explanation.
-    :param because: ``excluded`` by the policy, ``not_assigned``, or ``person`` if the user belongs to a
+    :param cause: ``excluded`` by the policy, ``not_assigned``, or ``person`` if the user belongs to a
         different escalation level.
     """
 
@@ -41,18 +42,18 @@ class MayNot(msgspec.Struct, frozen=True):
 Eligibility = MayAnswer | MayNot
 
 
-def open_to(state: RequestState, at: datetime | None = None) -> tuple[Respondent, ...]:
+def open_to(state: RequestState, now: datetime | None = None) -> tuple[Respondent, ...]:
     """Return the assignees and their delegates. An empty result means that the request is unrestricted.
 
     These users are passed to the auth manager and stored in Airflow's HITL row.
 
-    :param at: If omitted, expired delegations are included.
+    :param now: If omitted, expired delegations are included.
     """
-    users = state.question.assigned_users
+    assignees = state.question.assigned_users
     if not state.delegations and not state.reassignments:
-        return users
-    receivers = dict.fromkeys(Respondent.of(item.receiver) for item in _delegations(state, at))
-    return (*users, *(one for one in receivers if not one.is_one_of(users)))
+        return assignees
+    receivers = dict.fromkeys(Respondent.of(delegation.receiver) for delegation in _delegations(state, now))
+    return (*assignees, *(receiver for receiver in receivers if not receiver.is_one_of(assignees)))
 
 
 def eligibility(
@@ -63,9 +64,9 @@ def eligibility(
     :param admitted: The auth manager's decision for this user and :func:`open_to`, or ``None`` if the auth
         manager is unavailable, as it is in a task.
     """
-    users = state.question.assigned_users
+    assignees = state.question.assigned_users
     is_callback = state.callback is not None and user.id == CALLBACK_ID  # No policy restricts the sender.
-    if is_callback or (state.policy is None and not users):
+    if is_callback or (state.policy is None and not assignees):
         return MayAnswer()
     if state.policy is not None and (reason := state.policy.excludes(user)):
         return MayNot(reason, "excluded")
@@ -74,12 +75,16 @@ def eligibility(
     if not admitted:
         names = ", ".join(other.name for other in open_to(state, now))
         return MayNot(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
-    delegators = [] if user.is_one_of(users) else _delegators(state, user, now)
-    objections = {one: _objection(state, one, now) for one in delegators or [user]}
-    able = [one for one, objection in objections.items() if objection is None]
-    if not able:
-        return next(filter(None, objections.values()))
-    return MayAnswer(_represented(state, user, able)) if delegators else MayAnswer()
+    delegators = []
+    if not user.is_one_of(assignees):
+        delegators = _delegators(state, user, now)
+    if not delegators:
+        return _objection(state, user, now) or MayAnswer()
+    denials = {delegator: _objection(state, delegator, now) for delegator in delegators}
+    eligible_users = [delegator for delegator, denial in denials.items() if denial is None]
+    if not eligible_users:
+        return next(filter(None, denials.values()))
+    return MayAnswer(_represented(state, user, eligible_users))
 
 
 def _is_still_admitted(state: RequestState, user: Respondent, now: datetime) -> bool:
@@ -88,27 +93,34 @@ def _is_still_admitted(state: RequestState, user: Respondent, now: datetime) -> 
     return was_admitted(state, user) and not expired
 
 
-def _represented(state: RequestState, user: Respondent, able: list[Respondent]) -> Respondent:
+def _represented(state: RequestState, user: Respondent, eligible_users: list[Respondent]) -> Respondent:
     """Choose a delegator: the one of the delegate's existing vote, or else one who has not voted."""
-    own = state.vote_of(user)
-    again = [delegator for delegator in able if own is not None and own.on_behalf_of == delegator]
-    free = [delegator for delegator in able if state.vote_of(delegator) is None]
-    return [*again, *_most_needed_first(state, free), *able][0]
+    existing_vote = state.vote_of(user)
+    already_represented = [
+        delegator
+        for delegator in eligible_users
+        if existing_vote is not None and existing_vote.on_behalf_of == delegator
+    ]
+    without_vote = [delegator for delegator in eligible_users if state.vote_of(delegator) is None]
+    return [*already_represented, *_most_needed_first(state, without_vote), *eligible_users][0]
 
 
 def _most_needed_first(state: RequestState, delegators: Sequence[Respondent]) -> list[Respondent]:
     """Sort a delegate's delegators by how many group slots would stay empty after a vote for them."""
     groups = state.policy.groups if state.policy else ()
     approved = [vote.counts_for for vote in state.votes if vote.approved]
-    others = [
-        one for one in state.question.assigned_users if one not in delegators and not state.vote_of(one)
+    other_assignees = [
+        assignee
+        for assignee in state.question.assigned_users
+        if assignee not in delegators and not state.vote_of(assignee)
     ]
 
-    def empty_slots(delegator: Respondent) -> list[int]:
-        # First in the best case, in which all other assignees approve, and then right now.
-        return [sum(unfilled(groups, (*approved, delegator, *more)).values()) for more in (others, ())]
+    def count_empty_slots(delegator: Respondent) -> tuple[int, int]:
+        if_all_approve = unfilled(groups, (*approved, delegator, *other_assignees))
+        after_this_vote = unfilled(groups, (*approved, delegator))
+        return sum(if_all_approve.values()), sum(after_this_vote.values())
 
-    return sorted(delegators, key=empty_slots)
+    return sorted(delegators, key=count_empty_slots)
 
 
 def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
@@ -117,12 +129,12 @@ def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | N
     These are the users to notify; later escalation levels are notified when they are reached. An empty result
     means that the request is unrestricted.
     """
-    known = {one: eligibility(state, one, now, admitted=True) for one in open_to(state, now)}
-    return {
-        one: found.on_behalf_of
-        for one, found in known.items()
-        if isinstance(found, MayAnswer) and one.id != CALLBACK_ID
-    }
+    delegator_by_user = {}
+    for user in open_to(state, now):
+        status = eligibility(state, user, now, admitted=True)
+        if isinstance(status, MayAnswer) and user.id != CALLBACK_ID:
+            delegator_by_user[user] = status.on_behalf_of
+    return delegator_by_user
 
 
 def was_admitted(state: RequestState, user: Respondent) -> bool:
@@ -137,56 +149,60 @@ def was_admitted(state: RequestState, user: Respondent) -> bool:
     return user.is_one_of(users) or user.id in state.admitted
 
 
-def _delegations(state: RequestState, at: datetime | None) -> list[Delegation]:
-    users = state.question.assigned_users
-    known = (*state.delegations, *state.reassignments)
-    current = [item for item in known if at is None or at < item.until]
-    return [item for item in current if Respondent.of(item.delegator).is_one_of(users)]
-
-
-def _delegators(state: RequestState, user: Respondent, at: datetime) -> list[Respondent]:
-    """Return the assignees who have delegated to *user*."""
-    known = _delegations(state, at)
-    delegators = [
-        Respondent.of(item.delegator) for item in known if user.is_one_of([Respondent.of(item.receiver)])
+def _delegations(state: RequestState, now: datetime | None) -> list[Delegation]:
+    assignees = state.question.assigned_users
+    delegations = (*state.delegations, *state.reassignments)
+    unexpired = [delegation for delegation in delegations if now is None or now < delegation.until]
+    return [
+        delegation for delegation in unexpired if Respondent.of(delegation.delegator).is_one_of(assignees)
     ]
-    return [one for one in state.question.assigned_users if one.is_one_of(delegators)]
 
 
-def can_refresh_assignees(state: RequestState, at: datetime) -> bool:
+def _delegators(state: RequestState, user: Respondent, now: datetime) -> list[Respondent]:
+    """Return the assignees who have delegated to *user*."""
+    delegations = _delegations(state, now)
+    delegators = [
+        Respondent.of(delegation.delegator)
+        for delegation in delegations
+        if user.is_one_of([Respondent.of(delegation.receiver)])
+    ]
+    return [assignee for assignee in state.question.assigned_users if assignee.is_one_of(delegators)]
+
+
+def can_refresh_assignees(state: RequestState, now: datetime) -> bool:
     """Return whether the resolver's result is stale and can be refreshed before the next timer."""
-    if state.people_at is None or at - state.people_at < LOOK_UP_EVERY:
+    if state.people_at is None or now - state.people_at < LOOK_UP_EVERY:
         return False
-    return state.wakes_at is None or state.wakes_at - at > LOOK_UP_EVERY
+    return state.wakes_at is None or state.wakes_at - now > LOOK_UP_EVERY
 
 
 # -- Escalation levels
 
 
-def level_at(state: RequestState, at: datetime) -> int:
-    """Return the escalation level at *at*, which is never below the last announced level."""
+def level_at(state: RequestState, now: datetime) -> int:
+    """Return the escalation level at *now*, which is never below the last announced level."""
     if state.policy is None or state.asked_at is None:
         return state.level
-    due = sum(state.policy.due(state.asked_at, level.after) <= at for level in state.policy.levels)
+    due = sum(state.policy.due(state.asked_at, level.after) <= now for level in state.policy.levels)
     return max(state.level, due)
 
 
 def at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
     """Return the users who may answer at *level*. An empty result means unrestricted."""
-    begin, users = _reach(rules, level)
-    return users if begin or rules.first else ()
+    exclusive_level, users = _reach(rules, level)
+    return users if exclusive_level or rules.first else ()
 
 
 def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
     """Return the last exclusive level up to *level* (0 if none) and the users assigned since then."""
-    begin = 0
-    found = list(rules.first)
+    exclusive_level = 0
+    users = list(rules.first)
     for number, step in enumerate(rules.levels[:level], 1):
         if step.exclusive and step.people:
-            begin = number
-            found = []
-        found += step.people
-    return begin, unique_users(found)
+            exclusive_level = number
+            users = []
+        users += step.people
+    return exclusive_level, unique_users(users)
 
 
 def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot | None:
@@ -198,27 +214,38 @@ def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot |
     level = level_at(state, now)
     if reason := rules.excludes(user):
         return MayNot(reason, "excluded")
-    begin, now_open = _reach(rules, level)
-    if user.is_one_of(now_open):
+    exclusive_level, current_assignees = _reach(rules, level)
+    if user.is_one_of(current_assignees):
         return None
-    if begin:
-        names = listed([other.name for other in now_open])
+    if exclusive_level:
+        names = listed([other.name for other in current_assignees])
         return MayNot(
             f"{user.name} can no longer answer because the request was escalated to {names}.", "person"
         )
-    later = [step for step in rules.levels[level:] if user.is_one_of(step.people)]
-    if not later or not rules.first:
+    later_steps = [step for step in rules.levels[level:] if user.is_one_of(step.people)]
+    if not later_steps or not rules.first:
         return None
-    when = "later"
+    delay_text = "later"
     if state.asked_at is not None:
-        # The reader's time zone is unknown here.
-        minutes = max(1, round((rules.due(state.asked_at, later[0].after) - now) / timedelta(minutes=1)))
-        size, unit = next(one for one in _UNITS if minutes >= 2 * one[0] or one[0] == 1)
-        when = f"in about {round(minutes / size)} {unit}{'s' if minutes > 1 else ''}"
-    text = f"{user.name} cannot answer yet, but may answer {when} if the request is still pending."
+        # The user's time zone is unknown here, so the time is relative.
+        delay_text = _describe_delay(rules.due(state.asked_at, later_steps[0].after) - now)
+    text = f"{user.name} cannot answer yet, but may answer {delay_text} if the request is still pending."
     return MayNot(text, "person")
+
+
+def _describe_delay(delay: timedelta) -> str:
+    minutes = round(delay / timedelta(minutes=1))
+    if minutes >= 2 * _MINUTES_PER_DAY:
+        return f"in about {round(minutes / _MINUTES_PER_DAY)} days"
+    if minutes >= 2 * _MINUTES_PER_HOUR:
+        return f"in about {round(minutes / _MINUTES_PER_HOUR)} hours"
+    if minutes >= 2:
+        return f"in about {minutes} minutes"
+    return "in about 1 minute"
 
 
 def listed(items: Sequence[str]) -> str:
     """Return ``a, b and c``."""
-    return items[0] if len(items) == 1 else f"{', '.join(items[:-1])} and {items[-1]}"
+    if len(items) == 1:
+        return items[0]
+    return f"{', '.join(items[:-1])} and {items[-1]}"

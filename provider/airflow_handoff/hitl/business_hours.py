@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from datetime import date, datetime, time, timedelta
-from datetime import timezone as fixed
+from datetime import timezone as fixed_timezone
 from typing import TYPE_CHECKING, Literal, get_args
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -64,11 +64,12 @@ class BusinessHours(BaseModel):
             return value
         if isinstance(value, int | float) and _MIN_SECONDS <= value < _DAY.total_seconds():
             return (datetime.min + timedelta(seconds=value)).time()
-        is_text = type(value) in (int, str)
-        found = re.fullmatch(r"([0-9]{1,2})(:[0-9]{2}.*)?", str(value).strip()) if is_text else None
-        if found is None or int(found[1]) > 24:
+        match = None
+        if type(value) in (int, str):
+            match = re.fullmatch(r"([0-9]{1,2})(:[0-9]{2}.*)?", str(value).strip())
+        if match is None or int(match[1]) > 24:
             raise ValueError(f'expected a time such as "09:30" or an hour from 0 to 24, got {value!r}')
-        clock = f"{found[1]:0>2}{found[2] or ':00'}"
+        clock = f"{match[1]:0>2}{match[2] or ':00'}"
         return time() if clock in ("24:00", "24:00:00") else clock
 
     @model_validator(mode="after")
@@ -77,20 +78,21 @@ class BusinessHours(BaseModel):
             ZoneInfo(self.timezone)
         except (ZoneInfoNotFoundError, OSError):
             raise ValueError(f"unknown time zone {self.timezone!r}") from None
-        self._public_holidays(range(0))
+        self._public_holidays(years=range(0))  # Raises if the country is unknown.
         return self
 
     @property
     def has_foreign_offset(self) -> bool:
         """Whether *start* or *end* has a UTC offset that the time zone never has."""
         zone = ZoneInfo(self.timezone)
-        year = datetime.now(fixed.utc).year
+        year = datetime.now(fixed_timezone.utc).year
         offsets = {None, *(datetime(year, month, 1, tzinfo=zone).utcoffset() for month in (1, 7))}
         return not {self.start.utcoffset(), self.end.utcoffset()} <= offsets
 
     def resolved(self, now: datetime) -> BusinessHours:
         """Replace *country* with its dates, so that workers and API servers use the same calendar."""
-        days = {*self.holidays, *self._public_holidays(range((now - _DAY).year, now.year + _YEARS_AHEAD + 1))}
+        years = range((now - _DAY).year, now.year + _YEARS_AHEAD + 1)
+        days = {*self.holidays, *self._public_holidays(years)}
         return self.model_copy(update={"country": None, "holidays": tuple(sorted(days))})
 
     def _public_holidays(self, years: range) -> list[date]:
@@ -115,8 +117,9 @@ class BusinessHours(BaseModel):
         while True:
             if _WEEKDAYS[day.weekday()] in self.weekdays and day not in days_off:
                 # Convert to UTC, because arithmetic within one zone ignores daylight saving time.
-                opens = max(at, datetime.combine(day, self.start, zone)).astimezone(fixed.utc)
-                closes = datetime.combine(day + _DAY if is_overnight else day, self.end, zone)
+                opens = max(at, datetime.combine(day, self.start, zone)).astimezone(fixed_timezone.utc)
+                closing_day = day + _DAY if is_overnight else day
+                closes = datetime.combine(closing_day, self.end, zone)
                 if duration <= closes - opens:
                     return opens + duration
                 duration -= max(closes - opens, timedelta())

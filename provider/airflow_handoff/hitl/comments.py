@@ -23,8 +23,8 @@ def comment_box(question: Question, state: RequestState | None, row_fields: Coll
     rules = state.policy if state else None
     if COMMENT in row_fields or (rules and (rules.comment or rules.max_rounds > 1)):  # `revise` reads it.
         return "shown"
-    of_result = editing_fields(state) if state else ()
-    has_text = any(_is_text(field) for name, field in question.form.items() if name not in of_result)
+    result_fields = editing_fields(state) if state else ()
+    has_text = any(_is_text(field) for name, field in question.form.items() if name not in result_fields)
     return "secondary" if has_text else "shown"
 
 

@@ -62,8 +62,11 @@ class Delegated(BaseModel):
 
     def stored(self) -> dict[str, Any]:
         """Serialize it in the oldest format that fits."""
-        item = self.model_dump(mode="json", by_alias=True, exclude=None if self.start else {"start"})
-        return {"version": 2, "end": item.pop("until"), **item} if self.start else item
+        if self.start is None:
+            return self.model_dump(mode="json", by_alias=True, exclude={"start"})
+        entry = self.model_dump(mode="json", by_alias=True)
+        end = entry.pop("until")
+        return {"version": 2, "end": end, **entry}
 
     def within(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.
@@ -73,57 +76,69 @@ class Delegated(BaseModel):
         """
         rules = state.policy
         user = Respondent(id=self.delegator_id or self.delegator, name=self.delegator)
-        is_out = rules is not None and rules.excludes(user) is not None
-        found = []
-        left = list(state.question.assigned_users)
-        # Only FAB and Keycloak report email addresses, and both ignore the case of usernames.
-        spellings = [
-            one.id for one in left if self.delegator_email and one.id.lower() == self.delegator.lower()
-        ]
-        for called in [self.delegator] if is_out else [*self.delegator_names, *spellings]:
-            delegator = Respondent(id=called, name=called)
-            if delegator.is_one_of(left):
-                found.append(Delegation(delegator=called, receiver=self.receiver, until=self.until))
-                left = [user for user in left if not delegator.is_one_of([user])]
-        return tuple(found)
+        is_excluded = rules is not None and rules.excludes(user) is not None
+        entries = []
+        unmatched = list(state.question.assigned_users)
+        names = [self.delegator] if is_excluded else self.delegator_names
+        if self.delegator_email and not is_excluded:
+            # Only FAB and Keycloak report email addresses, and both ignore the case of usernames.
+            names += [assignee.id for assignee in unmatched if assignee.id.lower() == self.delegator.lower()]
+        for name in names:
+            delegator = Respondent(id=name, name=name)
+            if delegator.is_one_of(unmatched):
+                entries.append(Delegation(delegator=name, receiver=self.receiver, until=self.until))
+                unmatched = [user for user in unmatched if not delegator.is_one_of([user])]
+        return tuple(entries)
 
 
-def read(stored: Any) -> tuple[Delegated, ...]:
+def read(variable_value: Any) -> tuple[Delegated, ...]:
     """Parse the Variable. Invalid entries are logged and skipped."""
-    try:
-        items = json.loads(stored or "[]") if isinstance(stored, str | None) else stored
-    except ValueError as error:
-        log.warning("Ignoring all delegations because Variable %s is not valid JSON: %s", VARIABLE, error)
-        return ()
-    formats.DELEGATIONS.check(items)
-    found = []
-    for item in items if isinstance(items, Sequence) else ():
+    entries = variable_value
+    if isinstance(variable_value, str | None):
         try:
-            formats.DELEGATION.check(item)
-            is_scheduled = isinstance(item, dict) and item.get("version") == 2 and item.get("start")
-            found.append(
-                Delegated.model_validate({**item, "until": item.get("end")} if is_scheduled else item)
-            )
+            entries = json.loads(variable_value or "[]")
+        except ValueError as error:
+            log.warning("Ignoring all delegations because Variable %s is not valid JSON: %s", VARIABLE, error)
+            return ()
+    formats.DELEGATIONS.check(entries)
+    if not isinstance(entries, Sequence):
+        return ()
+    delegations = []
+    for entry in entries:
+        try:
+            delegations.append(_parse_entry(entry))
         except (ValidationError, formats.FormatTooNew) as error:
             log.warning("Ignoring an invalid delegation in Variable %s: %s", VARIABLE, error)
-    return tuple(found)
+    return tuple(delegations)
 
 
-def read_reassignments(given: Any) -> tuple[Delegation, ...]:
+def _parse_entry(entry: object) -> Delegated:
+    formats.DELEGATION.check(entry)
+    if isinstance(entry, dict) and entry.get("version") == 2 and entry.get("start"):
+        entry = {**entry, "until": entry.get("end")}
+    return Delegated.model_validate(entry)
+
+
+def read_reassignments(reply: object) -> tuple[Delegation, ...]:
     """Parse the reassignments that the API server returns to a task, oldest first."""
-    slots = dict(given) if isinstance(given, list) else {}
+    receivers = dict(reply) if isinstance(reply, list) else {}
     return tuple(
-        Delegation(delegator=delegator, receiver=who, until=NO_EXPIRY) for delegator, who in slots.items()
+        Delegation(delegator=delegator, receiver=receiver, until=NO_EXPIRY)
+        for delegator, receiver in receivers.items()
     )
 
 
 def written(delegations: Iterable[Delegated]) -> str:
     """Serialize delegations for the Variable."""
-    return json.dumps([one.stored() for one in delegations])
+    return json.dumps([delegation.stored() for delegation in delegations])
 
 
 def concerning(
     delegations: Iterable[Delegated], state: RequestState, now: datetime
 ) -> tuple[Delegation, ...]:
     """Return the delegations that are active at *now* and whose delegator is assigned to the request."""
-    return tuple(found for one in delegations if one.is_active(now) for found in one.within(state))
+    entries: list[Delegation] = []
+    for delegation in delegations:
+        if delegation.is_active(now):
+            entries += delegation.within(state)
+    return tuple(entries)

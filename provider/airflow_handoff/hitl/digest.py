@@ -34,8 +34,10 @@ def of_question(question: BaseModel, result_digest: str | None = None) -> str:
 
     :param result_digest: The digest of that result, from :func:`of_value`.
     """
-    asked = question.model_dump(mode="json", include=_ASKED)
-    return V2 + _sha256(_plain(asked if result_digest is None else {**asked, "held": result_digest}))
+    content = question.model_dump(mode="json", include=_ASKED)
+    if result_digest is not None:
+        content["held"] = result_digest
+    return V2 + _sha256(_plain(content))
 
 
 def of_content(question: BaseModel, result_digest: str | None, files: Sequence[tuple[str, str]]) -> str:
@@ -44,8 +46,8 @@ def of_content(question: BaseModel, result_digest: str | None, files: Sequence[t
     :param question: Its body must be the Dag's own text, and not a presentation of the result.
     :param files: The name and SHA-256 of each file.
     """
-    asked = question.model_dump(mode="json", include=_ASKED)
-    return V3 + _sha256(_plain({**asked, "held": result_digest, "files": files}))
+    content = question.model_dump(mode="json", include=_ASKED)
+    return V3 + _sha256(_plain({**content, "held": result_digest, "files": files}))
 
 
 def names(digest: str, question: BaseModel, result_digest: str | None = None) -> bool:
@@ -55,9 +57,9 @@ def names(digest: str, question: BaseModel, result_digest: str | None = None) ->
     """
     if digest.startswith(V2):
         return digest == of_question(question, result_digest)
-    asked = question.model_dump(mode="json", include=_ASKED)
+    content = question.model_dump(mode="json", include=_ASKED)
     users = question.model_dump(mode="json", include={"assigned_users": {"__all__": {"id", "name"}}})
-    return digest in (_sha256(asked), _sha256(asked | users))
+    return digest in (_sha256(content), _sha256(content | users))
 
 
 def of_value(value: Any, encode: Callable[[Any], Any] | None = None, *, computed: bool = True) -> str:
@@ -69,16 +71,16 @@ def of_value(value: Any, encode: Callable[[Any], Any] | None = None, *, computed
     return _sha256(_plain(value, encode, round_trip=not computed))
 
 
-def _sha256(value: Any) -> str:
+def _sha256(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
 
 def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip: bool = False) -> Any:
     """Normalize a value for hashing, because databases change the representation of JSON numbers."""
 
-    def plain(value: Any) -> Any:
+    def normalize(value: Any) -> Any:
         if isinstance(value, dict):  # Most cells of a table are text, and need no call.
-            return {str(key): item if type(item) is str else plain(item) for key, item in value.items()}
+            return {str(key): item if type(item) is str else normalize(item) for key, item in value.items()}
         if value is None or isinstance(value, (str, bool)):
             return value
         if isinstance(value, (int, float)):
@@ -87,13 +89,13 @@ def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip
         if type(value) in (Decimal, date):  # These are frequent in tables, and Pydantic writes the same.
             return str(value)
         if isinstance(value, BaseModel):
-            return plain(value.model_dump(by_alias=True, round_trip=round_trip))
+            return normalize(value.model_dump(by_alias=True, round_trip=round_trip))
         if isinstance(value, Mapping):
-            return plain(dict(value))
+            return normalize(dict(value))
         if isinstance(value, (set, frozenset)):
-            return sorted(map(plain, value), key=json.dumps)
+            return sorted(map(normalize, value), key=json.dumps)
         if isinstance(value, (list, tuple)):
-            return list(map(plain, value))
+            return list(map(normalize, value))
         return to_jsonable_python(value, by_alias=True, round_trip=round_trip, fallback=encode)
 
-    return plain(value)
+    return normalize(value)

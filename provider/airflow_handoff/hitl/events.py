@@ -67,21 +67,31 @@ def parse(event: Mapping[str, Any], state: RequestState) -> ResumeEvent:
     if "error" not in event:
         answer = answer_from(event).model_copy(update={"channel": state.channel})
         return DefaultsApplied() if event.get("timedout") else answer
-    kind = event.get("error_type")
-    if kind == "timeout" and event.get(LOOK_UP):
-        return RefreshAssignees()
-    if kind == "timeout":
-        return AssigneesChanged(event.get("note", "")) if event.get(NOTIFY) else TimerFired()
-    if kind == WITHDRAWN:
+    error_type = event.get("error_type")
+    if error_type == "timeout":
+        return _parse_timeout(event)
+    if error_type == WITHDRAWN:
         return Withdrawn(Respondent.of(event["by"]), event["note"])
-    return Undeliverable(str(event["error"])) if kind == "validation" else Lost(str(event["error"]))
+    if error_type == "validation":
+        return Undeliverable(str(event["error"]))
+    return Lost(str(event["error"]))
+
+
+def _parse_timeout(event: Mapping[str, Any]) -> ResumeEvent:
+    if event.get(LOOK_UP):
+        return RefreshAssignees()
+    if event.get(NOTIFY):
+        return AssigneesChanged(event.get("note", ""))
+    return TimerFired()
 
 
 def time_of(event: ResumeEvent, state: RequestState, now: datetime) -> datetime:
     """Return the time at which to evaluate an event. A timer is due even if the worker's clock is behind."""
     if isinstance(event, Answer):
         return event.responded_at or now
-    return max(now, state.wakes_at or now) if isinstance(event, TimerFired) else now
+    if isinstance(event, TimerFired) and state.wakes_at is not None:
+        return max(now, state.wakes_at)
+    return now
 
 
 def answer_from(event: Mapping[str, Any]) -> Answer:
@@ -94,11 +104,13 @@ def answer_from(event: Mapping[str, Any]) -> Answer:
     fields = json.loads(params) if isinstance(params, str) else params
     # Convert via a string, because Airflow 3.1 passes a datetime subclass that would be stored as such.
     text = str(event.get("responded_at") or "").replace("Z", "+00:00")
-    at = datetime.fromisoformat(text) if text else None
+    responded_at = datetime.fromisoformat(text) if text else None
+    if responded_at is not None and responded_at.tzinfo is None:
+        responded_at = responded_at.replace(tzinfo=timezone.utc)
     return Answer(
         chosen_options=tuple(event.get("chosen_options") or ()),
         # The marker is still present if the answer went to an API server without Handoff's middleware.
         params_input={name: value for name, value in fields.items() if name != SEEN},
         respondent=event.get("responded_by_user"),
-        responded_at=at.replace(tzinfo=at.tzinfo or timezone.utc) if at else None,
+        responded_at=responded_at,
     )

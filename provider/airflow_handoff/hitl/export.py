@@ -59,7 +59,8 @@ class Column(NamedTuple):
     @property
     def is_time(self) -> bool:
         """Whether its values are timestamps."""
-        return any(one in (datetime, AwareDatetime) for one in (self.annotation, *get_args(self.annotation)))
+        types = (self.annotation, *get_args(self.annotation))
+        return datetime in types or AwareDatetime in types
 
 
 def _by_name(*columns: Column) -> dict[str, Column]:
@@ -67,11 +68,11 @@ def _by_name(*columns: Column) -> dict[str, Column]:
 
 
 def _recorded() -> Iterator[Column]:
-    for kind in (entries.Answer, entries.Outcome, entries.Withdrawn, entries.Marked):
-        for name, field in kind.model_fields.items():
-            for mark in field.metadata:
-                if isinstance(mark, entries.Exported):
-                    yield Column(name, mark.heading, mark.width, mark.description, field.annotation)
+    for entry_class in (entries.Answer, entries.Outcome, entries.Withdrawn, entries.Marked):
+        for name, field in entry_class.model_fields.items():
+            for marker in field.metadata:
+                if isinstance(marker, entries.Exported):
+                    yield Column(name, marker.heading, marker.width, marker.description, field.annotation)
 
 
 #: The columns that are copied from entries.

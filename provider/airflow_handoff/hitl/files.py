@@ -36,7 +36,9 @@ class File(BaseModel):
         """The size with a unit, such as ``212 KB``."""
         if self.size < 1024:
             return "1 byte" if self.size == 1 else f"{self.size:,} bytes"
-        return f"{self.size / 1024:,.0f} KB" if self.size < MB else f"{self.size / MB:.1f} MB"
+        if self.size < MB:
+            return f"{self.size / 1024:,.0f} KB"
+        return f"{self.size / MB:.1f} MB"
 
 
 def packed(content: bytes) -> str:
@@ -50,4 +52,6 @@ def unpacked(text: str, sha256: str) -> bytes | None:
         content = zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED_BYTES)
     except (ValueError, zlib.error):
         return None
-    return content if hashlib.sha256(content).hexdigest() == sha256 else None
+    if hashlib.sha256(content).hexdigest() != sha256:
+        return None
+    return content

@@ -163,6 +163,11 @@ class Level(_Rule):
     exclusive: bool = False
 
 
+def _normalize_identifiers(user: Respondent) -> set[str]:
+    """Return a user's ID and name. Email addresses are in lower case, because they are not case-sensitive."""
+    return {name.lower() if "@" in name else name for name in (user.id, user.name) if name}
+
+
 class Excluded(_Rule):
     """A user who may not answer, with a one-sentence reason."""
 
@@ -171,12 +176,7 @@ class Excluded(_Rule):
 
     def matches(self, user: Respondent) -> bool:
         """Match *user* by ID or name, because Airflow records only the name of the triggering user."""
-        # Email addresses are not case-sensitive.
-        theirs, own = (
-            {name.lower() if "@" in name else name for name in (one.id, one.name) if name}
-            for one in (user, self.person)
-        )
-        return bool(theirs & own)
+        return bool(_normalize_identifiers(user) & _normalize_identifiers(self.person))
 
     def means(self, user: Respondent) -> bool:
         """Call :meth:`matches`, under its former name."""
@@ -206,7 +206,9 @@ class Rules(_Rule):
 
     def due(self, start: datetime, delay: timedelta) -> datetime:
         """Return when a timer that starts at *start* fires."""
-        return self.business_hours.add(start, delay) if self.business_hours else start + delay
+        if self.business_hours:
+            return self.business_hours.add(start, delay)
+        return start + delay
 
     @property
     def everyone(self) -> tuple[Respondent, ...]:
@@ -221,37 +223,39 @@ class Rules(_Rule):
     def joined_by(self, later: Rules) -> Rules:
         """Merge in the users from *later*, a newer resolution of the same policy."""
 
-        def joined(known: Sequence[Any], others: Sequence[Any]) -> tuple[Any, ...]:
-            return tuple(
-                one.model_copy(update={"people": unique_users((*one.people, *other.people))})
-                for one, other in zip(known, others, strict=False)
-            )
+        def merge_users(rule: GroupRule | Level, later_rule: GroupRule | Level) -> GroupRule | Level:
+            return rule.model_copy(update={"people": unique_users((*rule.people, *later_rule.people))})
 
         first = unique_users((*self.first, *later.first)) if self.first else ()
-        groups = joined(self.groups, later.groups)
-        levels = joined(self.levels, later.levels)
+        groups = tuple(map(merge_users, self.groups, later.groups))
+        levels = tuple(map(merge_users, self.levels, later.levels))
         return self.model_copy(update={"groups": groups, "levels": levels, "first": first})
 
     def with_users(self, replacement: Callable[[Respondent], Respondent]) -> Rules:
         """Replace each assignee, and remove the duplicates that result."""
 
-        def replaced(parts: Sequence[Any]) -> tuple[Any, ...]:
-            return tuple(
-                one.model_copy(update={"people": unique_users(map(replacement, one.people))}) for one in parts
-            )
+        def replace_users(rule: GroupRule | Level) -> GroupRule | Level:
+            return rule.model_copy(update={"people": unique_users(map(replacement, rule.people))})
 
         first = unique_users(map(replacement, self.first))
-        return self.model_copy(
-            update={"first": first, "groups": replaced(self.groups), "levels": replaced(self.levels)}
-        )
+        groups = tuple(replace_users(group) for group in self.groups)
+        levels = tuple(replace_users(level) for level in self.levels)
+        return self.model_copy(update={"first": first, "groups": groups, "levels": levels})
 
     def excludes(self, user: Respondent) -> str | None:
         """Return why *user* is excluded, or ``None`` if they are not."""
-        return next((item.reason for item in self.excluded if item.matches(user)), None)
+        return next((exclusion.reason for exclusion in self.excluded if exclusion.matches(user)), None)
 
     def excludes_by_name(self, name: str | None) -> Excluded | None:
         """Return the exclusion of a user of whom only this name is known, if there is one."""
-        return next((item for item in self.excluded if item.person.id == item.person.name == name), None)
+        return next(
+            (
+                exclusion
+                for exclusion in self.excluded
+                if exclusion.person.id == exclusion.person.name == name
+            ),
+            None,
+        )
 
     def able(self, users: Iterable[Respondent]) -> tuple[Respondent, ...]:
         """Return *users* without excluded users and duplicates."""
@@ -273,11 +277,11 @@ def rule_problems(rules: Rules) -> list[str]:
     counts = ("required_approvals", "required_rejections", "max_rounds")
     numbers = {f'"{name}"': getattr(rules, name) for name in counts}
     numbers |= {f'"required" of group {group.name!r}': group.required for group in rules.groups}
-    found = [f"{name} must be at least 1, got {value}." for name, value in numbers.items() if value < 1]
+    problems = [f"{name} must be at least 1, got {value}." for name, value in numbers.items() if value < 1]
     names = [group.name for group in rules.groups]
     if len(set(names)) < len(names):
-        found.append(f'"groups" contains duplicate names: {names!r}.')
-    return found or _assignee_problems(rules) or [*_exclusive_problems(rules)]
+        problems.append(f'"groups" contains duplicate names: {names!r}.')
+    return problems or _assignee_problems(rules) or [*_exclusive_problems(rules)]
 
 
 def _assignee_problems(rules: Rules) -> list[str]:
@@ -285,44 +289,47 @@ def _assignee_problems(rules: Rules) -> list[str]:
     everyone = rules.everyone
     groups = rules.groups
     if rules.first and not everyone:
-        return [
-            f"all assignees are excluded: {'; '.join(dict.fromkeys(item.reason for item in rules.excluded))}"
-        ]
-    found = []
-    out = f" ({len({item.person.id for item in rules.excluded})} excluded)" if rules.excluded else ""
-    for needed, what in ((needed_approvals(rules), "approval"), (rules.required_rejections, "rejection")):
+        reasons = dict.fromkeys(exclusion.reason for exclusion in rules.excluded)
+        return [f"all assignees are excluded: {'; '.join(reasons)}"]
+    problems = []
+    excluded_ids = {exclusion.person.id for exclusion in rules.excluded}
+    excluded_note = f" ({len(excluded_ids)} excluded)" if excluded_ids else ""
+    for needed, noun in ((needed_approvals(rules), "approval"), (rules.required_rejections, "rejection")):
         if everyone and needed > len(everyone):
-            found.append(f"{_too_few(needed, what, len(everyone))}{out}.")
+            problems.append(f"{_too_few(needed, noun, len(everyone))}{excluded_note}.")
     for group in groups:
-        if group.required > (able := len(rules.able(group.people))):
-            needs = (
-                f"group {group.name} requires {group.required} approval{'s' if group.required > 1 else ''}"
-            )
-            found.append(f"{needs}, but only {able} of its members may answer.")
-    if not found and everyone and (short := unfilled(groups, everyone)):
+        eligible_count = len(rules.able(group.people))
+        if group.required > eligible_count:
+            noun = "approvals" if group.required > 1 else "approval"
+            needs = f"group {group.name} requires {group.required} {noun}"
+            problems.append(f"{needs}, but only {eligible_count} of its members may answer.")
+    if not problems and everyone and (unfilled_slots := unfilled(groups, everyone)):
         needs = f"the groups require {sum(group.required for group in groups)} distinct users"
-        found.append(f"{needs}, but their members overlap: {_named(short)} cannot be filled.")
-    return found
+        problems.append(f"{needs}, but their members overlap: {_named(unfilled_slots)} cannot be filled.")
+    return problems
 
 
 def _exclusive_problems(rules: Rules) -> Iterator[str]:
     """Yield an error message for each exclusive step that makes the quorum unreachable."""
     needed = needed_approvals(rules)
     for number, step in enumerate(rules.levels, 1):
-        left = rules.able(user for later in rules.levels[number - 1 :] for user in later.people)
-        short = unfilled(rules.groups, left)
+        remaining_users = rules.able(user for later in rules.levels[number - 1 :] for user in later.people)
+        unfilled_slots = unfilled(rules.groups, remaining_users)
         if step.exclusive and not step.people:
             yield f"escalation step {number} is exclusive, so it must specify users."
-        elif step.exclusive and (needed > len(left) or short):
-            since = f"after exclusive escalation step {number}"
-            since += f" and {_named(short)} cannot be filled" if short else ""
-            more = "add users to that step, or remove exclusive=True"
-            yield f"{_too_few(needed, 'approval', len(left))} {since}: {more}."
+        elif step.exclusive and (needed > len(remaining_users) or unfilled_slots):
+            shortage = _too_few(needed, "approval", len(remaining_users))
+            problem = f"{shortage} after exclusive escalation step {number}"
+            if unfilled_slots:
+                problem += f" and {_named(unfilled_slots)} cannot be filled"
+            yield f"{problem}: add users to that step, or remove exclusive=True."
 
 
-def _too_few(needed: int, what: str, able: int) -> str:
-    users = "1 user" if able == 1 else f"{able} users"
-    return f"{needed} {what}{'s' if needed > 1 else ''} required, but only {users} may answer"
+def _too_few(needed: int, noun: str, eligible_count: int) -> str:
+    users = "1 user" if eligible_count == 1 else f"{eligible_count} users"
+    if needed > 1:
+        noun += "s"
+    return f"{needed} {noun} required, but only {users} may answer"
 
 
 def _named(missing: Mapping[str, int]) -> str:
@@ -337,19 +344,19 @@ def unfilled(groups: Sequence[GroupRule], users: Iterable[Respondent]) -> dict[s
     if not groups:
         return {}
     slots = [group for group in groups for _ in range(group.required)]
-    taken_by: dict[int, Respondent] = {}
+    user_by_slot: dict[int, Respondent] = {}
 
-    def seat(user: Respondent, tried: set[int]) -> bool:
+    def assign_slot(user: Respondent, tried_slots: set[int]) -> bool:
         for slot, group in enumerate(slots):
-            if slot in tried or not user.is_one_of(group.people):
+            if slot in tried_slots or not user.is_one_of(group.people):
                 continue
-            tried.add(slot)
+            tried_slots.add(slot)
             # Try to move the slot's current user to another slot.
-            if slot not in taken_by or seat(taken_by[slot], tried):
-                taken_by[slot] = user
+            if slot not in user_by_slot or assign_slot(user_by_slot[slot], tried_slots):
+                user_by_slot[slot] = user
                 return True
         return False
 
     for user in users:
-        seat(user, set())
-    return Counter(group.name for slot, group in enumerate(slots) if slot not in taken_by)
+        assign_slot(user, set())
+    return Counter(group.name for slot, group in enumerate(slots) if slot not in user_by_slot)

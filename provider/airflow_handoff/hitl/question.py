@@ -68,10 +68,12 @@ class Respondent(BaseModel):
         if isinstance(value, Mapping):
             user = value.get("id", value.get("name"))
             return {"id": user, "name": value.get("name", user)}
-        return value if isinstance(value, Respondent) else {"id": value, "name": value}
+        if isinstance(value, Respondent):
+            return value
+        return {"id": value, "name": value}
 
     @classmethod
-    def of(cls, value: Any) -> Respondent:
+    def of(cls, value: object) -> Respondent:
         """Create a respondent from an ID, or from a mapping with an ID or a name."""
         return cls.model_validate(value)
 
@@ -81,8 +83,11 @@ class Respondent(BaseModel):
 
         Many auth managers use sequential IDs, so a numeric name could be another user's ID.
         """
+        identifiers = {self.id}
+        if not self.name.isdecimal():
+            identifiers.add(self.name)
         # An auth manager may return an empty name, which must not match anyone.
-        return frozenset({self.id, "" if self.name.isdecimal() else self.name} - {""})
+        return frozenset(identifiers - {""})
 
     def is_same_as(self, other: Respondent) -> bool:
         """Return whether both are the same user. A shared name alone is not a match.
@@ -133,8 +138,11 @@ class Question(BaseModel):
 
     def filled_in(self, values: Mapping[str, Any]) -> Question:
         """Return a copy with *values* as the form's defaults."""
-        known = {name: field for name, field in self.form.items() if name in values}
-        filled = {name: replace(field, has_default=True, value=values[name]) for name, field in known.items()}
+        fields_to_fill = {name: field for name, field in self.form.items() if name in values}
+        filled = {
+            name: replace(field, has_default=True, value=values[name])
+            for name, field in fields_to_fill.items()
+        }
         return self.model_copy(update={"form": {**self.form, **filled}})
 
     @property
@@ -197,7 +205,9 @@ class Answer(BaseModel):
     @property
     def approved(self) -> bool:
         """Whether the request was approved by users, by a rule, or automatically on timeout."""
-        return self.chosen_options == (APPROVE,) if self.outcome is None else self.outcome in APPROVED
+        if self.outcome is None:
+            return self.chosen_options == (APPROVE,)
+        return self.outcome in APPROVED
 
 
 class Vote(Answer):
@@ -238,12 +248,13 @@ def option_problems(options: Sequence[Any]) -> list[str]:
     """Validate *options* and return the error messages."""
     if not options:
         return ['"options" cannot be empty. Provide at least one option.']
-    if wrong := [option for option in options if not isinstance(option, str) or not option]:
-        return [f'"options" must contain only non-empty strings, got {wrong!r}.']
+    if invalid_options := [option for option in options if not isinstance(option, str) or not option]:
+        return [f'"options" must contain only non-empty strings, got {invalid_options!r}.']
     if problems := json_problems(options):
         return [f'"options" {problems[0]}.']
-    repeated = sorted({option for option in options if options.count(option) > 1})
-    return [f'"options" contains duplicates: {repeated!r}.'] if repeated else []
+    if duplicates := sorted({option for option in options if options.count(option) > 1}):
+        return [f'"options" contains duplicates: {duplicates!r}.']
+    return []
 
 
 def default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: bool) -> list[str]:
@@ -259,25 +270,31 @@ def default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: 
 
 def form_problems(form: Mapping[str, FormField]) -> list[str]:
     """Return error messages for reserved field names, invalid schemas and non-JSON defaults."""
-    found = []
-    for name, asked in form.items():
+    problems = []
+    for name, form_field in form.items():
         if name in FORBIDDEN_FIELDS or name in SERIALIZATION_KEYS:
-            found.append(f'"{name}" is not allowed in params because the name is reserved. Rename the field.')
+            problems.append(
+                f'"{name}" is not allowed in params because the name is reserved. Rename the field.'
+            )
         try:
-            jsonschema.Draft202012Validator.check_schema(asked.schema)
+            jsonschema.Draft202012Validator.check_schema(form_field.schema)
         except jsonschema.SchemaError as error:
-            found.append(f"the schema of field {name!r} is not a valid JSON Schema: {error.message}.")
-        found += [f"the schema of field {name!r} {problem}." for problem in json_problems(asked.schema)]
-        found += [f"the default of field {name!r} {problem}." for problem in json_problems(asked.value)]
-    return found
+            problems.append(f"the schema of field {name!r} is not a valid JSON Schema: {error.message}.")
+        problems += [
+            f"the schema of field {name!r} {problem}." for problem in json_problems(form_field.schema)
+        ]
+        problems += [
+            f"the default of field {name!r} {problem}." for problem in json_problems(form_field.value)
+        ]
+    return problems
 
 
-def json_problems(value: Any) -> list[str]:
+def json_problems(value: object) -> list[str]:
     """Return the reasons why Airflow cannot store or serialize *value* as JSON."""
     return list(dict.fromkeys(_json_problems(value, 0)))
 
 
-def _json_problems(value: Any, depth: int) -> Iterator[str]:
+def _json_problems(value: object, depth: int) -> Iterator[str]:
     if depth > MAX_DEPTH:
         yield f"is nested deeper than {MAX_DEPTH} levels"
     elif isinstance(value, Mapping):
@@ -296,7 +313,7 @@ def _json_problems(value: Any, depth: int) -> Iterator[str]:
         yield from _scalar_problems(value)
 
 
-def _scalar_problems(value: Any) -> Iterator[str]:
+def _scalar_problems(value: object) -> Iterator[str]:
     if isinstance(value, str):
         if "\0" in value:
             yield "contains a NUL character, which cannot be stored in the database"

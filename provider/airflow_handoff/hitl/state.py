@@ -67,9 +67,9 @@ class InvalidAnswer(_Part):
     at: datetime | None = None
 
     def __str__(self) -> str:
-        who = self.respondent.name if self.respondent else "unknown user"
-        when = f" at {self.at.isoformat(timespec='seconds')}" if self.at else ""
-        return f"{who}{when}: {' '.join(self.reasons)}"
+        name = self.respondent.name if self.respondent else "unknown user"
+        time_suffix = f" at {self.at.isoformat(timespec='seconds')}" if self.at else ""
+        return f"{name}{time_suffix}: {' '.join(self.reasons)}"
 
 
 class _Texts(_Part):
@@ -78,7 +78,9 @@ class _Texts(_Part):
     @model_validator(mode="before")
     @classmethod
     def _from_texts(cls, value: Any) -> Any:
-        return dict(zip(cls.model_fields, value, strict=True)) if isinstance(value, (list, tuple)) else value
+        if isinstance(value, (list, tuple)):
+            return dict(zip(cls.model_fields, value, strict=True))
+        return value
 
     @model_serializer
     def _to_texts(self) -> list[str]:
@@ -119,9 +121,11 @@ class Undelivered(_Part):
     again_at: datetime | None = None
 
     def __str__(self) -> str:
-        who = "No assignee could be notified" if self.nobody else "Some assignees could not be notified"
-        again = f" Retrying at {self.again_at:%H:%M} UTC." if self.again_at else ""
-        return f"{who}: {'; '.join(self.reasons)}.{again}"
+        summary = "Some assignees could not be notified"
+        if self.nobody:
+            summary = "No assignee could be notified"
+        retry_note = f" Retrying at {self.again_at:%H:%M} UTC." if self.again_at else ""
+        return f"{summary}: {'; '.join(self.reasons)}.{retry_note}"
 
 
 class CallbackSettings(_Part):
@@ -327,33 +331,44 @@ class RequestState(_Part):
     @property
     def files(self) -> tuple[File, ...]:
         """The attachments and the files of the table."""
-        return (*self.attachments, *(self.table.files if self.table else ()))
+        if self.table is None:
+            return self.attachments
+        return (*self.attachments, *self.table.files)
 
     def to_kwargs(self) -> dict[str, Any]:
         """Return the resume kwargs: JSON values only, under the key ``handoff``."""
-        rules = self.policy
-        # Write the oldest version that fits. Earlier releases can read it, and reject what they would ignore.
-        version = 2 if self.slack_members or (rules and (rules.business_hours or rules.supersede)) else 1
-        unset = {"result_round": self.result_round == 1, "result": self.result is None}
-        unset |= {"dag_params": not self.dag_params, "attachments": not self.attachments}
-        omitted: dict[str, Any] = {} if self.table else {"result": {"table"}}
-        omitted |= {name: True for name in unset if unset[name]}
-        if self.result and self.result.attached:
-            version = 6
-        elif self.table and len(self.table.key_columns) > 1:
-            version = 5
-        elif self.files:
-            version = 4
-        elif self.result_round > 1 or (self.result and self.result.is_private):
-            version = 3
-        # PostgreSQL does not keep the order of a mapping.
+        omitted: dict[str, Any] = {}
+        if self.result is None:
+            omitted["result"] = True
+        elif self.table is None:
+            omitted["result"] = {"table"}
+        if self.result_round == 1:
+            omitted["result_round"] = True
+        if not self.dag_params:
+            omitted["dag_params"] = True
+        if not self.attachments:
+            omitted["attachments"] = True
         return {
             HANDOFF_KEY: {
                 **self.model_dump(mode="json", exclude=omitted),
-                "version": version,
-                "fields": list(self.question.form),
+                "version": self._choose_format_version(),
+                "fields": list(self.question.form),  # PostgreSQL does not keep the order of a mapping.
             }
         }
+
+    def _choose_format_version(self) -> int:
+        """Return the oldest version that fits, so that earlier releases refuse only what they cannot run."""
+        if self.result and self.result.attached:
+            return 6
+        if self.table and len(self.table.key_columns) > 1:
+            return 5
+        if self.files:
+            return 4
+        if self.result_round > 1 or (self.result and self.result.is_private):
+            return 3
+        if self.slack_members or (self.policy and (self.policy.business_hours or self.policy.supersede)):
+            return 2
+        return 1
 
     @classmethod
     def from_kwargs(
@@ -366,15 +381,18 @@ class RequestState(_Part):
         :raises UnknownStateVersion: If a newer version of Handoff wrote the state.
         """
         kwargs = next_kwargs if plain else unwrapped(next_kwargs)
-        if not isinstance(kwargs, Mapping) or not isinstance(raw := kwargs.get(HANDOFF_KEY), Mapping):
+        if not isinstance(kwargs, Mapping):
             return None
-        version = raw.get("version")
+        stored_state = kwargs.get(HANDOFF_KEY)
+        if not isinstance(stored_state, Mapping):
+            return None
+        version = stored_state.get("version")
         if not isinstance(version, int) or version > STATE_VERSION:
             raise UnknownStateVersion(version, STATE_VERSION)
-        state = cls.model_validate(raw)
+        state = cls.model_validate(stored_state)
         form = state.question.form
         # The database does not preserve the order of keys. Validation made a copy, so reorder it in place.
-        for name in dict.fromkeys((*(raw.get("fields") or ()), *form)):
+        for name in dict.fromkeys((*(stored_state.get("fields") or ()), *form)):
             if name in form:
                 form[name] = form.pop(name)
         return state
@@ -395,33 +413,35 @@ class RequestState(_Part):
             ``None`` is ignored.
         :raises ValueError: If the kwargs have an unexpected encoding.
         """
-        changed = copy.deepcopy(next_kwargs)
-        known = content(content(changed).get(HANDOFF_KEY))
+        new_kwargs = copy.deepcopy(next_kwargs)
+        stored_state = content(content(new_kwargs).get(HANDOFF_KEY))
         # Both of Airflow's serializers leave strings and lists unchanged.
-        for name, new in fields.items():
-            if new is not None:
-                known[RequestState.model_fields[name].alias or name] = to_jsonable_python(new)
-        known["admitted"] = list(dict.fromkeys([*(known.get("admitted") or ()), *admitted]))
+        for name, value in fields.items():
+            if value is not None:
+                stored_state[RequestState.model_fields[name].alias or name] = to_jsonable_python(value)
+        stored_state["admitted"] = list(dict.fromkeys([*(stored_state.get("admitted") or ()), *admitted]))
         if event is not None:
-            known["events"] = [*(known.get("events") or ()), event.model_dump()][:MAX_EVENTS]
+            stored_state["events"] = [*(stored_state.get("events") or ()), event.model_dump()][:MAX_EVENTS]
         if progress is not None:
-            known["progress"] = [*(known.get("progress") or ()), list(progress)][-MAX_PROGRESS:]
-        return changed
+            stored_state["progress"] = [*(stored_state.get("progress") or ()), list(progress)][-MAX_PROGRESS:]
+        return new_kwargs
 
     @staticmethod
     def removed(next_kwargs: Any) -> Any:
         """Return a copy of serialized resume kwargs without the state."""
-        changed = copy.deepcopy(next_kwargs)
-        del content(changed)[HANDOFF_KEY]
-        return changed
+        new_kwargs = copy.deepcopy(next_kwargs)
+        del content(new_kwargs)[HANDOFF_KEY]
+        return new_kwargs
 
     def asking(self, question: Question, *, held: str | None = None) -> RequestState:
         """Return a copy with a new question and, optionally, a new digest of the pending result."""
         changed = self.model_copy(update={"question": question, "held": held or self.held})
         # A request keeps the formula with which it began.
         began_earlier = self.held is not None and not self.digest.startswith(digests.V3)
-        is_v3 = bool(self.files) or (changed.held is not None and not began_earlier)
-        digest = changed._content_digest() if is_v3 else digests.of_question(question, changed.held)
+        if self.files or (changed.held is not None and not began_earlier):
+            digest = changed._content_digest()
+        else:
+            digest = digests.of_question(question, changed.held)
         return changed.model_copy(update={"digest": digest})
 
     def is_about(self, digest: str) -> bool:
@@ -436,7 +456,11 @@ class RequestState(_Part):
         table = self.table
         if result is not None and not result.is_private:  # The body only presents the result.
             question = question.model_copy(update={"body": result.notice or None})
-        files = (*self.attachments, *filter(None, (table.proposed, table.before) if table else ()))
+        files = list(self.attachments)
+        if table is not None:
+            files.append(table.proposed)
+            if table.before is not None:
+                files.append(table.before)
         return digests.of_content(question, self.held, [(file.name, file.sha256) for file in files])
 
     def with_event(self, event: Event) -> RequestState:
@@ -445,13 +469,17 @@ class RequestState(_Part):
 
     def vote_of(self, user: Respondent) -> Vote | None:
         """Return the vote cast by or on behalf of *user*, or else the one that fills their slot."""
-        own = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(user))
-        given = (vote for vote in self.votes if vote.on_behalf_of and user.is_one_of([vote.on_behalf_of]))
+        own_votes = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(user))
+        delegated_votes = (
+            vote for vote in self.votes if vote.on_behalf_of and user.is_one_of([vote.on_behalf_of])
+        )
         slots = self.slots_of(user) if self.votes else set()
-        same_slot = (vote for vote in self.votes if slots & self.slots_of(vote.counts_for))
-        return next(own, None) or next(given, None) or next(same_slot, None)
+        same_slot_votes = (vote for vote in self.votes if slots & self.slots_of(vote.counts_for))
+        return next(own_votes, None) or next(delegated_votes, None) or next(same_slot_votes, None)
 
     def slots_of(self, user: Respondent) -> set[Respondent]:
         """Return the assignees that *user* may be. A link and a login can have different IDs."""
         assignees = self.question.assigned_users
-        return set(filter(user.is_same_as, assignees)) or {one for one in assignees if user.is_one_of([one])}
+        if exact_matches := set(filter(user.is_same_as, assignees)):
+            return exact_matches
+        return {assignee for assignee in assignees if user.is_one_of([assignee])}

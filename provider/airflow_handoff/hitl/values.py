@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from decimal import Decimal
 from fractions import Fraction
+from itertools import chain
 from typing import Any
 
 import jsonschema
@@ -22,6 +23,9 @@ PATTERN_SECONDS = 0.5
 #: The checker that Airflow uses for params, so that every valid default is a valid answer.
 _FORMATS = jsonschema.FormatChecker()
 
+_Schema = Mapping[str, Any]
+_Errors = Iterator[jsonschema.ValidationError]
+
 
 def _matches(pattern: str, text: str) -> bool:
     """Search with a time limit, to guard against catastrophic backtracking.
@@ -36,26 +40,26 @@ def _matches(pattern: str, text: str) -> bool:
         raise TimeoutError(pattern) from None
 
 
-def _pattern(validator: Any, pattern: str, instance: Any, schema: Any) -> Iterator[Any]:
+def _pattern(validator: Any, pattern: str, instance: Any, schema: _Schema) -> _Errors:
     if validator.is_type(instance, "string") and not _matches(pattern, instance):
         yield jsonschema.ValidationError(f"{instance!r} does not match {pattern!r}")
 
 
-def _pattern_properties(validator: Any, patterns: Any, instance: Any, schema: Any) -> Iterator[Any]:
+def _pattern_properties(validator: Any, patterns: _Schema, instance: Any, schema: _Schema) -> _Errors:
     if validator.is_type(instance, "object"):
-        for pattern, inner in patterns.items():
+        for pattern, subschema in patterns.items():
             for name, item in instance.items():
                 if _matches(pattern, name):
-                    yield from validator.descend(item, inner, path=name, schema_path=pattern)
+                    yield from validator.descend(item, subschema, path=name, schema_path=pattern)
 
 
-def _additional_properties(validator: Any, allowed: Any, instance: Any, schema: Any) -> Iterator[Any]:
+def _additional_properties(validator: Any, allowed: Any, instance: Any, schema: _Schema) -> _Errors:
     if not validator.is_type(instance, "object"):
         return
-    known = schema.get("properties", {})
+    properties = schema.get("properties", {})
     patterns = schema.get("patternProperties", {})
     for name in instance:
-        if name in known or any(_matches(pattern, name) for pattern in patterns):
+        if name in properties or any(_matches(pattern, name) for pattern in patterns):
             continue
         if allowed is False:
             yield jsonschema.ValidationError(
@@ -65,7 +69,7 @@ def _additional_properties(validator: Any, allowed: Any, instance: Any, schema: 
             yield from validator.descend(instance[name], allowed, path=name)
 
 
-def _format(validator: Any, name: str, instance: Any, schema: Any) -> Iterator[Any]:
+def _format(validator: Any, name: str, instance: Any, schema: _Schema) -> _Errors:
     """Also accept the fractional seconds and UTC offsets that Pydantic writes."""
     if _FORMATS.conforms(instance, name):
         return
@@ -76,40 +80,44 @@ def _format(validator: Any, name: str, instance: Any, schema: Any) -> Iterator[A
 
 def _has_max_digits(number: Fraction, limit: Fraction) -> bool:
     scaled = (number * 10**places for places in range(int(limit) + 1))
-    return any(one.denominator == 1 and abs(one) < 10**limit for one in scaled)
+    return any(shifted.denominator == 1 and abs(shifted) < 10**limit for shifted in scaled)
 
 
 #: The test and error message of each numeric keyword. The last three correspond to Pydantic's constraints.
-_NUMERIC: dict[str, tuple[Callable[[Any, Any], bool], str]] = {
+_NUMERIC: dict[str, tuple[Callable[[Fraction, Fraction], bool], str]] = {
     "minimum": (operator.ge, "{} is less than the minimum of {}"),
     "maximum": (operator.le, "{} is greater than the maximum of {}"),
     "exclusiveMinimum": (operator.gt, "{} must be greater than {}"),
     "exclusiveMaximum": (operator.lt, "{} must be less than {}"),
     "multipleOf": (lambda number, step: number % step == 0, "{} is not a multiple of {}"),
-    "decimalPlaces": (lambda number, n: number * 10**n % 1 == 0, "{} has more than {} decimal places"),
+    "decimalPlaces": (
+        lambda number, digits: number * 10**digits % 1 == 0,
+        "{} has more than {} decimal places",
+    ),
     "maxWholeDigits": (
-        lambda number, n: abs(number) < 10**n,
+        lambda number, digits: abs(number) < 10**digits,
         "{} has more than {} digits before the decimal point",
     ),
     "maxDigits": (_has_max_digits, "{} has more than {} digits"),
 }
 
 
-def _exact(test: Callable[[Any, Any], bool]) -> Callable[..., Iterator[Any]]:
+def _exact(test: Callable[[Fraction, Fraction], bool]) -> Callable[..., _Errors]:
     """Build a keyword that uses exact arithmetic. With floats, 19.99 is not a multiple of 0.01."""
 
-    def keyword(validator: Any, limit: Any, instance: Any, schema: Any) -> Iterator[Any]:
+    def validate_keyword(validator: Any, limit: object, instance: object, schema: _Schema) -> _Errors:
         is_number = validator.is_type(instance, "number")
         if not is_number and not (isinstance(instance, str) and schema.get("format") == "decimal"):
             return
         try:
-            valid = test(Fraction(to_decimal(instance)), Fraction(to_decimal(limit)))
+            is_valid = test(Fraction(to_decimal(instance)), Fraction(to_decimal(limit)))
         except ValueError:
             yield jsonschema.ValidationError(f"{instance!r} must be a number", validator="number")
         else:
-            yield from () if valid else [jsonschema.ValidationError("out of range")]
+            if not is_valid:
+                yield jsonschema.ValidationError("out of range")
 
-    return keyword
+    return validate_keyword
 
 
 _extend: Any = jsonschema.validators.extend
@@ -141,41 +149,45 @@ def input_errors(field: FormField, value: Any, formats: Formats = CANONICAL) -> 
 
     Unlike :func:`value_reasons`, this checks the field's type and compares numbers exactly.
     """
-    wrong_type = dict(field_type(field).errors(value))
-    yield from ((path, shortened(message)) for path, message in wrong_type.items())
+    type_errors = dict(field_type(field).errors(value))
+    yield from ((path, shortened(message)) for path, message in type_errors.items())
     errors = _schema_errors(_InputValidator, field, value, formats)
-    yield from (error for error in errors if error[0] not in wrong_type)
+    yield from ((path, message) for path, message in errors if path not in type_errors)
 
 
 def normalized(field: FormField, value: Any) -> Any:
     """Return a valid value as the task receives it. A value equal to the default becomes the default."""
-    kind = field_type(field)
-    is_default = field.has_default and kind.same(field.value, value)
+    value_type = field_type(field)
+    is_default = field.has_default and value_type.same(field.value, value)
     if is_default and (value == field.value or not any(input_errors(field, field.value))):
         return value if isinstance(field.value, tuple) else field.value
-    return kind.normalize(value)
+    return value_type.normalize(value)
 
 
 def _sentences(field: FormField, errors: Iterator[tuple[Path, str]]) -> Iterator[str]:
     for path, message in errors:
-        yield f"field {field.name!r}{''.join(f'[{step!r}]' for step in path)}: {message}."
+        subscripts = "".join(f"[{step!r}]" for step in path)
+        yield f"field {field.name!r}{subscripts}: {message}."
 
 
-def _schema_errors(cls: Any, field: FormField, value: Any, formats: Formats) -> Iterator[tuple[Path, str]]:
-    validator = cls(field.schema, registry=referencing.Registry(), format_checker=_FORMATS)
-    about = field.description or field.schema.get("description")
+def _schema_errors(
+    validator_class: Any, field: FormField, value: Any, formats: Formats
+) -> Iterator[tuple[Path, str]]:
+    validator = validator_class(field.schema, registry=referencing.Registry(), format_checker=_FORMATS)
+    field_description = field.description or field.schema.get("description")
     try:
-        for error in (cause for found in validator.iter_errors(value) for cause in _causes(found)):
+        for error in chain.from_iterable(map(_causes, validator.iter_errors(value))):
+            path = tuple(error.absolute_path)
             if error.validator == "pattern":
-                hint = error.schema.get("description") if error.absolute_path else about
-                yield tuple(error.absolute_path), _wrong_format(error, hint)
+                hint = error.schema.get("description") if path else field_description
+                yield path, _wrong_format(error, hint)
             else:
-                yield tuple(error.absolute_path), shortened(_message(error, formats))
+                yield path, shortened(_message(error, formats))
     except referencing.exceptions.Unresolvable as error:
         yield (), f"cannot be checked because the schema reference {error.ref!r} was not found"
     except TimeoutError as error:
-        slow = f"the pattern {shortened(str(error), 100)!r} took longer than {PATTERN_SECONDS:g} s"
-        yield (), f"cannot be checked because {slow}. Ask the Dag author to simplify it"
+        cause = f"the pattern {shortened(str(error), 100)!r} took longer than {PATTERN_SECONDS:g} s"
+        yield (), f"cannot be checked because {cause}. Ask the Dag author to simplify it"
     except RecursionError:
         yield (), "cannot be checked because the schema refers to itself endlessly"
 
@@ -186,8 +198,10 @@ def _wrong_format(error: Any, description: str | None) -> str:
     examples = error.schema.get("examples")
     if digits := re.fullmatch(r"\^(?:\\d|\[0-9])\{(\d+)(?:,(\d+))?}\$", pattern):
         expected = f"enter {' to '.join(filter(None, digits.groups()))} digits"
+    elif examples:
+        expected = f"for example, enter {examples[0]}"
     else:
-        expected = f"for example, enter {examples[0]}" if examples else f"it must match the pattern {pattern}"
+        expected = f"it must match the pattern {pattern}"
     return f"{shortened(repr(error.instance))} has the wrong format: {(description or expected).rstrip('.')}"
 
 
@@ -195,9 +209,11 @@ def _causes(error: Any) -> list[Any]:
     """For an optional value, return the errors of its non-null alternative."""
     if error.validator != "anyOf" or error.validator_value[1:] != [{"type": "null"}]:
         return [error]
-    return [
-        cause for inner in error.context if inner.validator_value != "null" for cause in _causes(inner)
-    ] or [error]
+    causes = []
+    for alternative_error in error.context:
+        if alternative_error.validator_value != "null":
+            causes += _causes(alternative_error)
+    return causes or [error]
 
 
 #: Replacements for the jsonschema messages that are too technical for approvers.
@@ -229,11 +245,15 @@ def _message(error: Any, formats: Formats) -> str:
         numbers = (
             format_number(Decimal(str(number)), formats, grouped=False) for number in (error.instance, rule)
         )
-        return _NUMERIC[error.validator][1].format(*numbers)
+        _, template = _NUMERIC[error.validator]
+        return template.format(*numbers)
     if error.validator not in _MESSAGES:
         return str(error.message)
-    parts = [str(part) for part in (rule if isinstance(rule, list) else [rule])]
-    expected = " or ".join(_TYPES[part] for part in parts) if error.validator == "type" else ", ".join(parts)
+    alternatives = rule if isinstance(rule, list) else [rule]
+    if error.validator == "type":
+        expected = " or ".join(_TYPES[str(name)] for name in alternatives)
+    else:
+        expected = ", ".join(map(str, alternatives))
     return _MESSAGES[error.validator].format(repr(error.instance), expected)
 
 

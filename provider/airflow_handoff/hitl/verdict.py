@@ -50,7 +50,7 @@ class Refused(msgspec.Struct, frozen=True):
     """The answer is invalid or denied, and the request stays pending.
 
     :param reasons: The first ten error messages.
-    :param because: ``answer`` if it is invalid, ``voted`` for a duplicate vote, or why the user is
+    :param cause: ``answer`` if it is invalid, ``voted`` for a duplicate vote, or why the user is
         ineligible.
     :param answer: The submitted answer, if it should be recorded.
     """
@@ -138,10 +138,12 @@ def decide(
         case None:
             return _timer(state, now)
         case events.TimerFired():
-            due = _timer(state, now)
+            decision = _timer(state, now)
             # Without a policy or progress updates, the deadline is the only timer that can be early.
             has_timers = state.policy is not None or (state.callback and state.deadline)
-            return TimedOut() if isinstance(due, Wait) and not has_timers else due
+            if isinstance(decision, Wait) and not has_timers:
+                return TimedOut()
+            return decision
         case events.DefaultsApplied():
             return TimedOut()
         case events.Undeliverable():
@@ -153,90 +155,100 @@ def _answer(state: RequestState, answer: Answer, now: datetime, admitted: bool |
     user = answer.respondent
     delegator = None
     if user is not None:
-        found = approvers.eligibility(state, user, now, admitted=admitted)
-        if isinstance(found, approvers.MayNot):
-            return Refused((found.reason,), found.because)
-        delegator = found.on_behalf_of
+        eligibility = approvers.eligibility(state, user, now, admitted=admitted)
+        if isinstance(eligibility, approvers.MayNot):
+            return Refused((eligibility.reason,), eligibility.because)
+        delegator = eligibility.on_behalf_of
     verdict = validate_answer(state, answer)
     rules = state.policy
-    counts = state.kind == "approval"
-    if rules is None or isinstance(verdict, Refused) or (user is None and not counts):
+    is_approval = state.kind == "approval"
+    if rules is None or isinstance(verdict, Refused) or (user is None and not is_approval):
         return verdict
     if user is None:
         return Refused(("the answer has no respondent.",), "person")
-    if user.id == CALLBACK_ID and not counts:
+    if user.id == CALLBACK_ID and not is_approval:
         return verdict
-    answered = verdict.answer
-    if not (answered.comment or "").strip():
+    valid_answer = verdict.answer
+    if not (valid_answer.comment or "").strip():
         if rules.comment == "required":
             return Refused(("a comment is required.",))
-        if rules.comment == "required_on_reject" and REJECT in answered.chosen_options:
+        if rules.comment == "required_on_reject" and REJECT in valid_answer.chosen_options:
             return Refused(("a comment is required when rejecting.",))
-    if not counts:
+    if not is_approval:
         return verdict
-    given = {**answered.model_dump(), "responded_at": answered.responded_at or now}
-    return _count(state, rules, Vote(**given, level=approvers.level_at(state, now), on_behalf_of=delegator))
+    answer_fields = {**valid_answer.model_dump(), "responded_at": valid_answer.responded_at or now}
+    return _count(
+        state, rules, Vote(**answer_fields, level=approvers.level_at(state, now), on_behalf_of=delegator)
+    )
 
 
-def after(state: RequestState, decided: Decision, now: datetime) -> RequestState:
+def after(state: RequestState, decision: Decision, now: datetime) -> RequestState:
     """Apply a decision and return the new request state.
 
     The caller sets the fields that depend on side effects: ``row_people`` and ``asked_at``.
     """
-    match decided:
+    match decision:
         case Refused():
-            answer = decided.answer or Answer(chosen_options=())
-            state = _after_refusal(state, decided.reasons, answer)
+            answer = decision.answer or Answer(chosen_options=())
+            state = _after_refusal(state, decision.reasons, answer)
             return _traced(state, "refused", "in_task", answer.responded_at or now)
         case Counted():
-            vote = decided.vote
-            state = _after_vote(state, decided)
+            vote = decision.vote
+            state = _after_vote(state, decision)
             return _traced(state, "voted", vote.channel or "airflow", vote.responded_at or now)
         case Escalate():
-            state = state.model_copy(update={"level": decided.level, "reminders": decided.reminders})
-            return _traced(state, "escalated", decided.level, now)
+            state = state.model_copy(update={"level": decision.level, "reminders": decision.reminders})
+            return _traced(state, "escalated", decision.level, now)
         case Remind():
-            state = state.model_copy(update={"reminders": decided.reminders})
-            return _traced(state, "reminded", decided.reminders, now)
+            state = state.model_copy(update={"reminders": decision.reminders})
+            return _traced(state, "reminded", decision.reminders, now)
         case TimedOut():
             return _traced(state, "timed_out", "", now)
     return state
 
 
-def _traced(state: RequestState, name: EventName, detail: object, at: datetime) -> RequestState:
+def _traced(state: RequestState, name: EventName, detail: object, timestamp: datetime) -> RequestState:
     """Add an event. A request has events only if tracing was enabled when it was created."""
-    return state.with_event(Event(at=at, name=name, detail=str(detail))) if state.events else state
+    if not state.events:
+        return state
+    return state.with_event(Event(at=timestamp, name=name, detail=str(detail)))
 
 
 def _after_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer) -> RequestState:
-    who = answer.respondent
+    respondent = answer.respondent
     # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
     options = tuple(text[:200] for text in answer.chosen_options[:20] if not json_problems(text))
-    invalid = InvalidAnswer(reasons=reasons, chosen_options=options, respondent=who, at=answer.responded_at)
-    changed: dict[str, Any] = {"refused": (*state.refused, invalid)}
-    if who is not None:  # Notify the respondent that the request is pending again.
+    invalid = InvalidAnswer(
+        reasons=reasons, chosen_options=options, respondent=respondent, at=answer.responded_at
+    )
+    updates: dict[str, Any] = {"refused": (*state.refused, invalid)}
+    if respondent is not None:  # Notify the respondent that the request is pending again.
         # An assignee is usually listed by name, and answers with the ID of their account.
-        ids = {*who.known_by, *(slot.id for slot in state.slots_of(who))} & state.notified.keys()
-        changed["notified"] = state.notified | dict.fromkeys(ids, "")
-    return state.model_copy(update=changed)
+        ids = {
+            *respondent.known_by,
+            *(slot.id for slot in state.slots_of(respondent)),
+        } & state.notified.keys()
+        updates["notified"] = state.notified | dict.fromkeys(ids, "")
+    return state.model_copy(update=updates)
 
 
-def _after_vote(state: RequestState, decided: Counted) -> RequestState:
-    discarded = [vote for vote in state.votes if vote not in decided.votes]
-    changed: dict[str, Any] = {"votes": decided.votes}
-    if isinstance(decided, Corrected):
+def _after_vote(state: RequestState, decision: Counted) -> RequestState:
+    discarded = [vote for vote in state.votes if vote not in decision.votes]
+    updates: dict[str, Any] = {"votes": decision.votes}
+    if isinstance(decision, Corrected):
         # Votes on the previous values do not count for the corrected ones.
-        changed["earlier"] = (*state.earlier, *discarded)
-        changed["result"] = state.result and state.result.model_copy(update={"is_outdated": True})
-        state = state.asking(state.question.filled_in(without_comment(decided.vote.params_input)))
-    elif isinstance(decided, Revised) and decided.question is not None:
-        changed = {"votes": (), "earlier": (*state.earlier, *decided.votes), "round": state.round + 1}
-        changed |= {"level": 0, "reminders": 0, "asked_at": None}
-        state = state.asking(decided.question)
+        updates["earlier"] = (*state.earlier, *discarded)
+        if state.result is not None:
+            updates["result"] = state.result.model_copy(update={"is_outdated": True})
+        state = state.asking(state.question.filled_in(without_comment(decision.vote.params_input)))
+    elif isinstance(decision, Revised) and decision.question is not None:
+        updates = {"votes": (), "earlier": (*state.earlier, *decision.votes), "round": state.round + 1}
+        updates |= {"level": 0, "reminders": 0, "asked_at": None}
+        state = state.asking(decision.question)
     else:
         # A correction outlives its vote, which is the only record of its author.
-        changed["earlier"] = (*state.earlier, *(vote for vote in discarded if vote.changed))
-    return state.model_copy(update=changed)
+        updates["earlier"] = (*state.earlier, *(vote for vote in discarded if vote.changed))
+    return state.model_copy(update=updates)
 
 
 # -- votes
@@ -250,31 +262,41 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
     retained = others
     if vote.approved:
         vote = _with_changes(state, vote)
-        # Discard approvals of different values, and rejections of values that were just corrected.
-        retained = [
-            other for other in others if (_agree(vote, other) if other.approved else not vote.changed)
-        ]
+        retained = [other for other in others if _still_counts(other, new_approval=vote)]
     votes = (*retained, vote)
     if counting.count(votes, "rejected") >= rules.required_rejections:
-        return Revised(vote, votes) if state.round < rules.max_rounds else Rejected(vote, votes)
+        if state.round < rules.max_rounds:
+            return Revised(vote, votes)
+        return Rejected(vote, votes)
     if not counting.missing(rules, votes):
         return Approved(vote, votes)
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
-    return Corrected(vote, votes) if vote.changed or retained != others else Counted(vote, votes)
+    if vote.changed or retained != others:
+        return Corrected(vote, votes)
+    return Counted(vote, votes)
+
+
+def _still_counts(vote: Vote, *, new_approval: Vote) -> bool:
+    """Return ``False`` for an approval of different values, or a rejection of values that were corrected."""
+    if vote.approved:
+        return _agree(new_approval, vote)
+    return not new_approval.changed
 
 
 def _repeated(state: RequestState, vote: Vote) -> Refused | None:
     """Refuse a vote that was already cast. An approver may vote again with different values."""
     owner = vote.counts_for
     user = vote.respondent or owner
-    known = state.vote_of(user) or state.vote_of(owner)
-    if known is None:
+    existing_vote = state.vote_of(user) or state.vote_of(owner)
+    if existing_vote is None:
         return None
-    by_another = not (known.respondent or owner).is_same_as(user)
+    by_another = not (existing_vote.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
         return Refused((str(counting.describe_vote(state, owner)),), "voted")
-    if known.chosen_options == vote.chosen_options and (not vote.approved or _agree(vote, known)):
+    if existing_vote.chosen_options == vote.chosen_options and (
+        not vote.approved or _agree(vote, existing_vote)
+    ):
         return Refused((str(counting.describe_vote(state, user)),), "voted")
     return None
 
@@ -282,23 +304,27 @@ def _repeated(state: RequestState, vote: Vote) -> Refused | None:
 def _with_changes(state: RequestState, vote: Vote) -> Vote:
     """Record the form values that an approval has corrected."""
     form = without_comment(state.question.form)
-    shown = {name: to_jsonable_python(field.value) for name, field in form.items()}
-    given = vote.params_input
-    changed = {name: (value, given[name]) for name, value in shown.items() if given[name] != value}
+    current_values = {name: to_jsonable_python(field.value) for name, field in form.items()}
+    submitted_values = vote.params_input
+    changed = {
+        name: (value, submitted_values[name])
+        for name, value in current_values.items()
+        if submitted_values[name] != value
+    }
     return vote.model_copy(update={"changed": changed})
 
 
 def closed_options(state: RequestState, user: Respondent, delegator: Respondent | None) -> tuple[str, ...]:
     """Return the options that an eligible user cannot choose with any form values, because of a vote."""
-    known = state.vote_of(user) or state.vote_of(delegator or user)
-    if known is None:
+    existing_vote = state.vote_of(user) or state.vote_of(delegator or user)
+    if existing_vote is None:
         return ()
-    if delegator is not None and not (known.respondent or delegator).is_same_as(user):
+    if delegator is not None and not (existing_vote.respondent or delegator).is_same_as(user):
         return state.question.options
-    can_correct = known.approved and any(
+    can_correct = existing_vote.approved and any(
         "const" not in field.schema for field in without_comment(state.question.form).values()
     )
-    return () if can_correct else known.chosen_options
+    return () if can_correct else existing_vote.chosen_options
 
 
 def _agree(vote: Vote, other: Vote) -> bool:
@@ -322,38 +348,43 @@ def _timer(state: RequestState, now: datetime) -> Decision:
     if state.deadline is not None and state.deadline <= now:
         return TimedOut()
     level = approvers.level_at(state, now)
-    reminders = sum(at <= now for at in _reminders(state))
+    reminders = sum(due_at <= now for due_at in _reminders(state))
     if level > state.level:
         return Escalate(level, max(reminders, state.reminders))
     if reminders > state.reminders:
         return Remind(reminders)
-    again = state.undelivered.again_at if state.undelivered else None
-    return RetryNotifications() if again and again <= now else Wait()
+    retry_at = state.undelivered.again_at if state.undelivered else None
+    if retry_at and retry_at <= now:
+        return RetryNotifications()
+    return Wait()
 
 
 def _reminders(state: RequestState) -> Iterator[datetime]:
     """Yield when each reminder is due."""
     rules = state.policy or Rules()
-    at = state.asked_at
-    first = rules.remind_after or rules.remind_every
-    if at is None or first is None:
+    first_delay = rules.remind_after or rules.remind_every
+    if state.asked_at is None or first_delay is None:
         return
-    yield (at := rules.due(at, first))
+    due_at = rules.due(state.asked_at, first_delay)
+    yield due_at
     if rules.remind_every is not None:
         for _ in range(1, MAX_REMINDERS):
-            yield (at := rules.due(at, rules.remind_every))
+            due_at = rules.due(due_at, rules.remind_every)
+            yield due_at
 
 
 def next_timer(state: RequestState) -> datetime | None:
     """Return when the next timer is due, or ``None`` if there is none."""
-    due = [state.deadline, state.undelivered.again_at if state.undelivered else None]
-    if state.policy is not None:
-        due += islice(_reminders(state), state.reminders, state.reminders + 1)
-    if state.policy is not None and state.asked_at is not None:
-        due += [
-            state.policy.due(state.asked_at, level.after) for level in state.policy.levels[state.level :][:1]
-        ]
-    return min((at for at in due if at is not None), default=None)
+    due_times = [state.deadline]
+    if state.undelivered:
+        due_times.append(state.undelivered.again_at)
+    rules = state.policy
+    if rules is not None:
+        unsent_reminders = islice(_reminders(state), state.reminders, None)
+        due_times.append(next(unsent_reminders, None))
+        if state.asked_at is not None and state.level < len(rules.levels):
+            due_times.append(rules.due(state.asked_at, rules.levels[state.level].after))
+    return min(filter(None, due_times), default=None)
 
 
 # -- Answer validation
@@ -365,41 +396,50 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     :param answer: The submitted answer. The comment may be passed as ``params_input["comment"]``.
     """
     question = state.question
-    fields = dict(answer.params_input)
-    if is_declared := COMMENT in question.form:
-        fields = fields if answer.comment is None else {COMMENT: answer.comment} | fields
-        comment = comment_in(fields)
-    else:
-        comment = fields.pop(COMMENT, None)
-        comment = answer.comment if comment is None else comment
+    fields, comment = _split_comment(question, answer)
     form = {**_undeclared_fields(state, answer, fields), **question.form}
-    rejects = state.kind == "approval" and answer.chosen_options == (REJECT,)
+    is_rejection = state.kind == "approval" and answer.chosen_options == (REJECT,)
     # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
     is_callback = (
         state.callback is not None and answer.respondent is not None and answer.respondent.id == CALLBACK_ID
     )
-    found = chain(
-        _option_reasons(question, answer.chosen_options),
-        () if comment is None or is_declared else _comment_reasons(comment),
-        _form_reasons(form, fields, check_values=not rejects, check_size=not is_callback),
+    errors = _option_reasons(question, answer.chosen_options)
+    if comment is not None and COMMENT not in question.form:
+        errors = chain(errors, _comment_reasons(comment))
+    errors = chain(
+        errors, _form_reasons(form, fields, check_values=not is_rejection, check_size=not is_callback)
     )
     if state.callback is not None and fields.get(STATUS, "success") == "success":
-        found = chain(found, state.callback.payload_reasons(fields.get(PAYLOAD)))
-    reasons = list(islice(found, MAX_REASONS))
-    if next(found, None) is not None:
+        errors = chain(errors, state.callback.payload_reasons(fields.get(PAYLOAD)))
+    reasons = list(islice(errors, MAX_REASONS))
+    if next(errors, None) is not None:
         reasons.append("further errors were omitted.")
     if reasons:
         return Refused(tuple(reasons))
-    complete = {name: field.value for name, field in question.form.items()}
+    values = {name: field.value for name, field in question.form.items()}
     for name, value in fields.items():
         # A rejection needs no form data, so its invalid values are dropped.
-        if not (rejects and any(input_reasons(form[name], value))):
-            complete[name] = normalized(form[name], value) if name in question.form else value
-    return Accepted(answer.model_copy(update={"params_input": complete, "comment": comment or None}))
+        if is_rejection and any(input_reasons(form[name], value)):
+            continue
+        values[name] = normalized(form[name], value) if name in question.form else value
+    return Accepted(answer.model_copy(update={"params_input": values, "comment": comment or None}))
+
+
+def _split_comment(question: Question, answer: Answer) -> tuple[dict[str, Any], object]:
+    """Return an answer's form values and unvalidated comment. A comment that the form declares is in both."""
+    fields = dict(answer.params_input)
+    if COMMENT in question.form:
+        if answer.comment is not None:
+            fields = {COMMENT: answer.comment} | fields
+        return fields, comment_in(fields)
+    comment = fields.pop(COMMENT, None)
+    if comment is None:
+        comment = answer.comment
+    return fields, comment
 
 
 def _undeclared_fields(state: RequestState, answer: Answer, names: Iterable[str]) -> dict[str, FormField]:
-    """Return the fields that the standard operators accept from Airflow's endpoint although ours lack them.
+    """Return the fields outside the form that the standard operators accept from Airflow's endpoint.
 
     Without a form they accept any. The task does not know the channel, which the API server has checked.
     """
@@ -436,7 +476,7 @@ def _option_reasons(question: Question, chosen: tuple[str, ...]) -> Iterator[str
         yield f"{len(chosen)} options were chosen: choose exactly one."
 
 
-def _comment_reasons(comment: Any) -> Iterator[str]:
+def _comment_reasons(comment: object) -> Iterator[str]:
     if not isinstance(comment, str):
         yield f'"comment" must be a string, got {type(comment).__name__}.'
     elif len(comment) > MAX_COMMENT_CHARS:
@@ -448,8 +488,8 @@ def _comment_reasons(comment: Any) -> Iterator[str]:
 def _form_reasons(
     form: Mapping[str, FormField], fields: Mapping[str, Any], *, check_values: bool, check_size: bool
 ) -> Iterator[str]:
-    if unusable := json_problems(fields):
-        yield from (f"the form input {problem}." for problem in unusable)
+    if problems := json_problems(fields):
+        yield from (f"the form input {problem}." for problem in problems)
         return
     size = len(json.dumps(fields, ensure_ascii=False).encode())
     if check_size and size > MAX_INPUT_BYTES:
@@ -458,8 +498,9 @@ def _form_reasons(
     if unknown := [name for name in fields if name not in form]:
         names = f"the fields are {_listed(form)}" if form else "this request has no form"
         yield f"unknown field {_few(unknown)}: {names}."
-    for field in form.values() if check_values else ():
-        yield from _value_reasons(field, fields)
+    if check_values:
+        for field in form.values():
+            yield from _value_reasons(field, fields)
 
 
 def _value_reasons(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
@@ -474,10 +515,12 @@ def _has_valid_default(field: FormField) -> bool:
     return field.has_default and next(input_reasons(field, field.value), None) is None
 
 
-def _few(names: Sequence[str], most: int = 10) -> str:
+def _few(names: Sequence[str], max_names: int = 10) -> str:
     """Format untrusted names, truncated because the message is stored with the request."""
-    more = f" and {len(names) - most} more" if len(names) > most else ""
-    return ", ".join(shortened(repr(name), 100) for name in names[:most]) + more
+    text = ", ".join(shortened(repr(name), 100) for name in names[:max_names])
+    if len(names) > max_names:
+        text += f" and {len(names) - max_names} more"
+    return text
 
 
 def _listed(names: Iterable[str]) -> str:

@@ -7,15 +7,15 @@ from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from itertools import chain
-from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import at_level, level_at, listed
 from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
 from airflow_handoff.hitl.presentation.result import editing_fields, is_withheld
-from airflow_handoff.hitl.question import APPROVE, PATCH_FIELDS, Respondent, Vote
+from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.correction import in_patch
 
@@ -57,33 +57,32 @@ def progress(state: RequestState, now: datetime | None = None) -> VoteProgress |
     if rules is None or state.kind != "approval":
         return None
     level = state.level if now is None else level_at(state, now)
-    voted = [vote.counts_for for vote in votes]
+    voters = [vote.counts_for for vote in votes]
     approvals = count(votes, "approved")
     needed = needed_approvals(rules)
-    still = missing(rules, votes)
-    needs = f" Needs {listed(still)}." if still else ""
+    missing_approvals = missing(rules, votes)
+    needs_sentence = f" Needs {listed(missing_approvals)}." if missing_approvals else ""
     return VoteProgress(
         approvals=approvals,
         required_approvals=needed,
         rejections=count(votes, "rejected"),
         required_rejections=rules.required_rejections,
-        missing=still,
+        missing=missing_approvals,
         level=level,
         levels=len(rules.levels),
-        waiting_for=tuple(one for one in rules.able(at_level(rules, level)) if not one.is_one_of(voted)),
+        waiting_for=tuple(user for user in rules.able(at_level(rules, level)) if not user.is_one_of(voters)),
         on_timeout=rules.on_timeout,
         round=state.round,
-        sentence=tally(state) + needs,
+        sentence=tally(state) + needs_sentence,
     )
 
 
 def tally(state: RequestState) -> str:
     """Describe the votes so far: ``1 of 2: ada approved.``"""
-    who = (
-        ", ".join(f"{_by(vote)} {vote.verb}{_changes(state, vote)}" for vote in state.votes) or "no votes yet"
-    )
+    descriptions = [f"{_by(vote)} {vote.verb}{_changes(state, vote)}" for vote in state.votes]
+    summary = ", ".join(descriptions) or "no votes yet"
     rules = state.policy or Rules()
-    return f"{filled(rules, state.votes)} of {needed_approvals(rules)}: {who}."
+    return f"{filled(rules, state.votes)} of {needed_approvals(rules)}: {summary}."
 
 
 def filled(rules: Rules, votes: Sequence[Vote]) -> int:
@@ -102,14 +101,16 @@ def describe_vote(state: RequestState, user: Respondent) -> str | None:
     vote = state.vote_of(user)
     if vote is None or state.policy is None:
         return None
-    who = _by(vote)
+    action = f"{_by(vote)} {vote.verb}"
     if vote.respondent and vote.respondent.is_same_as(user):
-        who = "you"
-    for_whom = f" for {vote.on_behalf_of.name}" if who == "you" and vote.on_behalf_of else ""
-    still = missing(state.policy, state.votes)
-    verb = "is" if len(still) == 1 and still[0].startswith("one") else "are"
-    needed = f"{listed(still)} {verb} needed" if still else "it is decided"
-    return f"{who} {vote.verb}{for_whom}; {needed}."
+        action = f"you {vote.verb}"
+        if vote.on_behalf_of:
+            action += f" for {vote.on_behalf_of.name}"
+    missing_count = needed_approvals(state.policy) - filled(state.policy, state.votes)
+    if missing_count == 0:
+        return f"{action}; it is decided."
+    verb = "is" if missing_count == 1 else "are"
+    return f"{action}; {listed(missing(state.policy, state.votes))} {verb} needed."
 
 
 def count(votes: Sequence[Vote], verb: str) -> int:
@@ -122,19 +123,21 @@ def missing(rules: Rules, votes: Sequence[Vote]) -> tuple[str, ...]:
     approved = [vote.counts_for for vote in votes if vote.verb == "approved"]
     slots = unfilled(rules.groups, approved)
     others = needed_approvals(rules) - len(approved) - sum(slots.values())
-    found = [f"{_number(number)} more of {name}" for name, number in slots.items()]
-    return (*found, *([f"{_number(others)} more"] if others > 0 else []))
+    phrases = [f"{_number(number)} more of {name}" for name, number in slots.items()]
+    if others > 0:
+        phrases.append(f"{_number(others)} more")
+    return tuple(phrases)
 
 
 def is_exhausted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
     """Return whether all users who are eligible at *level* or later have voted."""
-    now = at_level(rules, level)
-    if not now:
+    current_users = at_level(rules, level)
+    if not current_users:
         return False
-    left = rules.able(chain(now, *(step.people for step in rules.levels[level:])))
-    voted = [vote.counts_for for vote in votes if vote.counts_for.is_one_of(left)]
+    eligible_users = rules.able(chain(current_users, *(step.people for step in rules.levels[level:])))
+    voters = [vote.counts_for for vote in votes if vote.counts_for.is_one_of(eligible_users)]
     # Names are not unique, so the number of votes must match too.
-    return len(left) <= len(voted) and all(user.is_one_of(voted) for user in left)
+    return len(eligible_users) <= len(voters) and all(user.is_one_of(voters) for user in eligible_users)
 
 
 def current_votes(state: RequestState) -> tuple[Vote, ...]:
@@ -157,29 +160,42 @@ def _changes(state: RequestState, vote: Vote) -> str:
     # The sentence is also sent in messages, and text could be a secret.
     hidden = editing_fields(state) if is_withheld(state) else ()
     form = state.question.form
-    shown = {
+    printable_fields = {
         name for name in form if name not in hidden and field_type(form[name]).control in _PLAIN_CONTROLS
     }
-    changes = [
-        f"{name} {_instead(now, was) if name in shown else 'corrected'}"
-        for name, (was, now) in vote.changed.items()
-        if not (state.table and name in PATCH_FIELDS)
-    ]
-    steps = dict.fromkeys((one.action, one.row) for one in (in_patch(vote) if state.table else ()))
-    for action, number in Counter(action for action, _ in steps).items():
+    changes = []
+    for name, (old_value, new_value) in vote.changed.items():
+        if state.table and name in PATCH_FIELDS:
+            continue
+        if name in printable_fields:
+            changes.append(f"{name} {_instead(new_value, old_value)}")
+        else:
+            changes.append(f"{name} corrected")
+    if state.table:
+        changes += _describe_row_changes(vote)
+    if not changes:
+        return ""
+    if len(changes) > _MAX_CHANGES:
+        changes = [*changes[:_MAX_CHANGES], f"{len(changes) - _MAX_CHANGES} more fields"]
+    return f" with {listed(changes)}"
+
+
+def _describe_row_changes(vote: Vote) -> list[str]:
+    """Return phrases such as ``2 rows excluded``."""
+    row_actions = dict.fromkeys((correction.action, correction.row) for correction in in_patch(vote))
+    phrases = []
+    for action, row_count in Counter(action for action, _ in row_actions).items():
         verb = "corrected" if action == "changed" else action
-        changes.append(f"1 row {verb}" if number == 1 else f"{number:,} rows {verb}")
-    return f" with {listed(_first(changes, '{} more fields'))}" if changes else ""
+        noun = "row" if row_count == 1 else "rows"
+        phrases.append(f"{row_count:,} {noun} {verb}")
+    return phrases
 
 
-def _first(changes: Sequence[str], more: str) -> tuple[str, ...]:
-    rest = len(changes) - _MAX_CHANGES
-    return (*changes[:_MAX_CHANGES], more.format(rest)) if rest > 0 else tuple(changes)
-
-
-def _instead(now: Any, was: Any) -> str:
-    new, old = (json.dumps(value, ensure_ascii=False) for value in (now, was))
-    return new if was is None else f"{new} instead of {old}"
+def _instead(new_value: object, old_value: object) -> str:
+    text = json.dumps(new_value, ensure_ascii=False)
+    if old_value is not None:
+        text += f" instead of {json.dumps(old_value, ensure_ascii=False)}"
+    return text
 
 
 def _number(count: int) -> str:

@@ -53,8 +53,8 @@ def run_path(dag_id: str, run_id: str) -> str:
 
 def task_path(dag_id: str, run_id: str, task_id: str, map_index: int = -1) -> str:
     """Return the path of a task instance in the Airflow UI, which opens on its log."""
-    mapped = ["mapped", str(map_index)] if map_index >= 0 else []
-    return f"{run_path(dag_id, run_id)}/{_path('tasks', task_id, *mapped)}"
+    index_segments = ["mapped", str(map_index)] if map_index >= 0 else []
+    return f"{run_path(dag_id, run_id)}/{_path('tasks', task_id, *index_segments)}"
 
 
 def answer_page_url(
@@ -82,20 +82,26 @@ def callback_path(address: Address) -> str:
     """Return the path of a callback endpoint, relative to Airflow's base URL."""
     path = _path("dags", address.dag_id, "runs", address.run_id, "callbacks", address.key)
     query = urlencode(_instance(address.map_index, address.iteration))
-    return f"/handoff/v1/{path}{'?' if query else ''}{query}"
+    if query:
+        return f"/handoff/v1/{path}?{query}"
+    return f"/handoff/v1/{path}"
 
 
 def request_query(
     dag_id: str, run_id: str, task_id: str, map_index: int = -1, iteration: int | None = None
 ) -> str:
     """Return the query string that identifies a request."""
-    named = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id, **_instance(map_index, iteration)}
-    return urlencode(named, quote_via=quote, safe="")
+    params = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id, **_instance(map_index, iteration)}
+    return urlencode(params, quote_via=quote, safe="")
 
 
 def _instance(map_index: int, iteration: int | None) -> dict[str, int]:
-    mapped = {"map_index": map_index} if map_index >= 0 else {}
-    return mapped if iteration is None else {**mapped, "iteration": iteration}
+    params = {}
+    if map_index >= 0:
+        params["map_index"] = map_index
+    if iteration is not None:
+        params["iteration"] = iteration
+    return params
 
 
 def _path(*parts: str) -> str:
@@ -111,7 +117,7 @@ def below(base_url: str, path: str, query: str) -> str:
     return base._replace(path=base.path.rstrip("/") + path, query=query, fragment="").geturl()
 
 
-def _text(value: Any) -> str:
+def _text(value: object) -> str:
     if isinstance(value, str):
         return value
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
@@ -122,19 +128,21 @@ def prefilled(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
 
     :param fields: The params as Airflow stores them: ``{name: {"value", "description", "schema"}}``.
     """
-    wanted = parse_qs(query, keep_blank_values=True)
-    return {
-        name: {**field, "value": value_of(wanted[name][-1], field.get("schema") or {})}
-        if name in wanted and isinstance(field, Mapping) and "value" in field
-        else field
-        for name, field in fields.items()
-    }
+    query_values = parse_qs(query, keep_blank_values=True)
+    filled_fields = dict(fields)
+    for name, field in fields.items():
+        if name in query_values and isinstance(field, Mapping) and "value" in field:
+            value = value_of(query_values[name][-1], field.get("schema") or {})
+            filled_fields[name] = {**field, "value": value}
+    return filled_fields
 
 
 def value_of(text: str, schema: Mapping[str, Any]) -> Any:
     """Parse a query parameter according to the field's schema."""
-    types = schema.get("type")
-    if "string" in ([types] if isinstance(types, str) else types or ()) or text in (schema.get("enum") or ()):
+    types = schema.get("type") or ()
+    if isinstance(types, str):
+        types = [types]
+    if "string" in types or text in (schema.get("enum") or ()):
         return text
     try:
         value = json.loads(text)

@@ -12,8 +12,10 @@ def retry_after(header: str | None, now: datetime | None = None) -> float | None
     if text.isascii() and text.isdecimal():
         return float(text)
     try:
-        at = parsedate_to_datetime(text)
+        retry_at = parsedate_to_datetime(text)
     except (TypeError, ValueError):  # The type depends on the Python version.
         return None
-    at = at if at.tzinfo else at.replace(tzinfo=timezone.utc)
-    return max(0.0, (at - (now or datetime.now(timezone.utc))).total_seconds())
+    if retry_at.tzinfo is None:
+        retry_at = retry_at.replace(tzinfo=timezone.utc)
+    now = now or datetime.now(timezone.utc)
+    return max(0.0, (retry_at - now).total_seconds())

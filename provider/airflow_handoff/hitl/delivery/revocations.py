@@ -32,14 +32,15 @@ class InvalidRevocationList(HandoffError):
     """Raised when the revocation list is invalid, which disables all signed links."""
 
 
-def read(stored: str | None) -> dict[str, datetime]:
+def read(variable_value: str | None) -> dict[str, datetime]:
     """Parse the revocation list.
 
     :raises InvalidRevocationList: If the Variable's value is invalid.
     """
     try:
-        formats.REVOKED_LINKS.check(parsed := json.loads(stored or "{}"))
-        return _TIMES.validate_python(parsed)
+        revocations = json.loads(variable_value or "{}")
+        formats.REVOKED_LINKS.check(revocations)
+        return _TIMES.validate_python(revocations)
     except ValueError:
         raise InvalidRevocationList(
             f"All signed links are disabled because the revocation list is invalid. Variable {VARIABLE} "
@@ -48,21 +49,29 @@ def read(stored: str | None) -> dict[str, datetime]:
         ) from None
 
 
-def add_revocation(stored: str | None, name: str, at: datetime) -> str:
+def add_revocation(variable_value: str | None, name: str, now: datetime) -> str:
     """Add a revocation to the serialized list, and drop entries older than any valid link."""
-    retained = {called: then for called, then in read(stored).items() if at - then < LONGEST}
-    return _TIMES.dump_json({**retained, name: at}).decode()
+    retained = {
+        user: revoked_at for user, revoked_at in read(variable_value).items() if now - revoked_at < LONGEST
+    }
+    return _TIMES.dump_json({**retained, name: now}).decode()
 
 
-def ended_at(stored: str | None, user: Iterable[Respondent], made_at: datetime | None) -> datetime | None:
+def ended_at(
+    variable_value: str | None, identities: Iterable[Respondent], created_at: datetime | None
+) -> datetime | None:
     """Return when a link was revoked, or ``None`` if it was not.
 
-    :param user: The link's user, as identified by the link and by the auth manager.
-    :param made_at: When the link was created. Links from 0.1 have no timestamp, so any revocation applies.
+    :param identities: The link's user, as identified by the link and by the auth manager.
+    :param created_at: When the link was created. Links from 0.1 have no timestamp, so any revocation applies.
     """
-    names = {name for one in user for name in one.known_by}
-    found = [at for name, at in read(stored).items() if name in names and (made_at is None or made_at <= at)]
-    return max(found, default=None)
+    names = {name for identity in identities for name in identity.known_by}
+    revocation_times = [
+        revoked_at
+        for name, revoked_at in read(variable_value).items()
+        if name in names and (created_at is None or created_at <= revoked_at)
+    ]
+    return max(revocation_times, default=None)
 
 
 def key_of(users: Iterable[Respondent]) -> str:
@@ -78,4 +87,4 @@ def users_of(key: str) -> list[Respondent]:
     users = TypeAdapter(list[tuple[str, str]]).validate_python(
         decoded(key.removeprefix(keys.Call.UNAVAILABLE_USERS))
     )
-    return [Respondent(id=user, name=name) for user, name in users]
+    return [Respondent(id=user_id, name=name) for user_id, name in users]

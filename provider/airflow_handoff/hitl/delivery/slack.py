@@ -49,29 +49,29 @@ def can_answer(state: RequestState) -> bool:
     return options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits, question.form.values()))
 
 
-def shows_secret(question: Question, redacted: Callable[[Any], Any]) -> bool:
+def shows_secret(question: Question, redact: Callable[[Any], Any]) -> bool:
     """Return whether a modal would send a secret to or through Slack.
 
-    :param redacted: Masks known secrets and the values of sensitive names.
+    :param redact: Masks known secrets and the values of sensitive names.
     """
     values = {name: str(field.value or "-") for name, field in question.form.items()}
-    return bool(redacted(dict(values)) != values)
+    return bool(redact(dict(values)) != values)
 
 
 def _fits(field: FormField) -> bool:
-    kind = field_type(field)
-    labels = [kind.display(value, FORMATS) for value in kind.schema.get("enum", ())]
-    is_blank = field.value is None and "type" not in kind.schema
-    if (kind.control in ("json", "group", "table") and not is_blank) or len(labels) > MAX_CHOICES:
+    value_type = field_type(field)
+    labels = [value_type.display(value, FORMATS) for value in value_type.schema.get("enum", ())]
+    is_blank = field.value is None and "type" not in value_type.schema
+    if (value_type.control in ("json", "group", "table") and not is_blank) or len(labels) > MAX_CHOICES:
         return False
-    text = kind.edit(field.value, FORMATS)
+    text = value_type.edit(field.value, FORMATS)
     return len(text) <= MAX_TEXT and text == text.strip() and all(len(label) <= MAX_LABEL for label in labels)
 
 
 def needs_modal(state: RequestState, option: str) -> bool:
     """Return whether choosing *option* requires form values or a comment."""
-    comment = state.policy.comment if state.policy else None
-    if comment == "required" or (comment == "required_on_reject" and option == REJECT):
+    comment_mode = state.policy.comment if state.policy else None
+    if comment_mode == "required" or (comment_mode == "required_on_reject" and option == REJECT):
         return True
     return bool(state.question.form) and not (state.kind == "approval" and option == REJECT)
 

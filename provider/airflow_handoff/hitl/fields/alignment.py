@@ -16,29 +16,34 @@ def aligned(old: Sequence[Any], new: Sequence[Any]) -> list[Pair]:
     """Pair JSON values in order, so that removing one does not make all later ones look changed."""
     pairs: list[Pair] = []
     matcher = SequenceMatcher(None, [*map(to_json, old)], [*map(to_json, new)])
-    for _, start, end, new_start, new_end in matcher.get_opcodes():
-        was = range(start, end)
-        now = range(new_start, new_end)
-        if len(was) >= len(now):
-            pairs += _paired(old, was, new, now)
+    for _, old_start, old_end, new_start, new_end in matcher.get_opcodes():
+        old_indexes = range(old_start, old_end)
+        new_indexes = range(new_start, new_end)
+        if len(old_indexes) >= len(new_indexes):
+            pairs += _paired(old, old_indexes, new, new_indexes)
         else:
-            pairs += ((left, right) for right, left in _paired(new, now, old, was))
+            pairs += (
+                (old_index, new_index) for new_index, old_index in _paired(new, new_indexes, old, old_indexes)
+            )
     return pairs
 
 
-def _paired(long: Sequence[Any], many: range, short: Sequence[Any], few: range) -> Iterator[Pair]:
-    """Give each of *few* the most similar of *many* that leaves enough for the rest."""
-    position = many.start
-    for index in few:
-        candidates = range(position, many.stop - (few.stop - index) + 1)
-        best = max(candidates, key=lambda other: _shared(long[other], short[index]))
+def _paired(
+    long_list: Sequence[Any], long_indexes: range, short_list: Sequence[Any], short_indexes: range
+) -> Iterator[Pair]:
+    """Pair each item of the shorter range with the most similar one that leaves enough items for the rest."""
+    position = long_indexes.start
+    for index in short_indexes:
+        items_after = short_indexes.stop - index - 1
+        candidates = range(position, long_indexes.stop - items_after)
+        best = max(candidates, key=lambda other: _shared(long_list[other], short_list[index]))
         yield from ((other, None) for other in range(position, best))
         yield best, index
         position = best + 1
-    yield from ((other, None) for other in range(position, many.stop))
+    yield from ((other, None) for other in range(position, long_indexes.stop))
 
 
-def _shared(left: Any, right: Any) -> int:
+def _shared(left: object, right: object) -> int:
     if not (isinstance(left, Mapping) and isinstance(right, Mapping)):
         return 0
     return sum(value == right.get(name) for name, value in left.items())

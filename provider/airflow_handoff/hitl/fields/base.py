@@ -35,12 +35,12 @@ class InvalidInput(ValueError):
     """Raised when text cannot be parsed. The message tells the user what to enter."""
 
 
-def to_json(value: Any) -> str:
+def to_json(value: object) -> str:
     """Serialize a value with sorted keys, because databases may reorder them."""
     return json.dumps(value, ensure_ascii=False, sort_keys=True)
 
 
-def to_text(value: Any) -> str:
+def to_text(value: object) -> str:
     """Return a string unchanged, and any other value as JSON."""
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
@@ -68,7 +68,8 @@ class FieldType:
         """Return the field's label. Pydantic's automatic "Cost Center" becomes "Cost center"."""
         title = self.schema.get("title")
         if title == name.title().replace("_", " "):  # A model's alias may be in camel case.
-            return titled(re.sub(r"(?<=[a-z0-9])[A-Z](?=[a-z])", lambda first: f" {first[0].lower()}", name))
+            words = re.sub(r"(?<=[a-z0-9])[A-Z](?=[a-z])", lambda capital: f" {capital[0].lower()}", name)
+            return titled(words)
         return str(title or titled(name))
 
     def example(self, formats: Formats) -> str:
@@ -81,15 +82,19 @@ class FieldType:
 
     def edit(self, value: Any, formats: Formats) -> str:
         """Return the text that represents *value* in a control."""
+        if value is None:
+            return ""
         try:
-            return "" if value is None else self._edit(value, formats)
+            return self._edit(value, formats)
         except (ValueError, OverflowError):
             return to_text(value)
 
     def display(self, value: Any, formats: Formats) -> str:
         """Format *value* for reading."""
         try:
-            return EMPTY if value in (None, "", []) else self._display(value, formats)
+            if value in (None, "", []):
+                return EMPTY
+            return self._display(value, formats)
         except (ValueError, OverflowError):
             return to_text(value)
 
@@ -115,7 +120,7 @@ class FieldType:
     def same(self, left: Any, right: Any) -> bool:
         """Return whether two values are equal in meaning, such as one instant in two time zones."""
         if left == right:
-            return isinstance(left, bool) == isinstance(right, bool)
+            return isinstance(left, bool) == isinstance(right, bool)  # In Python, True == 1.
         try:
             return bool(self._load(left) == self._load(right))
         except (ValueError, OverflowError):
@@ -126,8 +131,10 @@ class FieldType:
 
         :raises ValueError: If it does not have this type.
         """
+        if value is None:
+            return None
         try:
-            return None if value is None else self._to_python(value)
+            return self._to_python(value)
         except OverflowError as error:
             raise ValueError(f"{value!r} is out of range") from error
 
@@ -158,7 +165,7 @@ class FieldType:
 
     def _parse(self, text: str, formats: Formats) -> Any:
         value = json.loads(text)
-        json.dumps(value, allow_nan=False)
+        json.dumps(value, allow_nan=False)  # Raises for NaN and Infinity, which `loads` accepts.
         return value
 
 
@@ -215,8 +222,11 @@ class Choice(FieldType):
         return to_json(value)
 
     def _display(self, value: Any, formats: Formats) -> str:
-        plain = ("Yes" if value else "No") if isinstance(value, bool) else to_text(value)
-        return str((self.schema.get("values_display") or {}).get(str(value), plain))
+        default_label = to_text(value)
+        if isinstance(value, bool):
+            default_label = "Yes" if value else "No"
+        labels = self.schema.get("values_display") or {}
+        return str(labels.get(str(value), default_label))
 
 
 class Boolean(Choice):

@@ -75,11 +75,11 @@ class Midnight(DateTime):
         return super()._edit(value, formats).removesuffix("T00:00")
 
 
-def fit_to_column(kind: FieldType, name: str, rows: Collection[Mapping[str, Any]]) -> FieldType:
+def fit_to_column(column_type: FieldType, name: str, rows: Collection[Mapping[str, Any]]) -> FieldType:
     """Return the type that shows the column *name* of *rows* best."""
     column = _Column(name, rows)
-    if type(kind) is Number:
-        return PaddedNumber(kind.schema, kind.nullable, column=column)
-    if type(kind) is DateTime and column.has_only_days:
-        return Midnight(kind.schema, kind.nullable)
-    return kind
+    if type(column_type) is Number:
+        return PaddedNumber(column_type.schema, column_type.nullable, column=column)
+    if type(column_type) is DateTime and column.has_only_days:
+        return Midnight(column_type.schema, column_type.nullable)
+    return column_type

@@ -21,42 +21,49 @@ def read(text: str, schema: Any, default: Any = None) -> Any:
     :param default: The field's default, which determines the type if the schema does not.
     :raises ValueError: If the input is JSON that is nested too deeply.
     """
-    kind = type_of(schema, default)
-    if kind.control in ("number", "time", "duration"):
+    value_type = type_of(schema, default)
+    if value_type.control in ("number", "time", "duration"):
+        if value_type.nullable and text == "null":
+            return None
         with suppress(InvalidInput):
-            return None if kind.nullable and text == "null" else kind.parse(text, CANONICAL)
-    for choice in kind.schema.get("enum") or ():
+            return value_type.parse(text, CANONICAL)
+    for choice in value_type.schema.get("enum") or ():
         if text == to_text(choice):
             return choice
-    types = _types(kind.schema)
+    types = _types(value_type.schema)
     value = _from_json(text)
     if "string" in types:
         return value if _has_type(value, types) else text
-    if value is _NOT_JSON:
-        return _BOOLEANS.get(text.lower(), text) if "boolean" in types else text
-    return value
+    if value is not _NOT_JSON:
+        return value
+    if "boolean" in types:
+        return _BOOLEANS.get(text.lower(), text)
+    return text
 
 
-def shown(value: Any) -> str:
+def shown(value: object) -> str:
     """Format a value as it would be typed."""
     return to_text(value)
 
 
 def describe_input(schema: Any, default: Any = None) -> str:
     """Describe the input that a field accepts: its choices, format or JSON types."""
-    kind = type_of(schema, default)
-    if "enum" in kind.schema:
-        return "|".join(map(to_text, kind.schema["enum"]))
-    if kind.checked and "format" in kind.schema:
-        return str(kind.schema["format"])
-    return " or ".join(sorted(_types(kind.schema) - {"null"})) or "any"
+    value_type = type_of(schema, default)
+    if "enum" in value_type.schema:
+        return "|".join(map(to_text, value_type.schema["enum"]))
+    if value_type.checked and "format" in value_type.schema:
+        return str(value_type.schema["format"])
+    return " or ".join(sorted(_types(value_type.schema) - {"null"})) or "any"
 
 
 def _types(schema: Mapping[str, Any]) -> set[str]:
-    return json_types(schema) or ({"string"} if schema.keys() & {"format", "pattern", "maxLength"} else set())
+    types = json_types(schema)
+    if not types and schema.keys() & {"format", "pattern", "maxLength"}:
+        return {"string"}
+    return types
 
 
-def _has_type(value: Any, types: set[str]) -> bool:
+def _has_type(value: object, types: set[str]) -> bool:
     if isinstance(value, bool):
         return "boolean" in types
     if isinstance(value, int | float):

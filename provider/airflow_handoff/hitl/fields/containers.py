@@ -23,8 +23,8 @@ class Record(FieldType):
 
     def names(self, *values: Mapping[str, Any]) -> list[str]:
         """Return the keys that occur in *values*, in the order of the schema."""
-        present = dict.fromkeys(name for value in values for name in value)
-        return [name for name in {**self.members, **present} if name in present]
+        present_keys = dict.fromkeys(name for value in values for name in value)
+        return [name for name in {**self.members, **present_keys} if name in present_keys]
 
     def same(self, left: Any, right: Any) -> bool:
         """Compare property by property."""
@@ -34,15 +34,19 @@ class Record(FieldType):
 
     def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Yield the errors of each property."""
-        for name, item in value.items() if isinstance(value, Mapping) else ():
-            yield from (((name, *path), message) for path, message in self.member(name).errors(item))
+        if not isinstance(value, Mapping):
+            return
+        for name, member_value in value.items():
+            for path, message in self.member(name).errors(member_value):
+                yield (name, *path), message
 
     def _display(self, value: Any, formats: Formats) -> str:
         if not isinstance(value, Mapping):
             raise ValueError("not an object")
         members = ((name, self.member(name)) for name in self.names(value))
         return ", ".join(
-            f"{kind.label(name)}: {kind.display(value[name], formats)}" for name, kind in members
+            f"{member_type.label(name)}: {member_type.display(value[name], formats)}"
+            for name, member_type in members
         )
 
 
@@ -62,11 +66,16 @@ class ListOf(FieldType):
 
     def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Yield the errors of each item."""
-        for index, item in enumerate(value if isinstance(value, list | tuple) else ()):
-            yield from (((index, *path), message) for path, message in self.item.errors(item))
+        if not isinstance(value, list | tuple):
+            return
+        for index, item in enumerate(value):
+            for path, message in self.item.errors(item):
+                yield (index, *path), message
 
     def _display(self, value: Any, formats: Formats) -> str:
         if not isinstance(value, list | tuple):
             raise ValueError("not a list")
-        items = [self.item.display(item, formats) for item in value]
-        return ("; " if any("," in item for item in items) else ", ").join(items)
+        texts = [self.item.display(item, formats) for item in value]
+        if any("," in text for text in texts):
+            return "; ".join(texts)
+        return ", ".join(texts)

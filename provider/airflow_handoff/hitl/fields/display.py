@@ -20,16 +20,22 @@ def defaults(form: Form) -> dict[str, Any]:
 
 def original_values(form: Form, votes: Sequence[Vote]) -> dict[str, Any]:
     """Return the form's values as they were before the corrections in *votes*."""
-    return defaults(form) | {name: old for vote in reversed(votes) for name, (old, _) in vote.changed.items()}
+    values = defaults(form)
+    for vote in reversed(votes):
+        for name, (old_value, _) in vote.changed.items():
+            values[name] = old_value
+    return values
 
 
 def changes(
     form: Form, before: Mapping[str, Any], after: Mapping[str, Any], formats: Formats, redact: Redact = dict
 ) -> list[Change]:
-    """Format the corrections :func:`.between` two sets of values."""
-    return [one.shown(formats) for one in between(form, before, after, redact)]
+    """Format the corrections between two sets of values."""
+    return [correction.shown(formats) for correction in between(form, before, after, redact)]
 
 
 def as_markdown(form: Form, values: Mapping[str, Any], formats: Formats, *, numbered: bool = False) -> str:
     """Format form values as Markdown tables."""
-    return rendering.of_type(record_of(form), values, formats, numbered=numbered) if values else ""
+    if not values:
+        return ""
+    return rendering.of_type(record_of(form), values, formats, numbered=numbered)

@@ -26,7 +26,7 @@ _BOUNDS = {
 }
 
 
-def to_decimal(value: Any) -> Decimal:
+def to_decimal(value: object) -> Decimal:
     """Convert a JSON number or numeric string as it is written, so that 0.1 is exactly one tenth.
 
     :raises ValueError: If the value is not a finite number.
@@ -36,9 +36,12 @@ def to_decimal(value: Any) -> Decimal:
     return Decimal(str(value))
 
 
-def decimal_places(value: Any) -> int:
+def decimal_places(value: object) -> int:
     """Count the digits after the decimal point, including trailing zeros. 0 if *value* is not a number."""
-    return len(f"{to_decimal(value):f}".partition(".")[2]) if _CANONICAL.fullmatch(str(value)) else 0
+    if not _CANONICAL.fullmatch(str(value)):
+        return 0
+    _, _, fraction = f"{to_decimal(value):f}".partition(".")
+    return len(fraction)
 
 
 class _Notation(NamedTuple):
@@ -67,7 +70,10 @@ def format_number(number: Decimal, formats: Formats, *, places: int = 0, grouped
         boundary = rf"(?<=\d)(?=(\d{{{notation.other_groups}}})*\d{{{notation.last_group}}}$)"
         integer_part = re.sub(boundary, notation.separator, integer_part)
     fraction = fraction.ljust(places, "0")
-    return f"{'-' if number < 0 else ''}{integer_part}{notation.point if fraction else ''}{fraction}"
+    sign = "-" if number < 0 else ""
+    if not fraction:
+        return f"{sign}{integer_part}"
+    return f"{sign}{integer_part}{notation.point}{fraction}"
 
 
 def format_count(count: int, formats: Formats) -> str:
@@ -88,11 +94,19 @@ def _parse_number(text: str, formats: Formats) -> Decimal:
     integer_part, point, fraction = text.partition(notation.point)
     integer_part = re.sub(rf"[\s'\u2019{re.escape(notation.separator)}]", "_", integer_part)
     groupings = ((notation.other_groups, notation.last_group), (3, 3))
-    if any(
-        re.fullmatch(rf"[-+]?[1-9]\d{{0,{n - 1}}}(_\d{{{n}}})*_\d{{{m}}}", integer_part) for n, m in groupings
-    ):
+    if any(_is_grouped(integer_part, *grouping) for grouping in groupings):
         integer_part = integer_part.replace("_", "")
-    return to_decimal(f"{integer_part}.{fraction}" if point else integer_part)
+    if point:
+        return to_decimal(f"{integer_part}.{fraction}")
+    return to_decimal(integer_part)
+
+
+def _is_grouped(integer: str, group_digits: int, last_group_digits: int) -> bool:
+    """Return whether underscores divide an integer into groups of these sizes, as in ``12_34_567``."""
+    first_group = rf"[-+]?[1-9]\d{{0,{group_digits - 1}}}"
+    middle_groups = rf"(_\d{{{group_digits}}})*"
+    last_group = rf"_\d{{{last_group_digits}}}"
+    return re.fullmatch(first_group + middle_groups + last_group, integer) is not None
 
 
 class Number(FieldType):
@@ -123,7 +137,9 @@ class Number(FieldType):
             for keyword, words in _BOUNDS.items()
             if keyword in self.schema
         ]
-        return f"{' and '.join(bounds).capitalize()}." if bounds else ""
+        if not bounds:
+            return ""
+        return f"{' and '.join(bounds).capitalize()}."
 
     def normalize(self, value: Any) -> Any:
         """Convert a numeric string, which a field without a schema lets through, to a number."""
@@ -145,7 +161,9 @@ class Number(FieldType):
 
     def _dump(self, number: Decimal) -> Any:
         is_whole = number.as_tuple().exponent == 0 and number.adjusted() < 19
-        return int(number) if is_whole and not isinstance(self.sample, float) else float(number)
+        if is_whole and not isinstance(self.sample, float):
+            return int(number)
+        return float(number)
 
     def _edit(self, value: Any, formats: Formats) -> str:
         # Whole numbers are not grouped, so that editing one does not produce an ambiguous "1.300".
@@ -164,7 +182,8 @@ class Number(FieldType):
         text = text.replace("\N{MINUS SIGN}", "-")
         self._check_unambiguous(text, formats)
         number = self._load(_parse_number(text, formats))
-        if to_decimal(value := self._dump(number)) != number:
+        value = self._dump(number)
+        if to_decimal(value) != number:
             raise InvalidInput(f"{text} would be rounded. Enter at most 15 significant digits")
         return value
 
@@ -174,23 +193,27 @@ class Number(FieldType):
             return
         integer_part, mark, digits = match.groups()
         notation = _notation(formats.locale)
-        limit = self.max_places
-        # The field settles it if it cannot have three decimal places, or if it shows them.
-        # It also does if it is an amount with cents, or if its own value is shown with this separator.
-        places = decimal_places(self.sample) if limit is None else 0
+        max_places = self.max_places
+        # The input is clear if the field cannot have three decimal places, or if it shows them.
+        # It is also clear in an amount with cents, or if the current value is shown with this separator.
+        places = decimal_places(self.sample) if max_places is None else 0
         has_cents = places == 2 and isinstance(self, DecimalNumber)
-        is_shown = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
-        is_thousands = mark == notation.separator and (is_shown or (limit is not None and limit < 3))
-        is_fraction = mark == notation.point and (limit or self.shown_places) == 3
+        shows_separator = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
+        is_thousands = mark == notation.separator and (
+            shows_separator or (max_places is not None and max_places < 3)
+        )
+        is_fraction = mark == notation.point and (max_places or self.shown_places) == 3
         if is_thousands or is_fraction:
             return
+        # Two or four decimal places cannot be mistaken for thousands.
         fraction = digits.removesuffix("0") if digits.endswith("0") else f"{digits}0"
-        if limit is None or len(fraction.rstrip("0")) <= limit > 0:
+        if max_places is None or (max_places > 0 and len(fraction.rstrip("0")) <= max_places):
             alternative = f"{integer_part}{notation.point}{fraction}"
+        elif max_places:
+            unit = "places" if max_places > 1 else "place"
+            alternative = f"round it to {max_places} decimal {unit}"
         else:
-            alternative = (
-                f"round it to {limit} decimal place{'s' if limit > 1 else ''}" if limit else "round it"
-            )
+            alternative = "round it"
         raise InvalidInput(f"{text} is ambiguous. Enter {integer_part}{digits} or {alternative}")
 
 
@@ -221,17 +244,20 @@ class DecimalNumber(Number):
     def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Also refuse a JSON number that is too long for a float, because parsing may have rounded it."""
         yield from super().errors(value)
-        is_sent = isinstance(value, float) and math.isfinite(value) and value != self.sample
-        if is_sent and (abs(value) >= 1e15 or float(f"{value:.15g}") != value):
+        is_changed_float = isinstance(value, float) and math.isfinite(value) and value != self.sample
+        if is_changed_float and (abs(value) >= 1e15 or float(f"{value:.15g}") != value):
             yield (), "a number with more than 15 digits must be sent as a string, so that it is not rounded"
 
     def normalize(self, value: Any) -> Any:
         """Return a string with at least as many decimal places as the current value."""
-        return self._dump(to_decimal(value)) if _CANONICAL.fullmatch(str(value)) else value
+        if not _CANONICAL.fullmatch(str(value)):
+            return value
+        return self._dump(to_decimal(value))
 
     def _to_python(self, value: Any) -> Decimal:
         return self._load(value)
 
     def _dump(self, number: Decimal) -> str:
-        places = (self.max_places or 0) if self.sample is None else decimal_places(self.sample)
-        return format_number(number, Formats(), places=places)
+        if self.sample is None:
+            return format_number(number, Formats(), places=self.max_places or 0)
+        return format_number(number, Formats(), places=decimal_places(self.sample))

@@ -47,9 +47,9 @@ COLUMN_TYPES = (
     ColumnType(timedelta, Duration, "string", "duration"),
     ColumnType(UUID, Uuid, "string", "uuid"),
 )
-BY_FORMAT: dict[Any, ColumnType] = {one.format: one for one in COLUMN_TYPES if one.format}
+BY_FORMAT: dict[str | None, ColumnType] = {entry.format: entry for entry in COLUMN_TYPES if entry.format}
 
 
 def column_type(cls: type) -> ColumnType | None:
     """Return the type of a column whose values are instances of *cls*, if there is one."""
-    return next((one for one in COLUMN_TYPES if issubclass(cls, one.python_type)), None)
+    return next((entry for entry in COLUMN_TYPES if issubclass(cls, entry.python_type)), None)

@@ -45,6 +45,8 @@ _FRACTION_OF_A_SECOND = re.compile(r"\d\d:\d\d:\d\d\.\d")
 
 
 class _Part(NamedTuple):
+    """A value, or a field or item within one."""
+
     label: str
     kind: FieldType
     value: Any
@@ -61,9 +63,9 @@ def of_value(
     return of_type(type_of(schema), value, formats, numbered=numbered)
 
 
-def of_type(kind: FieldType, value: Any, formats: Formats, *, numbered: bool = False) -> str:
+def of_type(value_type: FieldType, value: Any, formats: Formats, *, numbered: bool = False) -> str:
     """Like :func:`of_value`, for a field type."""
-    return "\n\n".join(_blocks(_Part("", kind, value), formats, numbered))
+    return "\n\n".join(_blocks(_Part("", value_type, value), formats, numbered))
 
 
 def _blocks(part: _Part, formats: Formats, numbered: bool) -> Iterator[str]:
@@ -71,68 +73,95 @@ def _blocks(part: _Part, formats: Formats, numbered: bool) -> Iterator[str]:
     heading = [f"**{escaped(part.label)}**"] if part.label else []
     children = _children(part)
     if not children:
-        is_text = isinstance(part.value, str) and part.value and _formatted(part, formats) is None
-        yield from (*heading, _fenced(part.value) if is_text else escaped(_scalar(part, formats)))
-    elif not isinstance(part.value, Mapping) and (
-        table := (_numbered if numbered else _columns)(children, formats)
-    ):
-        yield from (*heading, table)
-    else:
-        cells = [(child, _cell(child, formats)) for child in children]
-        if pairs := [[f"**{escaped(child.label)}**", cell] for child, cell in cells if cell is not None]:
-            yield from (*heading, _table([["", ""], ["---", "---"], *pairs]))
-        for child in (child for child, cell in cells if cell is None):
-            path = f"{part.label} {_STEP} {child.label}" if part.label else child.label
-            yield from _blocks(child._replace(label=path), formats, numbered)
+        yield from heading
+        if isinstance(part.value, str) and part.value and _formatted(part, formats) is None:
+            yield _fenced(part.value)
+        else:
+            yield escaped(_scalar(part, formats))
+        return
+    if not isinstance(part.value, Mapping):
+        render_table = _numbered if numbered else _columns
+        if table := render_table(children, formats):
+            yield from (*heading, table)
+            return
+
+    inline_rows = []
+    sections = []
+    for child in children:
+        cell = _cell(child, formats)
+        if cell is None:
+            sections.append(child)
+        else:
+            inline_rows.append([f"**{escaped(child.label)}**", cell])
+    if inline_rows:
+        yield from heading
+        yield _table([["", ""], ["---", "---"], *inline_rows])
+    for child in sections:
+        path = f"{part.label} {_STEP} {child.label}" if part.label else child.label
+        yield from _blocks(child._replace(label=path), formats, numbered)
+
+
+def _to_record_type(value_type: FieldType) -> Record:
+    if isinstance(value_type, Record):
+        return value_type
+    return Record({}, members={})
 
 
 def _children(part: _Part) -> list[_Part]:
-    kind = part.kind
+    value_type = part.kind
     value = part.value
     if isinstance(value, list | tuple):
-        item = kind.item if isinstance(kind, ListOf) else _ANY
-        return [_Part(f"#{number}", item, one) for number, one in enumerate(value, 1)]
+        item_type = value_type.item if isinstance(value_type, ListOf) else _ANY
+        return [_Part(f"#{number}", item_type, item) for number, item in enumerate(value, 1)]
     if not isinstance(value, Mapping):
         return []
-    record = kind if isinstance(kind, Record) else Record({}, members={})
-    found = labels({key: record.member(key) for key in record.names(value)})
-    return [_Part(label, record.member(key), value[key]) for key, label in found.items()]
+    record = _to_record_type(value_type)
+    label_by_key = labels({key: record.member(key) for key in record.names(value)})
+    return [_Part(label, record.member(key), value[key]) for key, label in label_by_key.items()]
 
 
 def labels(fields: Mapping[str, FieldType]) -> dict[str, str]:
     """Return a distinct label for each field."""
-    found = {key: _label(kind, key) for key, kind in fields.items()}
-    uses = Counter(found.values())
-    return {key: label if uses[label] == 1 else _quoted(key) for key, label in found.items()}
+    label_by_key = {key: _label(value_type, key) for key, value_type in fields.items()}
+    label_counts = Counter(label_by_key.values())
+    for key, label in label_by_key.items():
+        if label_counts[label] > 1:
+            label_by_key[key] = _quoted(key)
+    return label_by_key
 
 
-def cell_text(kind: FieldType, value: Any, formats: Formats) -> str:
+def cell_text(value_type: FieldType, value: Any, formats: Formats) -> str:
     """Format a single value as plain text."""
-    return _scalar(_Part("", kind, value), formats)
+    return _scalar(_Part("", value_type, value), formats)
 
 
-def fits_control(value: Any) -> bool:
+def fits_control(value: object) -> bool:
     """Return whether an input shows all of a JSON value."""
     if isinstance(value, str):
-        return visible(value, block=True) == value == value.strip() and not _FRACTION_OF_A_SECOND.search(
-            value
-        )
+        is_fully_visible = visible(value, block=True) == value and value == value.strip()
+        return is_fully_visible and not _FRACTION_OF_A_SECOND.search(value)
     if isinstance(value, dict):
         return all(map(fits_control, (*value, *value.values())))
-    return all(map(fits_control, value)) if isinstance(value, list) else True
+    if isinstance(value, list):
+        return all(map(fits_control, value))
+    return True
 
 
 def of_rows(columns: Mapping[str, FieldType], rows: Sequence[Mapping[str, Any]], formats: Formats) -> str:
     """Render flat rows as one table."""
+    if not rows:
+        return ""
+    label_by_key = labels(columns)
     parts = [
-        [_Part(label, columns[key], row.get(key)) for key, label in labels(columns).items()] for row in rows
+        [_Part(label, columns[key], row.get(key)) for key, label in label_by_key.items()] for row in rows
     ]
-    return _grid(parts, [[escaped(_scalar(part, formats)) for part in row] for row in parts]) if rows else ""
+    cells = [[escaped(_scalar(part, formats)) for part in row] for row in parts]
+    return _grid(parts, cells)
 
 
-def _label(kind: FieldType, key: str) -> str:
+def _label(value_type: FieldType, key: str) -> str:
     """Return a field's label. Other keys may be data, such as file names, and are not reworded."""
-    label = kind.label(key)
+    label = value_type.label(key)
     if label == _ANY.label(key) and not _IDENTIFIER.fullmatch(key):
         label = key
     is_clear = label[:1].isalnum() and not re.search(rf": |:\Z|{_STEP}", label)
@@ -141,14 +170,16 @@ def _label(kind: FieldType, key: str) -> str:
 
 def _columns(rows: Sequence[_Part], formats: Formats) -> str | None:
     """Return a table if the rows are flat records with the same fields."""
-    first = rows[0].value
-    if not all(isinstance(row.value, Mapping) and row.value.keys() == first.keys() for row in rows):
+    first_row = rows[0].value
+    if not all(isinstance(row.value, Mapping) and row.value.keys() == first_row.keys() for row in rows):
         return None
-    if not 0 < len(first) <= _MAX_COLUMNS:
+    if not 0 < len(first_row) <= _MAX_COLUMNS:
         return None
-    parts = [_children(row._replace(value={key: row.value[key] for key in first})) for row in rows]
+    parts = [_children(row._replace(value={key: row.value[key] for key in first_row})) for row in rows]
     cells = [[_cell(part, formats) for part in row] for row in parts]
-    return None if any(None in row for row in cells) else _grid(parts, cells)
+    if any(None in row for row in cells):
+        return None
+    return _grid(parts, cells)
 
 
 def _numbered(rows: Sequence[_Part], formats: Formats) -> str | None:
@@ -158,24 +189,27 @@ def _numbered(rows: Sequence[_Part], formats: Formats) -> str | None:
     names = dict.fromkeys(name for row in rows for name in row.value)
     if not 0 < len(names) <= _MAX_NUMBERED_COLUMNS:
         return None
-    kind = rows[0].kind if isinstance(rows[0].kind, Record) else Record({}, members={})
-    columns = labels({name: kind.member(name) for name in kind.names(names)})
+    record = _to_record_type(rows[0].kind)
+    label_by_name = labels({name: record.member(name) for name in record.names(names)})
     parts = []
     cells = []
     for number, row in enumerate(rows, 1):
-        line = [_Part(label, kind.member(name), row.value.get(name)) for name, label in columns.items()]
-        texts = [
-            escaped(_scalar(one, formats)) if isinstance(one.value, str) else _cell(one, formats)
-            for one in line
-        ]
-        parts.append([_Part("#", _ANY, number), *line])
-        cells.append(
-            [
-                str(number),
-                *(text if name in row.value else "" for name, text in zip(columns, texts, strict=True)),
-            ]
-        )
-    return None if any(None in row for row in cells) else _grid(parts, cells)
+        row_parts = [_Part("#", _ANY, number)]
+        row_cells: list[str | None] = [str(number)]
+        for name, label in label_by_name.items():
+            part = _Part(label, record.member(name), row.value.get(name))
+            row_parts.append(part)
+            if name not in row.value:
+                row_cells.append("")
+            elif isinstance(part.value, str):
+                row_cells.append(escaped(_scalar(part, formats)))
+            else:
+                row_cells.append(_cell(part, formats))
+        parts.append(row_parts)
+        cells.append(row_cells)
+    if any(None in row for row in cells):
+        return None
+    return _grid(parts, cells)
 
 
 def _grid(parts: Sequence[Sequence[_Part]], cells: Sequence[Sequence[str | None]]) -> str:
@@ -197,8 +231,11 @@ def _cell(part: _Part, formats: Formats) -> str | None:
     return escaped(line) if len(line) <= _MAX_LIST_CHARS else None
 
 
-def _is_short(value: Any) -> bool:
-    return "\n" not in value if isinstance(value, str) else not (value and type(value) in _BLANKS)
+def _is_short(value: object) -> bool:
+    if isinstance(value, str):
+        return "\n" not in value
+    has_items = value and type(value) in _BLANKS
+    return not has_items
 
 
 def _scalar(part: _Part, formats: Formats) -> str:
@@ -213,18 +250,20 @@ def _scalar(part: _Part, formats: Formats) -> str:
         return _BLANKS[type(value)]
     if not isinstance(value, str):
         return _formatted(part._replace(kind=_NUMBER), formats) or json.dumps(value)
-    return _quoted(value) if value in _WORDS or _MISLEADING.match(value) else visible(value)
+    if value in _WORDS or _MISLEADING.match(value):
+        return _quoted(value)
+    return visible(value)
 
 
 def _formatted(part: _Part, formats: Formats) -> str | None:
     """Format a choice, a number or a time as a form shows it. Return ``None`` for any other value."""
-    kind = part.kind
+    value_type = part.kind
     value = part.value
-    if isinstance(kind, Choice) and str(value) in (kind.schema.get("values_display") or ()):
-        return visible(kind.display(value, formats))
-    if kind.checked and kind.control != "code" and type(value) in (str, int, float):
+    if isinstance(value_type, Choice) and str(value) in (value_type.schema.get("values_display") or ()):
+        return visible(value_type.display(value, formats))
+    if value_type.checked and value_type.control != "code" and type(value) in (str, int, float):
         with suppress(ValueError, OverflowError):
-            return kind.exact(value, formats)
+            return value_type.exact(value, formats)
     return None
 
 
@@ -237,5 +276,6 @@ def _table(rows: Iterable[Sequence[str | None]]) -> str:
 
 
 def _fenced(text: str) -> str:
-    fence = "`" * max(3, *(len(run) + 1 for run in re.findall("`+", text) or [""]))
+    longest_run = max(map(len, re.findall("`+", text)), default=0)
+    fence = "`" * max(3, longest_run + 1)
     return f"{fence}\n{visible(text, block=True)}\n{fence}"

@@ -24,7 +24,8 @@ def field_type(field: FormField) -> FieldType:
 
 def type_of(schema: Any, default: Any = None) -> FieldType:
     """Return the type for a schema. As in the Airflow UI, an untyped field has the type of its default."""
-    schema = schema if isinstance(schema, Mapping) else {}
+    if not isinstance(schema, Mapping):
+        schema = {}
     if not schema.keys() & {"type", *_COMBINATORS} and type(default) in _INFERRED:
         schema = {**schema, "type": _INFERRED[type(default)]}
     return _build(schema, default, schema.get("$defs") or {})
@@ -32,30 +33,33 @@ def type_of(schema: Any, default: Any = None) -> FieldType:
 
 def json_types(schema: Mapping[str, Any]) -> set[str]:
     """Return the JSON types that a schema lists, including those of its alternatives."""
-    named = schema.get("type") or ()
-    parts = [*schema.get("anyOf", ()), *schema.get("oneOf", ())]
-    nested = (json_types(part) for part in parts if isinstance(part, Mapping))
-    return set([named] if isinstance(named, str) else named).union(*nested)
+    declared = schema.get("type") or ()
+    types = {declared} if isinstance(declared, str) else set(declared)
+    for alternative in (*schema.get("anyOf", ()), *schema.get("oneOf", ())):
+        if isinstance(alternative, Mapping):
+            types |= json_types(alternative)
+    return types
 
 
 def _build(schema: Any, sample: Any, definitions: Mapping[str, Any], nullable: bool = False) -> FieldType:
     if not isinstance(schema, Mapping):
         return FieldType({}, nullable, sample)
     nullable = nullable or "null" in json_types(schema) or None in schema.get("enum", ())
-    own = {key: value for key, value in schema.items() if key not in _COMBINATORS}
+    own_keywords = {key: value for key, value in schema.items() if key not in _COMBINATORS}
     name = str(schema.get("$ref", "")).removeprefix("#/$defs/")
     if isinstance(definitions.get(name), Mapping):
         # Each definition is expanded once per branch, so a recursive model ends in a JSON field.
         remaining = {key: value for key, value in definitions.items() if key != name}
         target = {**definitions[name], "title": None, "description": None}  # These describe the class.
-        return _build({**target, **own}, sample, remaining, nullable)
+        return _build({**target, **own_keywords}, sample, remaining, nullable)
     alternatives = [part for part in schema.get("anyOf", ()) if part != {"type": "null"}]
     if len(alternatives) == 1 and isinstance(alternatives[0], Mapping):
-        return _build({**alternatives[0], **own}, sample, definitions, nullable)
-    container = (
-        None if schema.keys() & {"const", "enum"} else _container(schema, sample, definitions, nullable)
-    )
-    return container or _scalar(schema, nullable, sample)(schema, nullable, sample)
+        return _build({**alternatives[0], **own_keywords}, sample, definitions, nullable)
+    has_fixed_values = "const" in schema or "enum" in schema
+    if not has_fixed_values and (container := _container(schema, sample, definitions, nullable)):
+        return container
+    scalar_class = _scalar(schema, nullable, sample)
+    return scalar_class(schema, nullable, sample)
 
 
 def _container(
@@ -66,19 +70,28 @@ def _container(
         values = sample if isinstance(sample, Mapping) else {}
         # PostgreSQL does not preserve the order of keys, so generated schemas record it in a list.
         order = schema.get("propertyOrder")
-        names = dict.fromkeys([*(order if isinstance(order, list) else ()), *properties])
-        members = {n: _build(properties[n], values.get(n), definitions) for n in names if n in properties}
+        if not isinstance(order, list):
+            order = []
+        names = dict.fromkeys([*order, *properties])
+        members = {
+            name: _build(properties[name], values.get(name), definitions)
+            for name in names
+            if name in properties
+        }
         return Record(schema, nullable, sample, members=members)
     if types != {"array"} or "prefixItems" in schema:
         return None
-    item = _build(
-        schema.get("items"), sample[0] if sample and isinstance(sample, list) else None, definitions
-    )
+    first_item = sample[0] if sample and isinstance(sample, list) else None
+    item_type = _build(schema.get("items"), first_item, definitions)
     # The Airflow UI offers an array's scalar examples as choices.
-    examples = [one for one in schema.get("examples", ()) if not isinstance(one, list)]
-    if choices := item.schema.get("enum") or examples:
-        item = Choice({"values_display": schema.get("values_display"), **item.schema, "enum": choices})
-    return None if item.control == "json" else ListOf(schema, nullable, sample, item=item)
+    examples = [example for example in schema.get("examples", ()) if not isinstance(example, list)]
+    if choices := item_type.schema.get("enum") or examples:
+        item_type = Choice(
+            {"values_display": schema.get("values_display"), **item_type.schema, "enum": choices}
+        )
+    if item_type.control == "json":
+        return None
+    return ListOf(schema, nullable, sample, item=item_type)
 
 
 def _scalar(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[FieldType]:
@@ -96,5 +109,5 @@ def _scalar(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[Fiel
         return DecimalNumber
     if types != {"string"}:
         return FieldType
-    formatted = BY_FORMAT.get(schema.get("format"))
-    return formatted.field_type if formatted else Text
+    column_type = BY_FORMAT.get(schema.get("format"))
+    return column_type.field_type if column_type else Text

@@ -19,22 +19,23 @@ _UNITS = {"d": "days", "h": "hours", "m": "minutes", "s": "seconds"}
 _AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?")
 
 
-def _from_iso(kind: Any, value: Any) -> Any:
+def _from_iso(type_name: str, value: object) -> Any:
     """Parse with Pydantic, because ``fromisoformat`` is incomplete on Python 3.10."""
     # Pydantic would read a bare number as a Unix timestamp.
     if not isinstance(value, str) or re.fullmatch(r"[-+]?[\d.]*", value.strip()):
         raise ValueError(f"not an ISO 8601 string: {value!r}")
-    return _validator(kind).validate_python(value.strip())
+    return _validator(type_name).validate_python(value.strip())
 
 
 @functools.cache
-def _validator(kind: Any) -> SchemaValidator:
-    return SchemaValidator({"type": kind})
+def _validator(type_name: Any) -> SchemaValidator:
+    return SchemaValidator({"type": type_name})
 
 
 def _clock(value: datetime | time) -> str:
     """Format a wall-clock time the way browsers submit it, which omits zero seconds."""
-    return value.replace(tzinfo=None).isoformat(timespec="seconds" if value.second else "minutes")
+    timespec = "seconds" if value.second else "minutes"
+    return value.replace(tzinfo=None).isoformat(timespec=timespec)
 
 
 def _format_date(day: date, formats: Formats) -> str:
@@ -50,12 +51,19 @@ def _format_time(clock: time, formats: Formats) -> str:
         return _clock(clock)
     from babel.dates import format_time
 
-    return format_time(clock, "medium" if clock.second else "short", locale=formats.locale)
+    style = "medium" if clock.second else "short"
+    return format_time(clock, style, locale=formats.locale)
 
 
-def format_datetime(at: datetime, formats: Formats) -> str:
+def _to_user_zone(timestamp: datetime, formats: Formats) -> datetime:
+    if timestamp.tzinfo is None:
+        return timestamp
+    return timestamp.astimezone(formats.zone)
+
+
+def format_datetime(timestamp: datetime, formats: Formats) -> str:
     """Format a timestamp in the user's time zone. A naive timestamp is not converted."""
-    local = at.astimezone(formats.zone) if at.tzinfo else at
+    local = _to_user_zone(timestamp, formats)
     return f"{_format_date(local.date(), formats)}, {_format_time(local.time(), formats)} {local:%Z}".strip()
 
 
@@ -90,14 +98,19 @@ class Time(FieldType):
 
     def hint(self, formats: Formats) -> str:
         """Name the UTC offset."""
-        return f"Time zone: UTC{offset.strip('Z')}" if (offset := _offset(self.sample)) else ""
+        if offset := _offset(self.sample):
+            return f"Time zone: UTC{offset.strip('Z')}"
+        return ""
 
     def _load(self, value: Any) -> Any:
         return _from_iso("time", value)
 
     def exact(self, value: Any, formats: Formats) -> str:
         """Include any fraction of a second."""
-        return f"{clock}" if (clock := self._load(value)).microsecond else self._display(value, formats)
+        clock = self._load(value)
+        if clock.microsecond:
+            return str(clock)
+        return self._display(value, formats)
 
     def _edit(self, value: Any, formats: Formats) -> str:
         return _clock(self._load(value))
@@ -108,10 +121,12 @@ class Time(FieldType):
 
     def _parse(self, text: str, formats: Formats) -> str:
         clock = self._load(text)
-        return f"{clock}{'' if clock.tzinfo else _offset(self.sample)}"
+        if clock.tzinfo:
+            return str(clock)
+        return f"{clock}{_offset(self.sample)}"
 
 
-def _offset(value: Any) -> str:
+def _offset(value: object) -> str:
     match = re.search(r"([Zz]|[-+]\d\d:?\d\d)$", str(value))
     return match[0] if match else ""
 
@@ -133,9 +148,9 @@ class DateTime(FieldType):
 
     def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Also refuse a value that has a UTC offset if the column has none, and the reverse."""
-        wrong_type = list(super().errors(value))
-        yield from wrong_type
-        if wrong_type or value is None or value == self.sample or ZONED not in self.schema:
+        type_errors = list(super().errors(value))
+        yield from type_errors
+        if type_errors or value is None or value == self.sample or ZONED not in self.schema:
             return
         if self.is_naive and _offset(value):
             yield (), f"{value!r} must not have a UTC offset, because this column has no time zone"
@@ -151,28 +166,30 @@ class DateTime(FieldType):
 
     def exact(self, value: Any, formats: Formats) -> str:
         """Include any fraction of a second."""
-        at = _from_iso("datetime", value)
-        if not at.microsecond:
-            return format_datetime(at, formats)
-        local = at.astimezone(formats.zone) if at.tzinfo else at
+        timestamp = _from_iso("datetime", value)
+        if not timestamp.microsecond:
+            return format_datetime(timestamp, formats)
+        local = _to_user_zone(timestamp, formats)
         return f"{_format_date(local.date(), formats)}, {local.time()} {local:%Z}".strip()
 
     def _load(self, value: Any) -> datetime:
-        at: datetime = _from_iso("datetime", value)
-        return at if at.tzinfo else at.replace(tzinfo=timezone.utc)
+        timestamp: datetime = _from_iso("datetime", value)
+        if timestamp.tzinfo is None:
+            return timestamp.replace(tzinfo=timezone.utc)
+        return timestamp
 
     def _edit(self, value: Any, formats: Formats) -> str:
-        at = _from_iso("datetime", value)
-        return _clock(at.astimezone(formats.zone) if at.tzinfo else at)
+        timestamp = _from_iso("datetime", value)
+        return _clock(_to_user_zone(timestamp, formats))
 
     def _display(self, value: Any, formats: Formats) -> str:
         return format_datetime(_from_iso("datetime", value), formats)
 
     def _parse(self, text: str, formats: Formats) -> str:
-        at: datetime = _from_iso("datetime", text)
-        if at.tzinfo or self.is_naive:
-            return at.isoformat()
-        first, second = (at.replace(tzinfo=formats.zone, fold=fold).isoformat() for fold in (0, 1))
+        timestamp: datetime = _from_iso("datetime", text)
+        if timestamp.tzinfo or self.is_naive:
+            return timestamp.isoformat()
+        first, second = (timestamp.replace(tzinfo=formats.zone, fold=fold).isoformat() for fold in (0, 1))
         if first != second:
             raise InvalidInput(f"The clocks change at this time in {formats.zone}. Enter {first} or {second}")
         return first
@@ -194,25 +211,31 @@ class Duration(FieldType):
         return _from_iso("timedelta", value)
 
     def _edit(self, value: Any, formats: Formats) -> str:
-        signed = self._load(value)
+        duration = self._load(value)
         if "M" in value.partition("T")[0]:  # Months have no fixed length.
             return str(value)
-        length = abs(signed)
+        length = abs(duration)
         seconds = f"{length.seconds % 60}.{length.microseconds:06}".rstrip("0").rstrip(".")
         amounts = (length.days, length.seconds // 3600, length.seconds // 60 % 60, seconds)
-        text = " ".join(f"{n}{unit}" for n, unit in zip(amounts, _UNITS, strict=True) if str(n) != "0")
-        return f"{'' if signed == length else '-'}{text or '0s'}"
+        text = " ".join(
+            f"{amount}{unit}" for amount, unit in zip(amounts, _UNITS, strict=True) if str(amount) != "0"
+        )
+        sign = "-" if duration < timedelta() else ""
+        return sign + (text or "0s")
 
-    _display = _edit
+    def _display(self, value: Any, formats: Formats) -> str:
+        return self._edit(value, formats)
 
     def _parse(self, text: str, formats: Formats) -> str:
         text = " ".join(text.split())
         unsigned = text.removeprefix("-").lower()
         if unsigned.startswith("p"):
-            self._load(text)
+            self._load(text)  # Raises unless it is valid ISO 8601.
             return text
         if not unsigned or _AMOUNT.sub("", unsigned):
             raise ValueError(f"not a duration: {text!r}")
-        parts = (timedelta(**{_UNITS[unit[0]]: float(n)}) for n, unit in _AMOUNT.findall(unsigned))
+        parts = (timedelta(**{_UNITS[unit[0]]: float(amount)}) for amount, unit in _AMOUNT.findall(unsigned))
         length = sum(parts, timedelta())
-        return str(to_jsonable_python(-length if text.startswith("-") else length))
+        if text.startswith("-"):
+            length = -length
+        return str(to_jsonable_python(length))

@@ -16,7 +16,7 @@ _WITHOUT_RESULT = ("failed", "upstream_failed", "skipped")
 class Instance(NamedTuple):
     """A task instance before the clear.
 
-    :param options: The number of options of its request, or 0 if it has none.
+    :param option_count: The number of options of its request, or 0 if it has none.
     """
 
     task_id: str
@@ -29,30 +29,35 @@ class Instance(NamedTuple):
     options: int = 0
 
 
-def also_needed(graph: Graph, cleared: Collection[Instance], kept: Collection[Instance]) -> set[str]:
+def also_needed(graph: Graph, cleared: Collection[Instance], not_cleared: Collection[Instance]) -> set[str]:
     """Return the IDs of the open requests downstream of *cleared*, and of the tasks on the way to any.
 
-    :param kept: The instances of the run that are not cleared.
+    :param not_cleared: The instances of the run that are not cleared.
     """
     by_task: dict[str, list[Instance]] = {}
-    for one in (*cleared, *kept):
-        by_task.setdefault(one.task_id, []).append(one)
-    is_cleared = set(cleared)
-    needed: set[str] = set()
-    for name in {one.task_id for one in cleared} & graph.nodes.keys():
+    for instance in (*cleared, *not_cleared):
+        by_task.setdefault(instance.task_id, []).append(instance)
+    cleared_set = set(cleared)
+    task_ids_to_clear: set[str] = set()
+    for name in {instance.task_id for instance in cleared} & graph.nodes.keys():
         source = graph.nodes[name]
-        reruns = [one for one in by_task[name] if one in is_cleared and one.state is not None]
+        reruns = [
+            instance for instance in by_task[name] if instance in cleared_set and instance.state is not None
+        ]
         if not reruns or _is_exempt(source):
             continue
-        below = graph.relatives(name, upstream=False)
-        for decider in (graph.nodes[one] for one in below if graph.nodes[one].kind):
-            between = [graph.nodes[one] for one in below & graph.relatives(decider.task_id, upstream=True)]
-            # Instances that share a map index and iteration affect the same requests.
-            for rerun in {_scope(source, one): one for one in reruns}.values():
+        downstream_ids = graph.relatives(name, upstream=False)
+        deciders = [graph.nodes[task_id] for task_id in downstream_ids if graph.nodes[task_id].kind]
+        # Instances that share a map index and iteration affect the same requests.
+        reruns_by_scope = {_scope(source, instance): instance for instance in reruns}
+        for decider in deciders:
+            between_ids = downstream_ids & graph.relatives(decider.task_id, upstream=True)
+            between = [graph.nodes[task_id] for task_id in between_ids]
+            for rerun in reruns_by_scope.values():
                 for task_id, affected in _outdated(source, rerun, decider, between, by_task):
-                    if not _is_renewed(source, graph.nodes[task_id], affected, is_cleared):
-                        needed.add(task_id)
-    return needed
+                    if not _is_renewed(source, graph.nodes[task_id], affected, cleared_set):
+                        task_ids_to_clear.add(task_id)
+    return task_ids_to_clear
 
 
 def _is_exempt(source: Node) -> bool:
@@ -67,25 +72,29 @@ def _outdated(
     """Yield the ID of each task up to *decider*, with the instances that have the old result of *rerun*."""
     requests = [*_affected(source, rerun, decider, by_task)]
     readers = [(node, [*_affected(source, rerun, node, by_task)]) for node in between]
-    every_reader = [one for _, instances in readers for one in instances]
-    if not approves_something(decider, requests) or _gave_nothing(rerun, [*requests, *every_reader]):
+    reader_instances = [instance for _, instances in readers for instance in instances]
+    if not approves_something(decider, requests) or _gave_nothing(rerun, [*requests, *reader_instances]):
         return
-    is_open = any(one.state not in _NOT_OPEN for one in requests)
+    is_open = any(instance.state not in _NOT_OPEN for instance in requests)
     if is_open:
         yield decider.task_id, requests
-    never_asked = bool(requests) and all(one.state == "skipped" and not one.options for one in requests)
+    never_asked = bool(requests) and all(
+        instance.state == "skipped" and not instance.options for instance in requests
+    )
     for node, instances in readers:
         # The branch that skipped a request keeps skipping it until the branch runs again.
         if never_asked and node.arguments.get("_can_skip_downstream") and not node.kind:
             continue
         # A request that opens later, or again, would quote the old results of these tasks.
-        started = [one for one in instances if is_open or one.started_at is not None]
-        yield node.task_id, [one for one in started if one.state not in _WITHOUT_RESULT]
+        started = [instance for instance in instances if is_open or instance.started_at is not None]
+        yield node.task_id, [instance for instance in started if instance.state not in _WITHOUT_RESULT]
 
 
 def _scope(source: Node, rerun: Instance) -> tuple[int, int | None]:
-    is_own = source.groups or rerun.state in _WITHOUT_RESULT
-    return rerun.map_index if is_own else -1, rerun.iteration
+    """Return the map index and iteration that a rerun affects. The index is -1 if it affects all."""
+    if source.groups or rerun.state in _WITHOUT_RESULT:
+        return rerun.map_index, rerun.iteration
+    return -1, rerun.iteration
 
 
 def _affected(
@@ -94,11 +103,15 @@ def _affected(
     """Yield the instances of a downstream task that can read the result of *rerun*."""
     same_group = source.is_in_group_of(node)
     same_loop = source.loop is not None and source.loop == node.loop
-    for one in by_task.get(node.task_id, ()):
-        if same_group and min(one.map_index, rerun.map_index) >= 0 and one.map_index != rerun.map_index:
+    for instance in by_task.get(node.task_id, ()):
+        if (
+            same_group
+            and min(instance.map_index, rerun.map_index) >= 0
+            and instance.map_index != rerun.map_index
+        ):
             continue
-        if not same_loop or one.iteration == rerun.iteration:
-            yield one
+        if not same_loop or instance.iteration == rerun.iteration:
+            yield instance
 
 
 def _gave_nothing(rerun: Instance, readers: Collection[Instance]) -> bool:
@@ -106,18 +119,22 @@ def _gave_nothing(rerun: Instance, readers: Collection[Instance]) -> bool:
 
     A task that was marked as failed or skipped had a result from its end until that mark.
     """
-    ended = rerun.ended_at
-    marked = rerun.updated_at
-    starts = (one.started_at for one in readers if one.started_at)
-    had_result = rerun.started_at and ended and marked and any(ended <= one <= marked for one in starts)
-    return rerun.state in _WITHOUT_RESULT and not had_result
+    if rerun.state not in _WITHOUT_RESULT:
+        return False
+    ended_at = rerun.ended_at
+    marked_at = rerun.updated_at
+    if not (rerun.started_at and ended_at and marked_at):
+        return True
+    return not any(ended_at <= reader.started_at <= marked_at for reader in readers if reader.started_at)
 
 
 def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Collection[Instance]) -> bool:
-    renewed = [one in cleared or one.state in (None, "removed") for one in affected]
+    renewed = [instance in cleared or instance.state in (None, "removed") for instance in affected]
     # In nested mapped task groups, Airflow clears only a range of the instances.
     is_nested = source.shares_group_with(node) and source.groups != node.groups
-    return any(renewed) if is_nested and renewed else all(renewed)
+    if is_nested and renewed:
+        return any(renewed)
+    return all(renewed)
 
 
 def approves_something(node: Node, instances: Collection[Instance]) -> bool:
@@ -126,7 +143,7 @@ def approves_something(node: Node, instances: Collection[Instance]) -> bool:
     return bool(
         node.kind != "request"
         or (isinstance(options, list) and len(options) > 1)
-        or any(one.options > 1 for one in instances)
+        or any(instance.options > 1 for instance in instances)
         or node.policy_field("distinct_from")
         or node.policy_field("allow_self_approval") is False
     )

@@ -15,24 +15,27 @@ from airflow_handoff.hitl.guards.task_records import Records
 from airflow_handoff.hitl.presentation import text
 
 
-def absent(graph: Graph, decider: Node, found: Records) -> frozenset[str]:
-    """Derive ``absent`` for a record that lacks it."""
-    stored = found.routing or {}
-    if "absent" in stored:
+def absent(graph: Graph, decider: Node, records: Records) -> frozenset[str]:
+    """Derive :attr:`.Routing.absent` for a record that lacks it."""
+    routing = records.routing or {}
+    if "absent" in routing:
         return frozenset()
-    empty = {
-        name for name in stored.get("skipped") or () if name in graph.nodes and graph.nodes[name].is_mapped
+    without_result = {
+        name for name in routing.get("skipped") or () if name in graph.nodes and graph.nodes[name].is_mapped
     }
-    empty |= {decider.task_id} if stored.get("withholds", withholds(decider.arguments)) else set()
-    return frozenset(name for name in over_results(graph, decider, empty) if not _is_reported(name, found))
-
-
-def _is_reported(name: str, found: Records) -> bool:
-    """Return whether the instance wrote in the run's note that it could not match a task."""
-    listed = (
-        str(found.xcoms.get(XCom.RUN_NOTE)).partition("skipped all items of ")[2].partition(", because")[0]
+    if routing.get("withholds", withholds(decider.arguments)):
+        without_result.add(decider.task_id)
+    return frozenset(
+        name for name in over_results(graph, decider, without_result) if not _is_reported(name, records)
     )
-    return text.escaped(name) in listed.split(", ")
+
+
+def _is_reported(name: str, records: Records) -> bool:
+    """Return whether the instance wrote in the run's note that it could not match a task."""
+    note = str(records.xcoms.get(XCom.RUN_NOTE))
+    _, _, after_prefix = note.partition("skipped all items of ")
+    task_list, _, _ = after_prefix.partition(", because")
+    return text.escaped(name) in task_list.split(", ")
 
 
 def earlier_items(graph: Graph, decider: Node, instances: Collection[Records]) -> Items:
@@ -41,18 +44,21 @@ def earlier_items(graph: Graph, decider: Node, instances: Collection[Records]) -
     A task with as many instances matches if it expands over the same input, or if a decision skipped it by
     index. Nothing matches if the XComs were deleted instead.
     """
-    stored = [one.routing for one in instances if one.routing is not None]
-    results = over_results(graph, decider, {decider.task_id} if withholds(decider.arguments) else set())
-    if any("absent" in one for one in stored) or not any(one.xcoms for one in instances):
+    routings = [records.routing for records in instances if records.routing is not None]
+    without_result = {decider.task_id} if withholds(decider.arguments) else set()
+    results = over_results(graph, decider, without_result)
+    if any("absent" in routing for routing in routings) or not any(records.xcoms for records in instances):
         return Items(results=results)
-    skipped = {name for one in stored for name in one.get("skipped") or ()}
+    skipped = {name for routing in routings for name in routing.get("skipped") or ()}
 
-    def matches(node: Node) -> bool:
-        if not node.is_mapped or any(_is_reported(node.task_id, one) for one in instances):
+    def has_same_indexes(node: Node) -> bool:
+        if not node.is_mapped or any(_is_reported(node.task_id, records) for records in instances):
             return False
         if node.task_id in decider.children:
             return node.task_id in skipped or (node.source is not None and node.source == decider.source)
         return node.producers == decider.producers or bool(node.producers & decider.producers)
 
-    below = graph.relatives(decider.task_id, upstream=False)
-    return Items({name: frozenset({name}) for name in below if matches(graph.nodes[name])}, results)
+    downstream_ids = graph.relatives(decider.task_id, upstream=False)
+    return Items(
+        {name: frozenset({name}) for name in downstream_ids if has_same_indexes(graph.nodes[name])}, results
+    )

@@ -48,62 +48,69 @@ class Evidence(NamedTuple):
     items: Items = Items()
 
 
-def decision_of(graph: Graph, node: Node, found: Records) -> Decision:
+def decision_of(graph: Graph, node: Node, records: Records) -> Decision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
-    if found.state not in ("success", "skipped", "failed"):
-        return Decision(found.state)
-    state = _state_of(node, found)
-    stored = found.routing
-    if found.state == "skipped" and Event.MARKED_SKIPPED in found.entries:
+    if records.state not in ("success", "skipped", "failed"):
+        return Decision(records.state)
+    state = _state_of(node, records)
+    stored_routing = records.routing
+    if records.state == "skipped" and Event.MARKED_SKIPPED in records.entries:
         can_exclude = node.kind in ("decision", "summary") and node.policy_field("on_reject") != CONTINUE
-        return Decision(state, assumed_rejection(graph, node) if can_exclude else None)
-    if stored is not None:
-        return Decision(
-            state, Routing.parse({"absent": earlier_formats.absent(graph, node, found), **stored})
-        )
-    if found.outcomes:
+        if can_exclude:
+            return Decision(state, assumed_rejection(graph, node))
+        return Decision(state)
+    if stored_routing is not None:
+        absent = earlier_formats.absent(graph, node, records)
+        return Decision(state, Routing.parse({"absent": absent, **stored_routing}))
+    if records.outcomes:
         # A rejection with a code fails the task, which is then successful only if an Op has overridden it.
-        outcomes = [one for one in found.outcomes if isinstance(one, Mapping)]
-        is_rejected = any(one.get("outcome") == "rejected" and not one.get("code") for one in outcomes)
+        outcomes = [outcome for outcome in records.outcomes if isinstance(outcome, Mapping)]
+        is_rejected = any(
+            outcome.get("outcome") == "rejected" and not outcome.get("code") for outcome in outcomes
+        )
     else:
-        is_rejected = node.kind == "decision" and state == "success" and REJECT in found.chosen
-    return Decision(state, assumed_rejection(graph, node) if is_rejected else None)
+        is_rejected = node.kind == "decision" and state == "success" and REJECT in records.chosen
+    if is_rejected:
+        return Decision(state, assumed_rejection(graph, node))
+    return Decision(state)
 
 
-def _state_of(node: Node, found: Records) -> str | None:
-    if found.state == "skipped":
-        was_asked = found.has_request or found.outcomes or Event.MARKED_SKIPPED in found.entries
+def _state_of(node: Node, records: Records) -> str | None:
+    if records.state == "skipped":
+        was_asked = records.has_request or records.outcomes or Event.MARKED_SKIPPED in records.entries
         return "skipped" if was_asked else NOT_ASKED
-    if found.state != "success" or node.kind == "request":
-        return found.state
+    if records.state != "success" or node.kind == "request":
+        return records.state
     if node.kind != "decision":
-        return "success" if found.has_started else MARKED
+        return "success" if records.has_started else MARKED
     # The Mark Success guard protects requests, so a mark is an override by an Op.
-    is_marked = not found.has_started or found.is_suspended or Event.MARKED in found.entries
-    never_asked = not found.has_request and found.try_number <= 1
+    is_marked = not records.has_started or records.is_suspended or Event.MARKED in records.entries
+    never_asked = not records.has_request and records.try_number <= 1
     # With a quorum, the row has only the last vote, which can be Approve although the request was rejected.
     has_quorum = isinstance(node.arguments.get("policy"), str) or any(
         map(node.policy_field, ("required_approvals", "required_rejections", "groups"))
     )
-    is_answered = REJECT in found.chosen or (APPROVE in found.chosen and not has_quorum)
-    return (
-        "success" if found.xcoms or found.outcomes or is_marked or never_asked or is_answered else UNRECORDED
-    )
+    is_answered = REJECT in records.chosen or (APPROVE in records.chosen and not has_quorum)
+    if records.xcoms or records.outcomes or is_marked or never_asked or is_answered:
+        return "success"
+    return UNRECORDED
 
 
 def assumed_rejection(graph: Graph, approval: Node) -> Routing:
     """Return the routing of a rejection that has no record, as far as the serialized Dag reveals it."""
     followed = {name for name in approval.children if graph.nodes[name].kind == "summary"}
     branch = str(approval.policy_field("on_reject") or "")
-    if is_branch := branch.startswith(BRANCH):
+    is_branch = branch.startswith(BRANCH)
+    if is_branch:
         # The name of the task or group may be relative to an enclosing group.
         followed |= {name for name in approval.children if f".{branch.removeprefix(BRANCH)}." in f".{name}."}
     for name in list(followed):
         followed |= graph.relatives(name, upstream=False)
+    without_result = {approval.task_id} if withholds(approval.arguments) else set()
     return Routing(
         skipped=frozenset(),
         followed=frozenset(followed),
         all_levels=bool(approval.arguments.get("ignore_downstream_trigger_rules")) and not is_branch,
         reject_policy=approval.arguments.get("reject_policy") or "any",
-        absent=over_results(graph, approval, {approval.task_id} if withholds(approval.arguments) else set()),
+        absent=over_results(graph, approval, without_result),
     )

@@ -28,8 +28,8 @@ class Node:
     """A task.
 
     :param groups: The IDs of the mapped task groups that contain it, outermost first.
-    :param lists: For each list that it or one of those groups expands over, the XComs in it, as task ID and
-        key. The order is meaningless, because databases reorder the arguments.
+    :param expand_inputs: For each list that it or one of those groups expands over, the XComs in it, as task
+        ID and key. The order is meaningless, because databases reorder the arguments.
     :param loop: The ID of the loop that contains it.
     :param kind: ``None`` for a task that decides nothing.
     :param arguments: Its serialized fields, including the arguments of ``partial``.
@@ -57,7 +57,9 @@ class Node:
     @property
     def source(self) -> tuple[str, str] | None:
         """The XCom that it expands over, if there is nothing else."""
-        return min(self.lists[0]) if [*map(len, self.lists)] == [1] else None
+        if len(self.lists) == 1 and len(self.lists[0]) == 1:
+            return next(iter(self.lists[0]))
+        return None
 
     def shares_group_with(self, other: Node) -> bool:
         """Return whether a mapped task group contains both tasks."""
@@ -74,8 +76,10 @@ class Node:
 
     def policy_field(self, name: str) -> Any:
         """Return an unrendered field of the policy, if it is serialized."""
+        if name in self.arguments:
+            return self.arguments[name]
         policy = self.arguments.get("policy")
-        return self.arguments.get(name, policy.get(name) if isinstance(policy, Mapping) else None)
+        return policy.get(name) if isinstance(policy, Mapping) else None
 
 
 class Graph:
@@ -87,32 +91,36 @@ class Graph:
 
     def __init__(self, serialized: Mapping[str, Any]) -> None:
         tasks = {task["task_id"]: task for task in tasks_of(serialized)}
-        places = dict(_places(serialized.get("task_group") or {}, (), None))
+        groups_and_loops = dict(_places(serialized.get("task_group") or {}, (), None))
         parents = _parents(tasks)
         if not any(parents.values()) and any(_lists_tasks(task, tasks) for task in tasks.values()):
             raise UnreadableDag(f"The dependencies of Dag {serialized.get('dag_id')} have an unknown format.")
         #: All tasks, each after its upstream tasks.
         self.nodes: dict[str, Node] = {}
-        #: The upstream tasks of each task that have a kind.
+        #: The upstream tasks of each task that are requests, summaries or loop gates.
         self.deciders_of: dict[str, frozenset[str]] = {}
         for name in graphlib.TopologicalSorter(parents).static_order():
             task = tasks[name]
-            groups, loop = places.get(name, ((), None))
-            above = [self.nodes[parent] for parent in parents[name]]
-            self.deciders_of[name] = frozenset(one.task_id for one in above if one.kind).union(
-                *(self.deciders_of[one.task_id] for one in above)
-            )
+            groups, loop = groups_and_loops.get(name, ((), None))
+            parent_nodes = [self.nodes[parent] for parent in parents[name]]
+            self.deciders_of[name] = frozenset(
+                parent.task_id for parent in parent_nodes if parent.kind
+            ).union(*(self.deciders_of[parent.task_id] for parent in parent_nodes))
             inputs = [group["expand_input"] for group in groups]
-            inputs += [task[task["_expand_input_attr"]]] if task.get("_is_mapped") else []
-            asks = any(self.nodes[one].loop == loop for one in self.deciders_of[name])
+            if task.get("_is_mapped"):
+                inputs.append(task[task["_expand_input_attr"]])
+            input_lists = [value for expand_input in inputs for value in _lists(expand_input["value"])]
+            follows_request = any(
+                self.nodes[decider_id].loop == loop for decider_id in self.deciders_of[name]
+            )
             self.nodes[name] = Node(
                 task_id=name,
                 parents=frozenset(parents[name]),
                 children=frozenset(task.get("downstream_task_ids") or ()),
                 groups=tuple(group["path"] for group in groups),
-                lists=tuple(frozenset(_xcoms(value)) for one in inputs for value in _lists(one["value"])),
+                lists=tuple(frozenset(_xcoms(value)) for value in input_lists),
                 loop=loop,
-                kind=kind_of(task, follows_request=asks),
+                kind=kind_of(task, follows_request=follows_request),
                 arguments=unwrapped({**task, **(task.get("partial_kwargs") or {})}),
             )
 
@@ -128,14 +136,15 @@ class Graph:
         """Return the setups beyond its parents that Airflow requires: those that are not yet torn down."""
         if not self._setups:
             return []
-        above = (self._setups & self.relatives(node.task_id, upstream=True)) - node.parents
-        below = self.relatives(node.task_id, upstream=False)
+        upstream_setup_ids = (self._setups & self.relatives(node.task_id, upstream=True)) - node.parents
+        downstream_ids = self.relatives(node.task_id, upstream=False)
 
         def is_active(setup: Node) -> bool:
             teardowns = {name for name in setup.children if self.nodes[name].arguments.get("is_teardown")}
-            return not teardowns or bool(teardowns & below)
+            return not teardowns or bool(teardowns & downstream_ids)
 
-        return [*filter(is_active, (self.nodes[name] for name in sorted(above)))]
+        setups = [self.nodes[name] for name in sorted(upstream_setup_ids)]
+        return [setup for setup in setups if is_active(setup)]
 
     @cached_property
     def _setups(self) -> set[str]:
@@ -145,14 +154,14 @@ class Graph:
 
     def relatives(self, task_id: str, *, upstream: bool) -> set[str]:
         """Return the IDs of all upstream or downstream tasks."""
-        found = set[str]()
+        relative_ids = set[str]()
         pending = [task_id]
         while pending:
             node = self.nodes[pending.pop()]
-            new = (node.parents if upstream else node.children) - found
-            found |= new
-            pending += new
-        return found
+            neighbor_ids = node.parents if upstream else node.children
+            pending += neighbor_ids - relative_ids
+            relative_ids |= neighbor_ids
+        return relative_ids
 
 
 def read(serialized: Mapping[str, Any]) -> Graph | None:
@@ -184,11 +193,15 @@ def kind_of(task: Mapping[str, Any], *, follows_request: bool = False) -> Kind |
         return "decision"
     if is_request(task):
         # A mapped ``@task.approval`` does not skip if all downstream tasks expand over its results.
-        return "decision" if task.get("_can_skip_downstream") or withholds(task) else "request"
+        if task.get("_can_skip_downstream") or withholds(task):
+            return "decision"
+        return "request"
     is_subclass = "_approval_summary" in (task.get("template_fields") or ())
     if is_subclass or task.get("_task_module") == "airflow_handoff.operators.summary":
         return "summary"
-    return "gate" if follows_request and task.get("task_type") == "LoopGateOperator" else None
+    if follows_request and task.get("task_type") == "LoopGateOperator":
+        return "gate"
+    return None
 
 
 def withholds(task: Mapping[str, Any]) -> bool:
@@ -209,9 +222,13 @@ def is_request(task: Mapping[str, Any]) -> bool:
 
 def _lists_tasks(task: Mapping[str, Any], task_ids: Collection[str]) -> bool:
     """Return whether one of Airflow's own fields of a task is a list of other tasks."""
-    own = ("template_fields", *(task.get("template_fields") or ()))
-    lists = (value for name, value in task.items() if name not in own and value and isinstance(value, list))
-    return any(all(isinstance(one, str) and one in task_ids for one in value) for value in lists)
+    template_fields = ("template_fields", *(task.get("template_fields") or ()))
+    lists = (
+        value
+        for name, value in task.items()
+        if name not in template_fields and value and isinstance(value, list)
+    )
+    return any(all(isinstance(element, str) and element in task_ids for element in value) for value in lists)
 
 
 def _parents(tasks: Mapping[str, Any]) -> dict[str, set[str]]:
@@ -223,29 +240,38 @@ def _parents(tasks: Mapping[str, Any]) -> dict[str, set[str]]:
 
 
 def _places(
-    group: Mapping[str, Any], mapped: tuple[Any, ...], loop: str | None, path: str = ""
+    group: Mapping[str, Any], mapped_groups: tuple[Any, ...], loop: str | None, path: str = ""
 ) -> Iterator[tuple[str, tuple[tuple[Any, ...], str | None]]]:
     """Yield each task's ID with its mapped task groups and its loop."""
-    mapped = (*mapped, {**group, "path": path}) if group.get("expand_input") else mapped
-    loop = path if group.get("loop") else loop
+    if group.get("expand_input"):
+        mapped_groups = (*mapped_groups, {**group, "path": path})
+    if group.get("loop"):
+        loop = path
     for label, (kind, child) in (group.get("children") or {}).items():
         if kind == "taskgroup":
-            yield from _places(child, mapped, loop, f"{path}/{label}")
+            yield from _places(child, mapped_groups, loop, f"{path}/{label}")
         else:
-            yield child, (mapped, loop)
+            yield child, (mapped_groups, loop)
 
 
 def _lists(value: Any) -> list[Any]:
     """Split the input of ``expand`` or ``expand_kwargs``."""
-    is_by_name = isinstance(value, Mapping) and value.get("__type", "dict") == "dict"
-    return [*content(value).values()] if is_by_name else [value]
+    if isinstance(value, Mapping) and value.get("__type", "dict") == "dict":
+        return list(content(value).values())
+    return [value]
 
 
 def _xcoms(value: Any) -> Iterator[tuple[str, str]]:
     """Yield the XComs in a reference, which may use ``map``, ``zip`` and ``concat``."""
-    pending = [content(value)] if isinstance(value, Mapping) and value.get("__type") == "xcomref" else []
-    for reference in pending:
-        pending += [reference["arg"]] if "arg" in reference else reference.get("args", ())
+    if not isinstance(value, Mapping) or value.get("__type") != "xcomref":
+        return
+    pending = [content(value)]
+    while pending:
+        reference = pending.pop(0)
+        if "arg" in reference:
+            pending.append(reference["arg"])
+        else:
+            pending.extend(reference.get("args", ()))
         if "task_id" in reference:
             yield reference["task_id"], reference["key"]
 

@@ -36,12 +36,15 @@ class Axis:
         """Return whether each position refers to the same item in both lists."""
         if self.items is not None and other.items is not None:
             # A list of subjects may describe a list of values, so only a moved item shows a mismatch.
-            own, others = ([*map(_values, items)] for items in (self.items, other.items))
-            moved = (mine != theirs and mine in others for mine, theirs in zip(own, others, strict=False))
-            return len(self.items) == len(other.items) and not any(moved)
-        return bool(self.sources & other.sources) or (
-            bool(self.parts) and _all_match(self.parts, other.parts)
-        )
+            own_items = [_values(item) for item in self.items]
+            other_items = [_values(item) for item in other.items]
+            if len(own_items) != len(other_items):
+                return False
+            pairs = zip(own_items, other_items, strict=True)
+            return not any(item != other_item and item in other_items for item, other_item in pairs)
+        if self.sources & other.sources:
+            return True
+        return bool(self.parts) and _all_match(self.parts, other.parts)
 
     @property
     def producers(self) -> set[str]:
@@ -49,15 +52,19 @@ class Axis:
         return {name for name, _ in self.sources}.union(*(part.producers for part in self.parts))
 
     @property
-    def contents(self) -> set[Any]:
+    def contents(self) -> set[tuple[str, str] | str]:
         """The XComs and the literal values that it consists of."""
         values = (value for item in self.items or () for value in _values(item))
-        return {*self.sources, *values}.union(*(part.contents for part in self.parts))
+        contents: set[tuple[str, str] | str] = {*self.sources, *values}
+        return contents.union(*(part.contents for part in self.parts))
 
     @property
     def producer(self) -> str | None:
         """The ID of the task whose XCom this is, if there is exactly one."""
-        return next(iter(self.sources))[0] if len(self.sources) == 1 else None
+        if len(self.sources) != 1:
+            return None
+        task_id, _ = next(iter(self.sources))
+        return task_id
 
 
 @dataclass(frozen=True)
@@ -92,7 +99,7 @@ class Matcher:
     """Relates the tasks downstream of a mapped deciding task to it.
 
     :param downstream: The IDs of all its downstream tasks.
-    :param mapping_of: Returns the mapping of any task of the Dag.
+    :param get_mapping: Returns the mapping of any task of the Dag.
     :param withholds: Whether it has no return value for a rejected item.
     """
 
@@ -100,25 +107,32 @@ class Matcher:
         self,
         decider: Mapping,
         downstream: Collection[str],
-        mapping_of: Callable[[str], Mapping],
+        get_mapping: Callable[[str], Mapping],
         *,
         withholds: bool,
     ) -> None:
         self.decider = decider
         self.downstream = downstream
-        self.mapping_of = mapping_of
+        self.mapping_of = get_mapping
         self.withholds = withholds
 
     def items(self) -> Items:
         """Describe the mapped downstream tasks outside the deciding task's group."""
-        tasks = [one for one in map(self.mapping_of, self.downstream) if one.axes]
-        tasks = [one for one in tasks if not one.is_in_group_of(self.decider)]
-        same = {one.task_id: names for one in tasks if (names := self.to_count(one)) is not None}
-        own = self._contents(self.decider)
+        tasks = self._list_mapped_outside_group(self.downstream)
+        same = {}
+        for task in tasks:
+            tasks_to_count = self.to_count(task)
+            if tasks_to_count is not None:
+                same[task.task_id] = tasks_to_count
+        decider_sources = self._contents(self.decider)
         return Items(
             same,
-            results=frozenset(one.task_id for one in tasks if self._lacks(one, {self.decider.task_id})),
-            related=frozenset(one.task_id for one in tasks if own & self._contents(one)),
+            results=frozenset(
+                mapping.task_id for mapping in tasks if self._lacks(mapping, {self.decider.task_id})
+            ),
+            related=frozenset(
+                mapping.task_id for mapping in tasks if decider_sources & self._contents(mapping)
+            ),
         )
 
     def to_count(self, task: Mapping) -> frozenset[str] | None:
@@ -127,65 +141,84 @@ class Matcher:
         An instance that returns nothing moves the later items of a task that expands over it, and a short
         ``zip`` moves those of a cross product. ``None`` means that the indexes cannot be matched.
         """
-        gaps = {name for name in self.downstream if self.mapping_of(name).axes} if _zipped(task) else set()
-        if _zipped(task) & (gaps | ({self.decider.task_id} if self.withholds else set())):
-            return None  # A rejection would move the items of one of the zipped lists.
-        own = self._lineage(self.decider)
-        others = self._lineage(task)
-        for mine, theirs in sorted(product(range(len(own)), range(len(others))), key=sum):
-            axes = _varying(own[mine].axes)
-            if _all_match(axes, _varying(others[theirs].axes)):
-                on_the_way = (*own[: mine + 1], *others[: theirs + 1]) if mine or theirs or axes[1:] else ()
-                return frozenset(one.task_id for one in on_the_way) - {self.decider.task_id}
+        if zipped_producers := _zipped(task):
+            producers_with_gaps = {name for name in self.downstream if self.mapping_of(name).axes}
+            if self.withholds:
+                producers_with_gaps.add(self.decider.task_id)
+            if zipped_producers & producers_with_gaps:
+                return None  # A rejection would move the items of one of the zipped lists.
+        decider_lineage = self._lineage(self.decider)
+        task_lineage = self._lineage(task)
+        depths = product(range(len(decider_lineage)), range(len(task_lineage)))
+        for decider_depth, task_depth in sorted(depths, key=sum):  # The nearest common input comes first.
+            axes = _varying(decider_lineage[decider_depth].axes)
+            if not _all_match(axes, _varying(task_lineage[task_depth].axes)):
+                continue
+            if decider_depth == task_depth == 0 and len(axes) <= 1:
+                return frozenset()  # Both expand directly over the same list.
+            on_the_way = (*decider_lineage[: decider_depth + 1], *task_lineage[: task_depth + 1])
+            return frozenset(mapping.task_id for mapping in on_the_way) - {self.decider.task_id}
         return None
 
     def absent(self, excluded: Collection[str], *, has_result: bool) -> frozenset[str]:
         """Return those of the excluded tasks that have no instance for the decided item."""
         if not self.decider.axes:
             return frozenset()
-        tasks = [one for one in map(self.mapping_of, excluded) if one.axes]
-        tasks = [one for one in tasks if not one.is_in_group_of(self.decider)]
+        tasks = self._list_mapped_outside_group(excluded)
         # A skipped instance has no return value either.
-        empty = {name for name in excluded if self.mapping_of(name).is_in_group_of(self.decider)}
-        empty |= {one.task_id for one in tasks if self.to_count(one) is not None}
-        empty |= set() if has_result else {self.decider.task_id}
-        found: set[str] = set()
-        while new := {one.task_id for one in tasks if self._lacks(one, empty | found)} - found:
-            found |= new
-        return frozenset(found)
+        without_result = {name for name in excluded if self.mapping_of(name).is_in_group_of(self.decider)}
+        without_result |= {mapping.task_id for mapping in tasks if self.to_count(mapping) is not None}
+        if not has_result:
+            without_result.add(self.decider.task_id)
+        absent_ids: set[str] = set()
+        while True:  # A task without an instance has no result for the tasks that expand over it.
+            lacking_ids = {task.task_id for task in tasks if self._lacks(task, without_result | absent_ids)}
+            if lacking_ids <= absent_ids:
+                return frozenset(absent_ids)
+            absent_ids |= lacking_ids
+
+    def _list_mapped_outside_group(self, task_ids: Iterable[str]) -> list[Mapping]:
+        tasks = map(self.mapping_of, task_ids)
+        return [task for task in tasks if task.axes and not task.is_in_group_of(self.decider)]
 
     def _lacks(self, task: Mapping, producers: Collection[str]) -> bool:
         """Return whether *task* has no instance for an item for which *producers* return nothing."""
 
-        def lacks(axis: Axis) -> bool:
+        def lacks_item(axis: Axis) -> bool:
             repeats_input = any(part.matches(own) for part in axis.parts for own in self.decider.axes)
-            return axis.producer in producers or (any(map(lacks, axis.parts)) and not repeats_input)
+            return axis.producer in producers or (any(map(lacks_item, axis.parts)) and not repeats_input)
 
-        return any(map(lacks, task.axes)) and _zipped(task).isdisjoint(producers)
+        return any(map(lacks_item, task.axes)) and _zipped(task).isdisjoint(producers)
 
     def _lineage(self, task: Mapping) -> list[Mapping]:
-        """Return *task*, and each mapped task that the previous one has one instance for each result of.
+        """Return *task*, the mapped task whose results it expands over, and so on upstream.
 
         With a trigger rule other than ``all_success``, skipped instances are expected to leave gaps.
         """
-        found = [task]
-        while task.needs_all and len(axes := _varying(task.axes)) == 1 and axes[0].producer:
+        lineage = [task]
+        while task.needs_all:
+            axes = _varying(task.axes)
+            if len(axes) != 1 or not axes[0].producer:
+                break
             producer = self.mapping_of(axes[0].producer)
             if not producer.axes or producer.shares_group_with(task):
                 break
-            found.append(task := producer)
-        return found
+            lineage.append(producer)
+            task = producer
+        return lineage
 
-    def _contents(self, task: Mapping) -> set[Any]:
+    def _contents(self, task: Mapping) -> set[tuple[str, str] | str]:
         """Return the lists that the items of a task come from, also through other mapped tasks."""
-        found = {one for axis in _varying(task.axes) for one in axis.contents}
+        sources = {source for axis in _varying(task.axes) for source in axis.contents}
         producers = task.producers - {self.decider.task_id, *self.downstream}
-        return found.union(*(self._contents(self.mapping_of(name)) for name in producers))
+        return sources.union(*(self._contents(self.mapping_of(name)) for name in producers))
 
 
-def _values(item: Any) -> list[str]:
+def _values(item: object) -> list[str]:
     """Ignore the names and the order of arguments, which differ between tasks that use ``expand_kwargs``."""
-    return sorted(map(repr, item.values() if isinstance(item, dict) else [item]))
+    if isinstance(item, dict):
+        return sorted(map(repr, item.values()))
+    return [repr(item)]
 
 
 def _zipped(task: Mapping) -> set[str]:
@@ -199,5 +232,5 @@ def _varying(axes: Sequence[Axis]) -> list[Axis]:
 
 def _all_match(axes: Sequence[Axis], others: Sequence[Axis]) -> bool:
     """Match lists one by one. Two pairs of literal lists that agree only in length could be swapped."""
-    by_length = sum(own.items != other.items for own, other in zip(axes, others, strict=False))
-    return len(axes) == len(others) and by_length <= 1 and all(map(Axis.matches, axes, others))
+    differing_lists = sum(own.items != other.items for own, other in zip(axes, others, strict=False))
+    return len(axes) == len(others) and differing_lists <= 1 and all(map(Axis.matches, axes, others))

@@ -50,16 +50,16 @@ class Routing:
         }
 
     @classmethod
-    def parse(cls, stored: Mapping[str, Any]) -> Routing:
+    def parse(cls, xcom_value: Mapping[str, Any]) -> Routing:
         """Read the XCom, or Airflow's ``skipmixin_key``, which has only ``skipped`` and ``followed``."""
-        formats.ROUTING.check(stored)
-        followed = stored.get("followed")
+        formats.ROUTING.check(xcom_value)
+        followed = xcom_value.get("followed")
         return cls(
-            skipped=frozenset(stored.get("skipped") or ()),
+            skipped=frozenset(xcom_value.get("skipped") or ()),
             followed=None if followed is None else frozenset(followed),
-            all_levels=bool(stored.get("all_levels")),
-            reject_policy=stored.get("reject_policy", "any"),
-            absent=frozenset(stored.get("absent") or ()),
+            all_levels=bool(xcom_value.get("all_levels")),
+            reject_policy=xcom_value.get("reject_policy", "any"),
+            absent=frozenset(xcom_value.get("absent") or ()),
         )
 
 
@@ -79,13 +79,19 @@ class Items:
 
     def merged(self, other: Items) -> Items:
         """Return what the records of two instances agree on. They differ if the Dag was edited in between."""
-        same = {name: names | other.same[name] for name, names in self.same.items() if name in other.same}
+        same = {
+            name: tasks_to_count | other.same[name]
+            for name, tasks_to_count in self.same.items()
+            if name in other.same
+        }
         return Items(same, self.results & other.results, self.related | other.related)
 
     def confirmed(self, counts: Mapping[str, int], expected: int) -> Items:
         """Keep the matches whose tasks have the *expected* number of instances."""
         same = {
-            name: names for name, names in self.same.items() if all(counts.get(n) == expected for n in names)
+            name: tasks_to_count
+            for name, tasks_to_count in self.same.items()
+            if all(counts.get(task_id) == expected for task_id in tasks_to_count)
         }
         return Items(same, self.results, self.related)
 
@@ -93,19 +99,23 @@ class Items:
         """Return the value of the XCom."""
         return {
             "version": formats.ITEMS.version,
-            "same": {name: sorted(names) for name, names in sorted(self.same.items())},
+            "same": {name: sorted(tasks_to_count) for name, tasks_to_count in sorted(self.same.items())},
             "results": sorted(self.results),
             "related": sorted(self.related),
         }
 
     @classmethod
-    def parse(cls, stored: Mapping[str, Any]) -> Items:
+    def parse(cls, xcom_value: Mapping[str, Any]) -> Items:
         """Read the XCom."""
-        formats.ITEMS.check(stored)
-        same = {name: frozenset(names) for name, names in stored["same"].items()}
-        return cls(same, frozenset(stored["results"]), frozenset(stored["related"]))
+        formats.ITEMS.check(xcom_value)
+        same = {name: frozenset(tasks_to_count) for name, tasks_to_count in xcom_value["same"].items()}
+        return cls(same, frozenset(xcom_value["results"]), frozenset(xcom_value["related"]))
 
 
 def votes_needed(reject_policy: str, instances: int) -> int:
     """Return how many instances of a mapped task must agree to exclude a shared task."""
-    return {"majority": instances // 2 + 1, "all": instances}.get(reject_policy, 1)
+    if reject_policy == "majority":
+        return instances // 2 + 1
+    if reject_policy == "all":
+        return instances
+    return 1

@@ -38,19 +38,27 @@ class Denial(NamedTuple):
 Denials = dict[int | None, Denial | None]
 
 
+class _NeededParents(NamedTuple):
+    """The upstream tasks that must all count, and the alternatives of which one must."""
+
+    required: list[Node]
+    alternatives: list[Node]
+
+
 class StartCheck:
     """The check for one task of a Dag version."""
 
     def __init__(self, graph: Graph, task_id: str) -> None:
         self.graph = graph
         self.task = graph.nodes[task_id]
-        #: For each task on the way, the parents that must all count, and those of which one must.
-        self._needs: dict[str, tuple[list[Node], list[Node]]] = {}
-        wanted = {task_id}
+        #: The parents that each task on the way needs.
+        self._needs: dict[str, _NeededParents] = {}
+        relevant_ids = {task_id}
         for node in reversed(graph.nodes.values()):
-            if node.task_id in wanted and graph.deciders_of[node.task_id]:
-                every, one = self._needs[node.task_id] = self._needed_parents(node)
-                wanted |= {parent.task_id for parent in (*every, *one)}
+            if node.task_id in relevant_ids and graph.deciders_of[node.task_id]:
+                needs = self._needed_parents(node)
+                self._needs[node.task_id] = needs
+                relevant_ids |= {parent.task_id for parent in (*needs.required, *needs.alternatives)}
         #: The tasks to evaluate, each after its parents.
         self.nodes = [node for node in graph.nodes.values() if node.task_id in self._needs]
         #: The tasks for which :meth:`evaluate` needs evidence.
@@ -58,112 +66,156 @@ class StartCheck:
 
     def needs_only_own_index(self, decider: Node, items: Items) -> bool:
         """Return whether every task from *decider* to the starting one has the same map indexes."""
-        below = (node for node in self.nodes if decider.task_id in self.graph.deciders_of[node.task_id])
-        return all(_has_indexes_of(node, decider, items) for node in below)
+        downstream_nodes = (
+            node for node in self.nodes if decider.task_id in self.graph.deciders_of[node.task_id]
+        )
+        return all(_has_indexes_of(node, decider, items) for node in downstream_nodes)
 
     def evaluate(self, evidence: Mapping[str, Evidence], map_index: int) -> Denial | None:
         """Return why the task must not start, given the evidence for each of :attr:`deciders`."""
-        denied: dict[str, Denials] = {}
+        denials_by_task: dict[str, Denials] = {}
         for node in self.nodes:
-            has_run = node is not self.task and node.trigger_rule in _EARLY
-            exclusions = [] if has_run else [self._exclusion(one, node, evidence) for one in self._over(node)]
-            every, one = (
-                [self._through(parent, node, denied, evidence) for parent in parents]
-                for parents in self._needs[node.task_id]
-            )
-            denied[node.task_id] = {
-                index: _first(_at(found, index) for found in (*exclusions, *every))
-                or _unless_one_counts([_at(found, index) for found in one])
-                for index in {None}.union(*exclusions, *every, *one)
-            }
-        return _at(denied.get(self.task.task_id, {None: None}), map_index)
+            denials_by_task[node.task_id] = self._evaluate_node(node, denials_by_task, evidence)
+        return _at(denials_by_task.get(self.task.task_id, {None: None}), map_index)
 
-    def _needed_parents(self, node: Node) -> tuple[list[Node], list[Node]]:
+    def _evaluate_node(
+        self, node: Node, denials_by_task: Mapping[str, Denials], evidence: Mapping[str, Evidence]
+    ) -> Denials:
+        """Return the denials of one task, given those of its upstream tasks."""
+        may_have_run = node is not self.task and node.trigger_rule in _EARLY
+        exclusions = []
+        if not may_have_run:
+            exclusions = [self._exclusion(decider, node, evidence) for decider in self._over(node)]
+        needs = self._needs[node.task_id]
+        required = [self._through(parent, node, denials_by_task, evidence) for parent in needs.required]
+        alternatives = [
+            self._through(parent, node, denials_by_task, evidence) for parent in needs.alternatives
+        ]
+        node_denials: Denials = {}
+        for index in {None}.union(*exclusions, *required, *alternatives):
+            denial = _first(_at(denials, index) for denials in (*exclusions, *required))
+            if denial is None:
+                denial = _unless_one_counts([_at(denials, index) for denials in alternatives])
+            node_denials[index] = denial
+        return node_denials
+
+    def _needed_parents(self, node: Node) -> _NeededParents:
         parents = [self.graph.nodes[name] for name in sorted(node.parents)]
         if node.arguments.get("is_teardown"):  # It may always start, but Airflow runs it only after a setup.
-            return [], [] if node is self.task else [one for one in parents if one.arguments.get("is_setup")]
+            if node is self.task:
+                return _NeededParents(required=[], alternatives=[])
+            setups = [parent for parent in parents if parent.arguments.get("is_setup")]
+            return _NeededParents(required=[], alternatives=setups)
         setups = [] if node.trigger_rule == "always" else self.graph.indirect_setups(node)
         if node.trigger_rule == "all_success":
-            return parents + setups, []
+            return _NeededParents(required=parents + setups, alternatives=[])
         if node.trigger_rule not in NEED_ONE_SUCCESS:
-            return setups, []
-        by_item = {
-            one.task_id
-            for one in parents
-            if one.is_mapped and (one.kind or self.graph.deciders_of[one.task_id])
+            return _NeededParents(required=setups, alternatives=[])
+        per_item_parent_ids = {
+            parent.task_id
+            for parent in parents
+            if parent.is_mapped and (parent.kind or self.graph.deciders_of[parent.task_id])
         }
-        # The task that lists the items has always succeeded, which says nothing about any one item.
-        listing = node.producers - by_item if by_item else ()
-        return setups, [one for one in parents if one.task_id not in listing]
+        if per_item_parent_ids:
+            # The task that lists the items has always succeeded, which says nothing about any one item.
+            listing_ids = node.producers - per_item_parent_ids
+            parents = [parent for parent in parents if parent.task_id not in listing_ids]
+        return _NeededParents(required=setups, alternatives=parents)
 
     def _over(self, node: Node) -> list[Node]:
-        """Return the tasks whose decisions may exclude *node*. One that reaches all levels needs no path."""
-        return [one for one in self.deciders if node is self.task or one.task_id in node.parents]
+        """Return the deciders that may exclude *node*: all for the starting task, and else its parents."""
+        return [decider for decider in self.deciders if node is self.task or decider.task_id in node.parents]
 
     def _exclusion(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that the decisions of *decider* exclude."""
-        found = evidence[decider.task_id]
+        decider_evidence = evidence[decider.task_id]
         policies = {
-            index: one.routing.reject_policy
-            for index, one in found.decisions.items()
-            if one.routing and one.excludes(self.graph, decider, node)
+            index: decision.routing.reject_policy
+            for index, decision in decider_evidence.decisions.items()
+            if decision.routing and decision.excludes(self.graph, decider, node)
         }
         name = decider.task_id
         denial = Denial("skipped", name, f"the decision in {name} excludes {node.task_id}")
-        if _has_indexes_of(node, decider, found.items):
-            return {index: denial if index in policies else None for index in (None, *found.decisions)}
+        if _has_indexes_of(node, decider, decider_evidence.items):
+            return {
+                index: denial if index in policies else None for index in (None, *decider_evidence.decisions)
+            }
         # If a mapped task has other indexes, any of its instances might be the excluded item.
-        total = 1 if node.is_mapped else len(found.decisions)
+        total = 1 if node.is_mapped else len(decider_evidence.decisions)
         is_excluded = any(len(policies) >= votes_needed(policy, total) for policy in set(policies.values()))
         return {None: denial if is_excluded else None}
 
     def _through(
-        self, parent: Node, node: Node, denied: Mapping[str, Denials], evidence: Mapping[str, Evidence]
+        self,
+        parent: Node,
+        node: Node,
+        denials_by_task: Mapping[str, Denials],
+        evidence: Mapping[str, Evidence],
     ) -> Denials:
         """Return why *parent* does not count for each instance of *node*."""
-        found = denied.get(parent.task_id, {None: None})
+        denials = denials_by_task.get(parent.task_id, {None: None})
         if parent.kind:
-            unmet = self._unmet(parent, node, evidence)
-            found = {index: _at(found, index) or denial for index, denial in unmet.items()}
+            decider_denials = self._unmet(parent, node, evidence)
+            denials = {index: _at(denials, index) or denial for index, denial in decider_denials.items()}
         if self._are_aligned(node, parent, evidence):
-            return found
-        each = [denial for index, denial in found.items() if index is not None] or [found[None]]
+            return denials
+        instance_denials = [denial for index, denial in denials.items() if index is not None]
+        if not instance_denials:
+            instance_denials = [denials[None]]
         is_nested = node.shares_group_with(parent) and self.task.shares_group_with(parent)
-        if is_nested or not (
-            parent in self._needs[node.task_id][0] or self._is_in_doubt(parent, node, evidence)
-        ):
-            return {None: _unless_one_counts(each)}
-        if parent.kind and node.trigger_rule in NEED_ONE_SUCCESS and None in each:
+        needs_every_instance = not is_nested and (
+            parent in self._needs[node.task_id].required or self._is_in_doubt(parent, node, evidence)
+        )
+        if not needs_every_instance:
+            return {None: _unless_one_counts(instance_denials)}
+        if parent.kind and node.trigger_rule in NEED_ONE_SUCCESS and None in instance_denials:
             # An item for which the Dag itself skipped the request is no vote against the others.
-            decisions = evidence[parent.task_id].decisions
-            before = denied.get(parent.task_id, {None: None})
-            each = [(_at(before, n) if one.state == NOT_ASKED else found[n]) for n, one in decisions.items()]
-        return {None: _first(sorted(filter(None, each)))}
+            upstream_denials = denials_by_task.get(parent.task_id, {None: None})
+            instance_denials = []
+            for index, decision in evidence[parent.task_id].decisions.items():
+                if decision.state == NOT_ASKED:
+                    instance_denials.append(_at(upstream_denials, index))
+                else:
+                    instance_denials.append(denials[index])
+        return {None: min(filter(None, instance_denials), default=None)}
 
     def _unmet(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a deciding task that have not succeeded, or that exclude *node*."""
         name = decider.task_id
         decisions = evidence[decider.task_id].decisions
-        found: Denials = {index: _unless_successful(name, one) for index, one in decisions.items()}
+        denials: Denials = {
+            index: _unless_successful(name, decision) for index, decision in decisions.items()
+        }
         exclusion = self._exclusion(decider, node, evidence)
-        for index, one in decisions.items() if node.trigger_rule in _EARLY else ():
-            if _at(exclusion, index) and one.excludes(self.graph, decider, node):
-                found[index] = _at(exclusion, index)
-        # A summary is outdated while one of its approvals is pending again.
-        for source in self._over(decider) if decider.kind == "summary" else ():
-            is_aligned = self._are_aligned(decider, source, evidence)
-            for index, one in evidence[source.task_id].decisions.items():
-                if one.state not in FINISHED:
-                    outdated = found.keys() & {index} if is_aligned else found
-                    found |= dict.fromkeys(outdated, _unless_successful(source.task_id, one))
-        return {**found, None: Denial("failed", name, f"{name} is missing")}
+        if node.trigger_rule in _EARLY:
+            for index, decision in decisions.items():
+                if _at(exclusion, index) and decision.excludes(self.graph, decider, node):
+                    denials[index] = _at(exclusion, index)
+        if decider.kind == "summary":
+            denials |= self._deny_outdated_summary(decider, evidence)
+        return {**denials, None: Denial("failed", name, f"{name} is missing")}
+
+    def _deny_outdated_summary(self, summary: Node, evidence: Mapping[str, Evidence]) -> Denials:
+        """Return the instances of a summary that are outdated, because an approval is pending again."""
+        indexes = evidence[summary.task_id].decisions.keys()
+        denials: Denials = {}
+        for approval in self._over(summary):
+            is_aligned = self._are_aligned(summary, approval, evidence)
+            for index, decision in evidence[approval.task_id].decisions.items():
+                if decision.state not in FINISHED:
+                    outdated_indexes = indexes & {index} if is_aligned else indexes
+                    denials |= dict.fromkeys(outdated_indexes, _unless_successful(approval.task_id, decision))
+        return denials
 
     def _are_aligned(self, node: Node, other: Node, evidence: Mapping[str, Evidence]) -> bool:
         """Return whether each map index refers to the same item in both tasks."""
-        return node.is_in_group_of(other) or any(
-            all(_has_indexes_of(task, one, evidence[one.task_id].items) for task in (node, other))
-            for one in self.deciders
-        )
+        if node.is_in_group_of(other):
+            return True
+        for decider in self.deciders:
+            items = evidence[decider.task_id].items
+            if _has_indexes_of(node, decider, items) and _has_indexes_of(other, decider, items):
+                return True
+        return False
 
     def _is_in_doubt(self, parent: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
         """Return whether any instance of a parent with other indexes might be about the item of *node*."""
@@ -171,7 +223,7 @@ class StartCheck:
             return False
         if parent.kind:
             return node.task_id not in evidence[parent.task_id].items.results
-        related = (node.task_id in found.items.related for found in evidence.values())
+        related = (node.task_id in decider_evidence.items.related for decider_evidence in evidence.values())
         return parent.task_id not in node.producers and any(related)
 
 
@@ -189,12 +241,15 @@ def _first(denials: Iterable[Denial | None]) -> Denial | None:
 
 def _unless_one_counts(denials: list[Denial | None]) -> Denial | None:
     """Return ``None`` if one alternative is allowed. Otherwise prefer a failure, which users notice."""
-    return None if None in denials else min(filter(None, denials), default=None)
+    if None in denials:
+        return None
+    return min(filter(None, denials), default=None)  # "failed" sorts before "skipped".
 
 
 def _unless_successful(name: str, decision: Decision) -> Denial | None:
     if decision.state == "success":
         return None
-    is_skipped = decision.state in ("skipped", NOT_ASKED)
     reason = _REASONS.get(decision.state or "", "is still pending")
-    return Denial("skipped" if is_skipped else "failed", name, f"{name} {reason}")
+    if decision.state in ("skipped", NOT_ASKED):
+        return Denial("skipped", name, f"{name} {reason}")
+    return Denial("failed", name, f"{name} {reason}")

@@ -35,11 +35,11 @@ class Records:
     @property
     def outcomes(self) -> list[Any]:
         """The records of how its request ended."""
-        found = [self.xcoms[key] for key in OUTCOME_KEYS if key in self.xcoms]
+        outcomes = [self.xcoms[key] for key in OUTCOME_KEYS if key in self.xcoms]
         entry = self.entries.get(Event.OUTCOME)
         if isinstance(entry, Outcome):
-            found.append({"outcome": entry.outcome, "code": entry.code})
-        return found
+            outcomes.append({"outcome": entry.outcome, "code": entry.code})
+        return outcomes
 
     @property
     def routing(self) -> Mapping[str, Any] | None:
@@ -47,9 +47,9 @@ class Records:
 
         Only Airflow's is written by 0.2.0, by programs, and by subclasses that override ``skip``.
         """
-        stored = [
-            one for key in (XCom.ROUTING, XCom.SKIPPED) if isinstance(one := self.xcoms.get(key), Mapping)
-        ]
-        return max(
-            stored, key=lambda one: bool(one.get("skipped")) or one.get("followed") is not None, default=None
-        )
+        values = (self.xcoms.get(XCom.ROUTING), self.xcoms.get(XCom.SKIPPED))
+        routings = [value for value in values if isinstance(value, Mapping)]
+        for routing in routings:
+            if routing.get("skipped") or routing.get("followed") is not None:
+                return routing
+        return routings[0] if routings else None

@@ -26,9 +26,11 @@ def consequence(state: RequestState, deadline: datetime | None) -> str:
         return ""
     if deadline != state.deadline:
         return _sentence("the Dag run fails")
-    if action := _ACTIONS.get(str(state.policy and state.policy.on_timeout)):
-        return _sentence(action)
-    return of_defaults(state.defaults if isinstance(validate_defaults(state), Accepted) else None)
+    if state.policy is not None and state.policy.on_timeout in _ACTIONS:
+        return _sentence(_ACTIONS[state.policy.on_timeout])
+    if isinstance(validate_defaults(state), Accepted):
+        return of_defaults(state.defaults)
+    return of_defaults(None)
 
 
 def of_defaults(defaults: Sequence[str] | None) -> str:
@@ -36,7 +38,8 @@ def of_defaults(defaults: Sequence[str] | None) -> str:
     if not defaults:  # The task usually fails, but a function that calls `ask()` may continue.
         return _sentence("the request expires")
     names = listed([f"“{option}”" for option in defaults])
-    return _sentence(f"{names} {'is' if len(defaults) == 1 else 'are'} chosen automatically")
+    verb = "is" if len(defaults) == 1 else "are"
+    return _sentence(f"{names} {verb} chosen automatically")
 
 
 def _sentence(action: str) -> str:

@@ -8,7 +8,7 @@ import unicodedata
 from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
     from markdown_it import MarkdownIt
@@ -44,7 +44,8 @@ def _parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
 
     # Email clients remove checkboxes and have no stylesheet for code, so only pages get them.
     options = {"html": False, "maxNesting": 20, "breaks": True, "linkify": for_html, "tasklists": on_page}
-    parser = MarkdownIt("commonmark", {**options, "highlight": _highlighted if on_page else None})
+    highlighter = _highlighted if on_page else None
+    parser = MarkdownIt("commonmark", {**options, "highlight": highlighter})
     parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
     # A URL is shown as it was written, without decoding percent signs or Punycode.
     parser.normalizeLinkText = lambda link: link  # type: ignore[method-assign]
@@ -77,18 +78,24 @@ def _replace_images(parts: Sequence[Token], *, on_page: bool) -> Iterator[Token]
     """Replace images with links, unless the page's own host serves them. Others could track readers."""
     from markdown_it.token import Token
 
-    depth = 0
+    link_depth = 0
     for part in parts:
-        depth += {"link_open": 1, "link_close": -1}.get(part.type, 0)
+        link_depth += {"link_open": 1, "link_close": -1}.get(part.type, 0)
         source = str(part.attrs.get("src", ""))
         if part.type != "image" or (on_page and _OWN_HOST.match(source)):
             yield part
             continue
         is_data = source.lower().startswith("data:")
-        name = "".join(one.content for one in part.children or ()) or ("Image" if is_data else source)
+        name = "".join(child.content for child in part.children or ())
+        if not name:
+            name = "Image" if is_data else source
         label = Token("text", "", 0, content=name)
-        link = (Token("link_open", "a", 1, attrs={"href": source}), label, Token("link_close", "a", -1))
-        yield from (label,) if is_data or depth else link
+        if is_data or link_depth:
+            yield label
+        else:
+            yield Token("link_open", "a", 1, attrs={"href": source})
+            yield label
+            yield Token("link_close", "a", -1)
 
 
 def as_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = False) -> str:
@@ -101,14 +108,16 @@ def as_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = 
     parser = _parser(for_html=True, on_page=on_page)
     tokens = parser.parse(text[:limit])
     for token in tokens:
-        token.children = token.children and list(_replace_images(token.children, on_page=on_page))
+        if token.children:
+            token.children = list(_replace_images(token.children, on_page=on_page))
     _annotate_tables(tokens)
-    shown = _BLANK_HEAD.sub("", parser.renderer.render(tokens, parser.options, {}))
+    html = _BLANK_HEAD.sub("", parser.renderer.render(tokens, parser.options, {}))
     # The pages' Content-Security-Policy forbids inline styles.
-    shown = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', shown)
-    shown = _TABLE.sub(_scrolling, shown) if on_page else shown
+    html = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', html)
+    if on_page:
+        html = _TABLE.sub(_scrolling, html)
     # Do not leak the page's URL to linked sites.
-    return shown.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
+    return html.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
 
 
 def _scrolling(table: re.Match[str]) -> str:
@@ -161,8 +170,9 @@ def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = 
     if not text:
         return ""
     # Parsing takes a hundred times as long, and an export converts the body of every request.
-    if _WITHOUT_MARKUP.fullmatch(plain := text[:limit].strip("\n")):
-        return plain
+    plain_text = text[:limit].strip("\n")
+    if _WITHOUT_MARKUP.fullmatch(plain_text):
+        return plain_text
     from markdown_it.tree import SyntaxTreeNode
 
     tokens = _parser().parse(text[:limit])
@@ -171,20 +181,31 @@ def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = 
     return _blocks(SyntaxTreeNode(tokens))
 
 
+class _Block(NamedTuple):
+    """A top-level block of Markdown, and its range of lines."""
+
+    kind: str
+    start: int
+    end: int
+
+
 def split_tables(text: str, max_rows: int, note: str = "") -> tuple[str, str]:
     """Replace each table that has more rows by their number and *note*. Also return those tables."""
     lines = re.split(r"\r\n?|\n", text)
-    moved = list[str]()
+    long_tables: list[str] = []
     blocks = [
-        (one.type, one.map[0], one.map[1]) for one in _parser().parse(text) if not one.level and one.map
+        _Block(token.type, *token.map) for token in _parser().parse(text) if not token.level and token.map
     ]
-    for (before, first, last), (kind, start, end) in reversed(list(pairwise([("", 0, 0), *blocks]))):
-        rows = end - start - 2
-        if kind == "table_open" and rows > max_rows and lines[start].strip("| "):
-            is_title = before == "heading_open" or (last == first + 1 and lines[first].startswith("**"))
-            moved.insert(0, "\n".join(lines[first if is_title else start : end]))
-            lines[start:end] = ["", f"{rows:,} rows{note}", ""]
-    return "\n".join(lines), "\n\n".join(moved)
+    # Go backwards, so that a replacement does not move the blocks that are left.
+    for previous, block in reversed(list(pairwise([_Block("", 0, 0), *blocks]))):
+        row_count = block.end - block.start - 2  # The header takes two lines.
+        if block.kind == "table_open" and row_count > max_rows and lines[block.start].strip("| "):
+            follows_bold_line = previous.end == previous.start + 1 and lines[previous.start].startswith("**")
+            has_title = previous.kind == "heading_open" or follows_bold_line
+            start = previous.start if has_title else block.start
+            long_tables.insert(0, "\n".join(lines[start : block.end]))
+            lines[block.start : block.end] = ["", f"{row_count:,} rows{note}", ""]
+    return "\n".join(lines), "\n\n".join(long_tables)
 
 
 def preview(text: str | None) -> str:
@@ -195,15 +216,21 @@ def preview(text: str | None) -> str:
     for node in SyntaxTreeNode(_parser().parse(text or "")).children:
         if node.type == "table":
             head, *body = _cells(node)
-            labelled = (", ".join(map(": ".join, zip(head, row, strict=True))) for row in body)
-            parts += labelled if any(head) else map(": ".join, body)
+            if any(head):
+                parts += [", ".join(_label_cells(head, row)) for row in body]
+            else:
+                parts += [": ".join(row) for row in body]
         elif node.type != "hr":
             parts.append(_block(node))
     return " ".join(" · ".join(parts).split()).replace(": · ", ": ")
 
 
-def _blocks(parent: SyntaxTreeNode, between: str = "\n\n") -> str:
-    return between.join(filter(None, map(_block, parent.children)))
+def _label_cells(head: Sequence[str], row: Sequence[str]) -> list[str]:
+    return [f"{name}: {cell}" for name, cell in zip(head, row, strict=True)]
+
+
+def _blocks(parent: SyntaxTreeNode, separator: str = "\n\n") -> str:
+    return separator.join(filter(None, map(_block, parent.children)))
 
 
 def _block(node: SyntaxTreeNode) -> str:
@@ -213,12 +240,11 @@ def _block(node: SyntaxTreeNode) -> str:
         case "blockquote":
             return _indented(_blocks(node), "> ", "> ")
         case "bullet_list" | "ordered_list":
-            first = int(node.attrs.get("start", 1))
-            marks = (
-                f"{first + n}. " if node.type == "ordered_list" else "- " for n in range(len(node.children))
-            )
-            items = zip(marks, node.children, strict=True)
-            return "\n".join(_indented(_blocks(item, "\n"), mark, " " * len(mark)) for mark, item in items)
+            items = []
+            for number, item in enumerate(node.children, int(node.attrs.get("start", 1))):
+                marker = f"{number}. " if node.type == "ordered_list" else "- "
+                items.append(_indented(_blocks(item, "\n"), marker, " " * len(marker)))
+            return "\n".join(items)
         case "table":
             return _table(_cells(node), node.meta.get("aligned", True))
         case "hr":
@@ -231,8 +257,8 @@ def _cells(table: SyntaxTreeNode) -> list[list[str]]:
     return [[_inline(cell) for cell in row.children] for part in table.children for row in part.children]
 
 
-def _indented(text: str, first: str, rest: str) -> str:
-    return first + text.replace("\n", f"\n{rest}")
+def _indented(text: str, first_prefix: str, other_prefix: str) -> str:
+    return first_prefix + text.replace("\n", f"\n{other_prefix}")
 
 
 def _inline(node: SyntaxTreeNode) -> str:
@@ -242,12 +268,17 @@ def _inline(node: SyntaxTreeNode) -> str:
     if node.type == "image":
         name = "".join(map(_inline, node.children))
         source = str(node.attrs["src"])
-        return name if source.lower().startswith("data:") else f"{name} ({source})".lstrip()
+        if source.lower().startswith("data:"):
+            return name
+        return f"{name} ({source})".lstrip()
     if not node.children:
         return node.content if node.type in ("text", "code_inline") else ""
     text = "".join(map(_inline, node.children))
-    address = str(node.attrs.get("href", "")) if node.type == "link" else ""
-    return f"{text} ({address})" if address.removeprefix("mailto:") not in ("", text) else text
+    if node.type == "link":
+        url = str(node.attrs.get("href", ""))
+        if url.removeprefix("mailto:") not in ("", text):
+            return f"{text} ({url})"
+    return text
 
 
 def _table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
@@ -258,23 +289,24 @@ def _table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
     if not any(head):
         return "\n".join(": ".join(row) for row in body)
     if sum(widths) + 2 * (len(widths) - 1) > MAX_COLUMNS:
-        named = ["\n".join(f"{name}: {cell}" for name, cell in zip(head, row, strict=True)) for row in body]
-        return "\n\n".join(f"Row {number}\n{row}" for number, row in enumerate(named, 1))
+        labelled_rows = ["\n".join(_label_cells(head, row)) for row in body]
+        return "\n\n".join(f"Row {number}\n{row}" for number, row in enumerate(labelled_rows, 1))
     if not aligned:
         return "\n".join(" | ".join(row) for row in rows)
     # Numeric columns are right-aligned.
-    numbers = [all(map(_NUMBER.fullmatch, column)) for column in zip(*body, strict=True)] or [False] * len(
-        head
-    )
+    is_numeric = [False] * len(head)
+    if body:
+        is_numeric = [all(map(_NUMBER.fullmatch, column)) for column in zip(*body, strict=True)]
     lines = [head, ["-" * width for width in widths], *body]
-    return "\n".join("  ".join(map(_padded, line, widths, numbers)).rstrip() for line in lines)
+    return "\n".join("  ".join(map(_padded, line, widths, is_numeric)).rstrip() for line in lines)
 
 
-def _padded(cell: str, width: int, right: bool) -> str:
-    missing = " " * (width - _width(cell))
-    return missing + cell if right else cell + missing
+def _padded(cell: str, width: int, align_right: bool) -> str:
+    padding = " " * (width - _width(cell))
+    return padding + cell if align_right else cell + padding
 
 
 def _width(text: str) -> int:
     """Return the display width of a string. Wide East Asian characters take two columns."""
-    return sum(1 + (unicodedata.east_asian_width(sign) in "WF") for sign in text)
+    wide_chars = sum(unicodedata.east_asian_width(char) in "WF" for char in text)
+    return len(text) + wide_chars

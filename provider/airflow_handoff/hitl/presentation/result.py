@@ -6,12 +6,13 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.text import escaped, visible
-from airflow_handoff.hitl.question import MAX_INPUT_BYTES, PATCH_FIELDS, field_name
+from airflow_handoff.hitl.question import MAX_INPUT_BYTES, field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 
 #: For readers whose locale is unknown.
@@ -20,6 +21,10 @@ TOO_LARGE = (
     f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
     "task's XCom `handoff_result` before you approve."
 )
+
+
+def _join_paragraphs(*paragraphs: str | None) -> str:
+    return "\n\n".join(filter(None, paragraphs))
 
 
 def rendered(
@@ -33,10 +38,10 @@ def rendered(
         return str(value)
     if result.is_outdated and result.is_correctable:
         omit = {*omit, *result.edited, *computed(result)}
-    if (omit or result.table) and not (
-        value := {key: item for key, item in value.items() if key not in omit}
-    ):
-        return ""
+    if omit or result.table:
+        value = {key: item for key, item in value.items() if key not in omit}
+        if not value:
+            return ""
     return rendering.of_value(value, formats, json.loads(result.types), numbered=numbered)
 
 
@@ -49,24 +54,32 @@ def computed(result: ShownResult) -> set[str]:
 def description(state: RequestState) -> str:
     """Return the request's body, unless that is only its result."""
     result = state.result
-    return (state.question.body or "") if result is None or result.is_private else result.notice
+    if result is None or result.is_private:
+        return state.question.body or ""
+    return result.notice
 
 
 def counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
     """Summarize a table, as in ``1,998 rows (2,000 proposed)``."""
     rows = format_row_count(table.released_rows, formats)
-    notes = [f"{format_count(table.rows, formats)} proposed"] if table.rows != table.released_rows else []
-    kinds = ("changed", "added", "removed") if table.before else ()
-    notes += [f"{format_count(table.differences.get(kind, 0), formats)} {kind}" for kind in kinds]
+    notes = []
+    if table.rows != table.released_rows:
+        notes.append(f"{format_count(table.rows, formats)} proposed")
+    if table.before:
+        kinds = ("changed", "added", "removed")
+        notes += [f"{format_count(table.differences.get(kind, 0), formats)} {kind}" for kind in kinds]
     return f"{rows} ({', '.join(notes)})" if notes else rows
 
 
 def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
     if table is None:
         return ""
-    more = table.change_count - len(table.changes)
-    changes = [*map(escaped, table.changes), *([f"and {more:,} more"] if more else [])]
-    heading = f"**{escaped(table.label)}:** {counts(table)}" if table.field else f"**{counts(table)}**"
+    changes = [escaped(change) for change in table.changes]
+    if omitted_count := table.change_count - len(table.changes):
+        changes.append(f"and {omitted_count:,} more")
+    heading = f"**{counts(table)}**"
+    if table.field:
+        heading = f"**{escaped(table.label)}:** {counts(table)}"
     parts = [heading, "\n".join(f"- {line}" for line in changes)]
     if with_rows and table.preview_rows < table.released_rows:
         parts.append(
@@ -74,25 +87,33 @@ def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
             "Requests menu to review all of them. If there is no such menu, Handoff's plugin is missing, and "
             "the other rows cannot be shown."
         )
-    return "\n\n".join(filter(None, (*parts, table.preview if with_rows else "")))
+    if with_rows:
+        parts.append(table.preview)
+    return _join_paragraphs(*parts)
 
 
 def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
-    lines = []
+    if not files:
+        return ""
+    lines = ["**Files**\n"]
     for file in files:
-        details = f"{file.readable_size}, SHA-256 `{file.sha256}`" if with_hashes else file.readable_size
+        details = file.readable_size
+        if with_hashes:
+            details += f", SHA-256 `{file.sha256}`"
         lines.append(f"- {escaped(visible(file.name))} ({details})")
-    return "\n".join(("**Files**\n", *lines)) if lines else ""
+    return "\n".join(lines)
 
 
 def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
     """Return the body, the result and the attachments, for the HITL row and the inbox."""
     files = _file_list(state.attachments, with_hashes=True)
     if state.result is None:
-        return "\n\n".join(filter(None, (state.question.body, files))) if files else state.question.body
+        if not files:
+            return state.question.body
+        return _join_paragraphs(state.question.body, files)
     parts = (rendered(state.result, formats), _table_summary(state.table, with_rows=True), files)
     body = description(state)
-    result = "\n\n".join(filter(None, parts))
+    result = _join_paragraphs(*parts)
     if not body:
         return result
     # An unclosed comment or code block in the body would swallow what follows it.
@@ -103,21 +124,26 @@ def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
 
 def in_messages(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
-    result = state.result
-    shown = "" if result is None or is_withheld(state) else rendered(result, ENGLISH, only_in_form(state))
-    return "\n\n".join(filter(None, (description(state), shown, table_and_files(state))))
+    result_text = ""
+    if state.result is not None and not is_withheld(state):
+        result_text = rendered(state.result, ENGLISH, only_in_form(state))
+    return _join_paragraphs(description(state), result_text, table_and_files(state))
 
 
 def table_and_files(state: RequestState) -> str:
     """Return what messages show instead of the table and the attachments."""
-    table = _table_summary(None if is_withheld(state) else state.table, with_rows=False)
-    return "\n\n".join(filter(None, (table, _file_list(state.attachments, with_hashes=False))))
+    files = _file_list(state.attachments, with_hashes=False)
+    if is_withheld(state):
+        return files
+    return _join_paragraphs(_table_summary(state.table, with_rows=False), files)
 
 
 def only_in_form(state: RequestState) -> tuple[str, ...]:
     """Return the keys of the result that messages show as form values, and not in the body."""
     result = state.result
-    return result.edited if result and result.in_form == result.edited and state.question.body is None else ()
+    if result and result.in_form == result.edited and state.question.body is None:
+        return result.edited
+    return ()
 
 
 def is_withheld(state: RequestState) -> bool:
@@ -127,8 +153,12 @@ def is_withheld(state: RequestState) -> bool:
 
 def editing_fields(state: RequestState) -> set[str]:
     """Return the names of the form fields that correct the result."""
-    patch = (name for name in PATCH_FIELDS if state.table and name in state.question.form)
-    return {*map(field_name, state.result.edited if state.result else ()), *patch}
+    if state.result is None:
+        return set()
+    names = {field_name(key) for key in state.result.edited}
+    if state.table:
+        names.update(name for name in PATCH_FIELDS if name in state.question.form)
+    return names
 
 
 def too_long_to_edit(state: RequestState) -> set[str]:
@@ -137,7 +167,9 @@ def too_long_to_edit(state: RequestState) -> set[str]:
         return set()
     values = {name: state.question.form[name].value for name in map(field_name, state.result.edited)}
     lists = {
-        name: json.dumps(one, ensure_ascii=False) for name, one in values.items() if isinstance(one, list)
+        name: json.dumps(value, ensure_ascii=False)
+        for name, value in values.items()
+        if isinstance(value, list)
     }
     return {name for name, text in lists.items() if len(text.encode(errors="replace")) > MAX_INPUT_BYTES}
 

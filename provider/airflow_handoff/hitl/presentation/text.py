@@ -19,7 +19,13 @@ _UNCLEAR = re.compile(
 
 def escaped(text: str) -> str:
     """Escape Markdown syntax in *text*."""
-    return _SYNTAX.sub(lambda found: f"\\{found[1]}" if found[1] else found[0], text)
+    return _SYNTAX.sub(_escape_match, text)
+
+
+def _escape_match(match: re.Match[str]) -> str:
+    if match[1]:
+        return f"\\{match[1]}"
+    return match[0]  # Underscores inside a word.
 
 
 def visible(text: str, *, block: bool = False) -> str:
@@ -28,34 +34,38 @@ def visible(text: str, *, block: bool = False) -> str:
     :param block: Whether line breaks and indentation will be preserved.
     """
 
-    def spelled(found: re.Match[str]) -> str:
-        char = found[0]
+    def spell_out_char(match: re.Match[str]) -> str:
+        char = match[0]
         is_clear = char != "[" and char.isprintable() and not _UNCLEAR.match(char)
         return char if is_clear else f"[U+{ord(char):04X}]"
 
-    text = re.sub(r"[^\t\n -~]|\[(?=U\+)", spelled, text).replace("\t", _TAB)
+    text = re.sub(r"[^\t\n -~]|\[(?=U\+)", spell_out_char, text).replace("\t", _TAB)
     body = text.strip("\n") if block else text.replace("\n", _NEWLINE)
     # Match every run once. Searching for trailing spaces directly takes quadratic time.
-    body = re.sub(" +", lambda found: _spaces(found, block), body)
+    body = re.sub(" +", lambda match: _spaces(match, block), body)
     if not block:
         return body
-    before = len(text) - len(text.lstrip("\n"))
-    return f"{_NEWLINE * before}{body}{_NEWLINE * (len(text) - len(body) - before)}"
+    leading_newlines = len(text) - len(text.lstrip("\n"))
+    trailing_newlines = len(text) - len(body) - leading_newlines
+    return f"{_NEWLINE * leading_newlines}{body}{_NEWLINE * trailing_newlines}"
 
 
-def _spaces(found: re.Match[str], block: bool) -> str:
-    is_trailing = found.string[found.end() : found.end() + 1] in ("", "\n")
-    is_collapsed = not block and (found.start() == 0 or len(found[0]) > 1)
-    return _SPACE * len(found[0]) if is_trailing or is_collapsed else found[0]
+def _spaces(match: re.Match[str], block: bool) -> str:
+    is_trailing = match.string[match.end() : match.end() + 1] in ("", "\n")
+    is_collapsed = not block and (match.start() == 0 or len(match[0]) > 1)
+    if is_trailing or is_collapsed:
+        return _SPACE * len(match[0])
+    return match[0]
 
 
-def cut(text: str, most: int) -> str:
-    """Truncate *text* to *most* characters, at a word boundary if there is one nearby."""
-    if len(text) <= most:
+def cut(text: str, max_chars: int) -> str:
+    """Truncate *text* to *max_chars* characters, at a word boundary if there is one nearby."""
+    if len(text) <= max_chars:
         return text
-    retained = text[: most - 1]
-    words = re.sub(r"\s\S*\Z", "", text[:most]).rstrip()
-    return f"{words if most // 2 < len(words) < most else retained}…"
+    whole_words = re.sub(r"\s\S*\Z", "", text[:max_chars]).rstrip()
+    if max_chars // 2 < len(whole_words) < max_chars:
+        return f"{whole_words}…"
+    return f"{text[: max_chars - 1]}…"
 
 
 def titled(name: str) -> str:
@@ -68,7 +78,11 @@ def starter(name: str | None, run_type: str | None) -> str:
     """Describe the user or event that triggered a Dag run."""
     if name:
         return name
-    kinds = {"scheduled": "the schedule", "backfill": "a backfill", "operator_triggered": "another run"}
+    description_by_run_type = {
+        "scheduled": "the schedule",
+        "backfill": "a backfill",
+        "operator_triggered": "another run",
+    }
     if "asset" in (run_type or ""):
         return "an asset"
-    return kinds.get(run_type or "", "somebody without a name")
+    return description_by_run_type.get(run_type or "", "somebody without a name")

@@ -82,7 +82,8 @@ class _Planner:
         if self._rows and not amounts and table.sum_by:
             problems[table.sum_by] = 'no column is clearly an amount, and the Dag sets no "sum_columns"'
         summed = tuple(column for column in amounts if column.name not in problems)
-        return SumPlan(amounts, summed, problems if is_requested else {})
+        withheld = problems if is_requested else {}
+        return SumPlan(amounts, summed, withheld)
 
     def _list_cells(self, name: str) -> list[Any]:
         return [value for row in self._rows if not is_blank(value := row.get(name))]
@@ -107,7 +108,8 @@ class _Planner:
         codes = texts & _list_currency_codes()
         if codes:
             cells = self._list_cells(name)
-            if 2 * sum(to_text(cell).strip() in codes for cell in cells) > len(cells):
+            cells_with_code = sum(to_text(cell).strip() in codes for cell in cells)
+            if cells_with_code > len(cells) / 2:
                 return True
         # A single word in lower case, such as "bob" or "all", is no evidence.
         codes |= {text for text in texts if text.islower() and text.upper() in _list_currency_codes()}
@@ -120,17 +122,17 @@ class _Planner:
 
     def _is_amount(self, name: str) -> bool:
         table = self._table
-        kind = self._review.columns[name]
+        column_type = self._review.columns[name]
         words = _split_words(name)
         if words & _NOT_AMOUNTS or name in (*table.key_columns, *table.hidden, table.sum_by):
             return False
-        if kind.schema.get("readOnly") and table.editable:
+        if column_type.schema.get("readOnly") and table.editable:
             return False  # A calculated column would not follow a user's changes.
         if self._currency_columns and _find_currency_codes(name):
             return False
         if words & _AMOUNTS:
             return self._has_only_numbers(name) and not any(map(_LEADING_ZERO.match, self._list_texts(name)))
-        if isinstance(kind, DecimalNumber):
+        if isinstance(column_type, DecimalNumber):
             return max(map(decimal_places, self._list_cells(name)), default=0) == 2
         return False
 
@@ -199,8 +201,11 @@ class _Planner:
 
     def _read_name(self, row: Row) -> str:
         """Return the first part of a row's key, or else its first cell that is not a number."""
-        labels = (name for name, kind in self._review.columns.items() if not isinstance(kind, Number))
-        value = row.get(next(iter(self._table.key_columns or labels), ""), 0)
+        text_columns = (
+            name for name, column_type in self._review.columns.items() if not isinstance(column_type, Number)
+        )
+        name_column = next(iter(self._table.key_columns or text_columns), "")
+        value = row.get(name_column, 0)  # A row without a name counts as numbered.
         return "" if value is None else str(value)
 
 

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display
 from airflow_handoff.hitl.fields.base import to_json
 from airflow_handoff.hitl.presentation.text import visible
-from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, Vote
+from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.tables.correction import Correction, Redact
@@ -26,11 +27,13 @@ def in_form(state: RequestState, redact: Redact = dict, hidden: Collection[str] 
 
     :param hidden: The fields to omit, in addition to the patch of a table.
     """
-    omitted = {*hidden, *(PATCH_FIELDS if state.table else ())}
+    omitted = set(hidden)
+    if state.table:
+        omitted.update(PATCH_FIELDS)
     form = state.question.form
     votes = current_votes(state)
     original = {
-        name: one for name, one in display.original_values(form, votes).items() if name not in omitted
+        name: value for name, value in display.original_values(form, votes).items() if name not in omitted
     }
     current = {name: new for vote in votes for name, (_, new) in vote.changed.items()}
     return _credited(current, votes, lambda values: correction.between(form, original, values, redact))
@@ -43,44 +46,47 @@ def in_table(state: RequestState, review: Review) -> list[Correction]:
 
 def reverted_in_table(state: RequestState, review: Review) -> list[Correction]:
     """Return the steps that brought a cell or a row back to what was proposed."""
-    last: dict[Hashable, Correction] = {}
+    last_by_place: dict[Hashable, Correction] = {}
     for vote in current_votes(state):
         old, new = map(Patch.of, _sides(vote))
-        last |= {one.place: one.made_in(vote) for one in review.changes(old, new)}
-    standing = {one.place for one in in_table(state, review)}
-    return [one for place, one in last.items() if place not in standing]
+        last_by_place |= {change.place: change.made_in(vote) for change in review.changes(old, new)}
+    corrected_places = {change.place for change in in_table(state, review)}
+    return [change for place, change in last_by_place.items() if place not in corrected_places]
 
 
 def released(state: RequestState, review: Review, answer: Answer) -> list[Correction]:
     """Return the corrections and exclusions of a table that the deciding answer accepts."""
-    found = _of_patch(answer.params_input, state, review)
+    corrections = _of_patch(answer.params_input, state, review)
     if state.votes or state.earlier or answer.respondent is None:
-        return found
+        return corrections
     # Without a quorum there are no votes, and the only answer has made all corrections.
-    return [replace(one, by=answer.respondent.name) for one in found]
+    return [replace(change, by=answer.respondent.name) for change in corrections]
 
 
 def _of_patch(values: Mapping[str, Any], state: RequestState, review: Review) -> list[Correction]:
     votes = (*state.earlier, *state.votes)
-    return _credited(values, votes, lambda some: review.changes(Patch(), Patch.of(some)))
+    return _credited(values, votes, lambda form_values: review.changes(Patch(), Patch.of(form_values)))
 
 
 def _credited(values: Mapping[str, Any], votes: Sequence[Vote], compare: Compare) -> list[Correction]:
     """Return the corrections in *values*, each with the author of the last vote that introduced it."""
-    introduced: dict[Hashable, Vote] = {}
+    vote_by_identity: dict[Hashable, Vote] = {}
     for vote in votes:
         if not vote.changed:
             continue
         before, after = _sides(vote)
-        known = _by_identity(compare(before))
-        for identity, one in _by_identity(compare(after)).items():
+        earlier_changes = _by_identity(compare(before))
+        for identity, change in _by_identity(compare(after)).items():
             # Every change of a secret looks the same.
-            if identity not in known or one.before == one.after:
-                introduced[identity] = vote
-    return [
-        one.made_in(introduced[identity]) if identity in introduced else one
-        for identity, one in _by_identity(compare(values)).items()
-    ]
+            if identity not in earlier_changes or change.before == change.after:
+                vote_by_identity[identity] = vote
+    corrections = []
+    for identity, change in _by_identity(compare(values)).items():
+        if identity in vote_by_identity:
+            corrections.append(change.made_in(vote_by_identity[identity]))
+        else:
+            corrections.append(change)
+    return corrections
 
 
 def _sides(vote: Vote) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -91,15 +97,15 @@ def _sides(vote: Vote) -> tuple[dict[str, Any], dict[str, Any]]:
 
 def _by_identity(corrections: Iterable[Correction]) -> dict[Hashable, Correction]:
     """Key corrections by what stays the same if another row is corrected."""
-    seen = Counter[Hashable]()
-    found: dict[Hashable, Correction] = {}
-    for one in corrections:
+    occurrences = Counter[Hashable]()
+    by_identity: dict[Hashable, Correction] = {}
+    for change in corrections:
         # The number of an added row changes if a row above it is added or removed.
-        place = one.field if one.action == "added" else one.place
-        identity = (one.action, place, to_json(one.after))
-        seen[identity] += 1
-        found[identity, seen[identity]] = one
-    return found
+        place = change.field if change.action == "added" else change.place
+        identity = (change.action, place, to_json(change.after))
+        occurrences[identity] += 1
+        by_identity[identity, occurrences[identity]] = change
+    return by_identity
 
 
 def described(
@@ -111,25 +117,35 @@ def described(
     """
     votes = [vote for vote in current_votes(state) if vote.changed]
     # The table's summary lists all its changes, so only those of the last correction are attributed here.
-    lines = _row_lines(votes[-1]) if votes and state.table and not hidden else []
+    lines = []
+    if votes and state.table and not hidden:
+        lines = _row_lines(votes[-1])
     for vote in votes:
         if not vote.changed.keys().isdisjoint(hidden):
-            lines.append(f"{_author(Correction('changed', '').made_in(vote))} changed the result.")
-    lines += [f"{_author(one)} changed {one.shown(formats)}" for one in in_form(state, redact, hidden)]
+            author = _author(Correction("changed", field="").made_in(vote))
+            lines.append(f"{author} changed the result.")
+    lines += [
+        f"{_author(change)} changed {change.shown(formats)}" for change in in_form(state, redact, hidden)
+    ]
     return tuple(dict.fromkeys(lines))
 
 
 def _row_lines(vote: Vote) -> list[str]:
-    rows: defaultdict[tuple[str, str, str], list[str]] = defaultdict(list)
-    for one in correction.in_patch(vote):
-        verb = "corrected" if one.action == "changed" else one.action
-        rows[_author(one), verb, one.key] += [one.column] if one.column else []
-    return [
-        f"{author} {verb} {visible(key)}" + (f" ({visible(', '.join(columns))})" if columns else "")
-        for (author, verb, key), columns in rows.items()
-    ]
+    columns_by_row: dict[tuple[str, str, str], list[str]] = {}
+    for change in correction.in_patch(vote):
+        verb: str = "corrected" if change.action == "changed" else change.action
+        columns = columns_by_row.setdefault((_author(change), verb, change.key), [])
+        if change.column:
+            columns.append(change.column)
+    lines = []
+    for (author, verb, key), columns in columns_by_row.items():
+        line = f"{author} {verb} {visible(key)}"
+        if columns:
+            line += f" ({visible(', '.join(columns))})"
+        lines.append(line)
+    return lines
 
 
-def _author(one: Correction) -> str:
-    name = one.by or "somebody"
-    return f"{name} for {one.on_behalf_of}" if one.on_behalf_of else name
+def _author(change: Correction) -> str:
+    name = change.by or "somebody"
+    return f"{name} for {change.on_behalf_of}" if change.on_behalf_of else name

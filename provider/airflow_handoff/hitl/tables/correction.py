@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.fields.alignment import aligned
 from airflow_handoff.hitl.fields.base import FieldType, Formats, Path
 from airflow_handoff.hitl.fields.containers import ListOf, Record
 from airflow_handoff.hitl.fields.schema import field_type, type_of
 from airflow_handoff.hitl.presentation.text import cut, visible
-from airflow_handoff.hitl.question import PATCH_FIELDS, FormField, Vote, without_comment
+from airflow_handoff.hitl.question import FormField, Vote, without_comment
 
 Form = Mapping[str, FormField]
 #: Masks the secrets in some form values.
@@ -91,8 +92,9 @@ class Correction:
 
     def made_in(self, vote: Vote) -> Correction:
         """Return a copy with the author of *vote*."""
-        by = vote.respondent.name if vote.respondent else None
-        return replace(self, by=by, on_behalf_of=vote.on_behalf_of.name if vote.on_behalf_of else None)
+        author = vote.respondent.name if vote.respondent else None
+        delegator = vote.on_behalf_of.name if vote.on_behalf_of else None
+        return replace(self, by=author, on_behalf_of=delegator)
 
     def shown(self, formats: Formats) -> Change:
         """Format it for display."""
@@ -130,17 +132,20 @@ def between(
     A comment is not a correction, and is omitted. If only secrets differ, both values are the mask.
     """
     record = record_of(form)
-    found: list[Correction] = []
-    for name in record.names({name: None for name in without_comment(before) if name in after}):
-        kind = record.member(name)
-        if kind.same(before[name], after[name]):
+    corrections: list[Correction] = []
+    common_fields = dict.fromkeys(name for name in without_comment(before) if name in after)
+    for name in record.names(common_fields):
+        value_type = record.member(name)
+        if value_type.same(before[name], after[name]):
             continue
         old = redact({name: before[name]})[name]
         new = redact({name: after[name]})[name]
-        label = kind.label(name)
-        masked = Correction("changed", name, before=MASK, after=MASK, label=label, kind=_TEXT)
-        found += list(_differences(kind, old, new, (name,), (label,))) or [masked]
-    return found
+        label = value_type.label(name)
+        if differences := list(_differences(value_type, old, new, (name,), (label,))):
+            corrections += differences
+        else:
+            corrections.append(Correction("changed", name, before=MASK, after=MASK, label=label, kind=_TEXT))
+    return corrections
 
 
 def in_patch(vote: Vote) -> Iterator[Correction]:
@@ -148,61 +153,76 @@ def in_patch(vote: Vote) -> Iterator[Correction]:
 
     A cell that has its proposed value is ``None``.
     """
-    old, new = vote.changed.get(PATCH_FIELDS[0], ({}, {}))
-    was, now = vote.changed.get(PATCH_FIELDS[1], ({}, {}))
-    for key in was:
-        if key not in now:
-            yield Correction("restored", "", key, before=was[key]).made_in(vote)
-    for key in now:
-        if now[key] != was.get(key):
-            yield Correction("excluded", "", key, before=was.get(key), after=now[key]).made_in(vote)
-    for key in {**old, **new}:
-        before, after = (cells if isinstance(cells := one.get(key), dict) else {} for one in (old, new))
+    changes_field, exclusions_field = PATCH_FIELDS
+    old_changes, new_changes = vote.changed.get(changes_field, ({}, {}))
+    old_reasons, new_reasons = vote.changed.get(exclusions_field, ({}, {}))
+    for key in old_reasons:
+        if key not in new_reasons:
+            yield Correction("restored", "", key, before=old_reasons[key]).made_in(vote)
+    for key in new_reasons:
+        old_reason = old_reasons.get(key)
+        if new_reasons[key] != old_reason:
+            yield Correction("excluded", "", key, before=old_reason, after=new_reasons[key]).made_in(vote)
+    for key in {**old_changes, **new_changes}:
+        before = _get_changed_cells(old_changes, key)
+        after = _get_changed_cells(new_changes, key)
         for name in {**before, **after}:
-            if before.get(name, ...) != after.get(name, ...):
+            if name not in before or name not in after or before[name] != after[name]:
                 yield Correction("changed", "", key, name, before.get(name), after.get(name)).made_in(vote)
 
 
+def _get_changed_cells(changes: Mapping[str, object], key: str) -> dict[str, Any]:
+    cells = changes.get(key)
+    return cells if isinstance(cells, dict) else {}
+
+
 def _differences(
-    kind: FieldType, old: Any, new: Any, path: Path, labels: tuple[str, ...]
+    value_type: FieldType, old: Any, new: Any, path: Path, labels: tuple[str, ...]
 ) -> Iterator[Correction]:
     """Yield the smallest parts of a value that differ. An added or removed row is one part.
 
     :param path: Field names and row numbers, each of which has one of *labels*.
     """
-    if kind.same(old, new):
+    if value_type.same(old, new):
         return
-    if isinstance(kind, Record) and isinstance(old, Mapping) and isinstance(new, Mapping):
-        for name in kind.names(old, new):
-            member = kind.member(name)
+    if isinstance(value_type, Record) and isinstance(old, Mapping) and isinstance(new, Mapping):
+        for name in value_type.names(old, new):
+            member = value_type.member(name)
             yield from _differences(
                 member, old.get(name), new.get(name), (*path, name), (*labels, member.label(name))
             )
-    elif (row := _row_type(kind, old)) and _row_type(kind, new):
-        yield from _row_differences(row, old, new, path, labels)
+    elif (row_type := _row_type(value_type, old)) and _row_type(value_type, new):
+        yield from _row_differences(row_type, old, new, path, labels)
     else:
-        yield _at(path, labels, kind, old, new)
+        yield _at(path, labels, value_type, old, new)
 
 
 def _row_differences(
-    row: Record, old: Sequence[Any], new: Sequence[Any], path: Path, labels: tuple[str, ...]
+    row_type: Record, old: Sequence[Any], new: Sequence[Any], path: Path, labels: tuple[str, ...]
 ) -> Iterator[Correction]:
-    naming = _naming_column(row, old)
-    for was, now in aligned(old, new):
-        before = None if was is None else old[was]
-        after = None if now is None else new[now]
-        name = visible(cut(str((before or after or {}).get(naming) or ""), 40))
-        number = 1 + (now or 0 if was is None else was)
-        if now is None:
+    naming_column = _naming_column(row_type, old)
+    for old_index, new_index in aligned(old, new):
+        before = None if old_index is None else old[old_index]
+        after = None if new_index is None else new[new_index]
+        row = before or after or {}
+        name = visible(cut(str(row.get(naming_column) or ""), 40))
+        index = new_index if old_index is None else old_index
+        number = (index or 0) + 1
+        if new_index is None:
             label = name or f"former row {number}"
+        elif name:
+            label = f"row {new_index + 1} ({name})"
         else:
-            label = f"row {now + 1} ({name})" if name else f"row {now + 1}"
-        for one in _differences(row, before, after, (*path, number), (*labels, label)):
-            yield replace(one, path=(*path, now)) if now is not None and len(path) == 1 else one
+            label = f"row {new_index + 1}"
+        for correction in _differences(row_type, before, after, (*path, number), (*labels, label)):
+            if new_index is not None and len(path) == 1:
+                yield replace(correction, path=(*path, new_index))
+            else:
+                yield correction
 
 
-def _at(path: Path, labels: tuple[str, ...], kind: FieldType, old: Any, new: Any) -> Correction:
-    """Split a path at its first row."""
+def _at(path: Path, labels: tuple[str, ...], value_type: FieldType, old: Any, new: Any) -> Correction:
+    """Describe a changed value. The first row number in *path* separates the field from the column."""
     action: Action = "changed"
     if isinstance(path[-1], int) and None in (old, new):
         action = "added" if old is None else "removed"
@@ -217,17 +237,23 @@ def _at(path: Path, labels: tuple[str, ...], kind: FieldType, old: Any, new: Any
         after=new,
         label=", ".join(labels),
         row_label=labels[index] if has_row else None,
-        kind=kind,
+        kind=value_type,
     )
 
 
-def _naming_column(row: Record, rows: Sequence[Mapping[str, Any]]) -> str | None:
+def _naming_column(row_type: Record, rows: Sequence[Mapping[str, Any]]) -> str | None:
     """Return the first text column that tells the rows apart."""
-    texts = (name for name, kind in row.members.items() if kind.control in ("text", "code"))
-    return next((name for name in texts if len({str(one.get(name)) for one in rows}) == len(rows)), None)
+    text_columns = (
+        name for name, value_type in row_type.members.items() if value_type.control in ("text", "code")
+    )
+    return next(
+        (name for name in text_columns if len({str(row.get(name)) for row in rows}) == len(rows)), None
+    )
 
 
-def _row_type(kind: FieldType, value: Any) -> Record | None:
+def _row_type(value_type: FieldType, value: Any) -> Record | None:
     """Return the type of a row if *value* is a non-empty table."""
     is_table = isinstance(value, list) and value and all(isinstance(row, Mapping) for row in value)
-    return kind.item if is_table and isinstance(kind, ListOf) and isinstance(kind.item, Record) else None
+    if is_table and isinstance(value_type, ListOf) and isinstance(value_type.item, Record):
+        return value_type.item
+    return None

@@ -11,13 +11,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import FieldType, Formats, rendering, type_of
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.columns import fit_to_column
 from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.text import visible
-from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Answer, FormField
+from airflow_handoff.hitl.question import REJECT, Answer, FormField
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import MASK, Action, Correction
 from airflow_handoff.hitl.values import input_errors, shortened
@@ -41,7 +42,12 @@ class Patch:
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> Patch:
         """Read the patch in form values, ignoring parts that have the wrong shape."""
-        changes, excluded = (one if isinstance(one := values.get(n), Mapping) else {} for n in PATCH_FIELDS)
+        changes = values.get(CHANGES)
+        if not isinstance(changes, Mapping):
+            changes = {}
+        excluded = values.get(EXCLUDED)
+        if not isinstance(excluded, Mapping):
+            excluded = {}
         return cls({key: cells for key, cells in changes.items() if isinstance(cells, Mapping)}, excluded)
 
     def values(self, form: Collection[str] = PATCH_FIELDS) -> dict[str, Any]:
@@ -83,18 +89,24 @@ class Review:
     patch: Patch
 
     @classmethod
-    def load(cls, table: ShownTable, read: Callable[[File], bytes | None]) -> Review | None:
+    def load(cls, table: ShownTable, read_file: Callable[[File], bytes | None]) -> Review | None:
         """Parse a table's files. Return ``None`` if one is missing."""
-        contents = {file.sha256: file for file in table.files}
-        loaded = {sha256: json.loads(read(file) or "null") for sha256, file in contents.items()}
-        if None in loaded.values():
+        file_by_hash = {file.sha256: file for file in table.files}
+        content_by_hash = {
+            sha256: json.loads(read_file(file) or "null") for sha256, file in file_by_hash.items()
+        }
+        if None in content_by_hash.values():
             return None
-        proposed = keyed(loaded[table.proposed.sha256], table.key_columns)
+        proposed = keyed(content_by_hash[table.proposed.sha256], table.key_columns)
         released = proposed
         if table.released.sha256 != table.proposed.sha256:
-            released = keyed(loaded[table.released.sha256], table.key_columns)
-        before = keyed(loaded[table.before.sha256], table.key_columns) if table.before else None
-        patch = Patch.of(loaded[table.patch.sha256]) if table.patch else Patch()
+            released = keyed(content_by_hash[table.released.sha256], table.key_columns)
+        before = None
+        if table.before:
+            before = keyed(content_by_hash[table.before.sha256], table.key_columns)
+        patch = Patch()
+        if table.patch:
+            patch = Patch.of(content_by_hash[table.patch.sha256])
         return cls(table, proposed, before, released, patch)
 
     @functools.cached_property
@@ -130,10 +142,12 @@ class Review:
             return None
         old = self.before.get(key)
         new = self.proposed.get(key)
-        if old is None or new is None:
-            return "added" if old is None else "removed"
+        if old is None:
+            return "added"
+        if new is None:
+            return "removed"
         is_same = old == new or all(
-            kind.same(old.get(name), new.get(name)) for name, kind in self.columns.items()
+            column_type.same(old.get(name), new.get(name)) for name, column_type in self.columns.items()
         )
         return None if is_same else "changed"
 
@@ -145,7 +159,12 @@ class Review:
     def released_keys(self, patch: Patch) -> list[str]:
         """Return the rows that *patch* releases. An excluded row keeps its state in ``before``."""
         before = self.before or {}
-        return [key for key in self.keys if key in (before if key in patch.excluded else self.proposed)]
+        keys = []
+        for key in self.keys:
+            source_rows = before if key in patch.excluded else self.proposed
+            if key in source_rows:
+                keys.append(key)
+        return keys
 
     def field(self, key: str, column: str) -> FormField:
         """Return the definition of a cell, with its proposed value as the default."""
@@ -155,24 +174,25 @@ class Review:
     def checked(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
         """Return the patch in form values without the cells that equal the proposal, and its errors."""
         errors: list[str] = []
-        given = Patch.of(values)
+        submitted = Patch.of(values)
         changes = dict[str, dict[str, Any]]()
-        if isinstance(values.get(CHANGES), Mapping) and len(values[CHANGES]) != len(given.changes):
+        if isinstance(values.get(CHANGES), Mapping) and len(values[CHANGES]) != len(submitted.changes):
             errors.append(f'"{CHANGES}" must have an object of new values for each row key.')
-        for key, cells in given.changes.items():
+        for key, cells in submitted.changes.items():
             for column, value in cells.items():
                 if problem := self._cell_problem(key, column, value):
                     errors.append(f"row {shortened(key, 100)!r}: {problem}.")
                     continue
-                kind = replace(self.columns[column], sample=self.proposed[key].get(column))
-                if not kind.same(kind.sample, value):
-                    changes.setdefault(key, {})[column] = value if value is None else kind.normalize(value)
-        for key, reason in given.excluded.items():
+                column_type = replace(self.columns[column], sample=self.proposed[key].get(column))
+                if not column_type.same(column_type.sample, value):
+                    new_value = None if value is None else column_type.normalize(value)
+                    changes.setdefault(key, {})[column] = new_value
+        for key, reason in submitted.excluded.items():
             if problem := self._exclusion_problem(key, reason):
                 errors.append(f"row {shortened(key, 100)!r}: {problem}.")
-        if given.excluded and not self.released_keys(given):
+        if submitted.excluded and not self.released_keys(submitted):
             errors.append("all rows are excluded. Reject the request instead.")
-        excluded = {key: str(reason).strip() for key, reason in given.excluded.items()}
+        excluded = {key: str(reason).strip() for key, reason in submitted.excluded.items()}
         return Patch(changes, excluded), list(dict.fromkeys(errors))
 
     def normalized(self, form: Mapping[str, FormField], answer: Answer) -> Answer | Refused:
@@ -184,8 +204,8 @@ class Review:
         if errors:
             return Refused(tuple(errors[:MAX_REASONS]))
         # A value of another type is left for the form's validation to report.
-        valid = patch.values([name for name in form if isinstance(values.get(name), dict)])
-        return answer.model_copy(update={"params_input": answer.params_input | valid})
+        patch_values = patch.values([name for name in form if isinstance(values.get(name), dict)])
+        return answer.model_copy(update={"params_input": answer.params_input | patch_values})
 
     def _cell_problem(self, key: str, column: str, value: Any) -> str | None:
         if key not in self.proposed:
@@ -198,7 +218,7 @@ class Review:
         errors = input_errors(self.field(key, column), value)
         return next((f"column {column!r}: {message}" for _, message in errors), None)
 
-    def _exclusion_problem(self, key: str, reason: Any) -> str | None:
+    def _exclusion_problem(self, key: str, reason: object) -> str | None:
         if not self.table.allow_exclude:
             return "this request does not allow excluding rows"
         if key not in self.proposed and key not in (self.before or ()):
@@ -214,11 +234,15 @@ class Review:
     def changes(self, old: Patch, new: Patch) -> Iterator[Correction]:
         """Yield what has changed between two patches, in the order of the table."""
         touched = {*old.changes, *new.changes, *old.excluded, *new.excluded}
-        for key in (key for key in self.keys if key in touched):
-            was, now = ({**self.proposed.get(key, {}), **one.changes.get(key, {})} for one in (old, new))
+        for key in self.keys:
+            if key not in touched:
+                continue
+            proposed_row = self.proposed.get(key, {})
+            old_row = {**proposed_row, **old.changes.get(key, {})}
+            new_row = {**proposed_row, **new.changes.get(key, {})}
             for column in self.table.editable:
-                if not self.columns[column].same(was.get(column), now.get(column)):
-                    yield self._correction("changed", key, column, was.get(column), now.get(column))
+                if not self.columns[column].same(old_row.get(column), new_row.get(column)):
+                    yield self._correction("changed", key, column, old_row.get(column), new_row.get(column))
             if old.excluded.get(key) != new.excluded.get(key):
                 action: Action = "excluded" if key in new.excluded else "restored"
                 yield self._correction(action, key, None, old.excluded.get(key), new.excluded.get(key))
@@ -233,10 +257,10 @@ class Review:
                 expected = {**self.proposed[key], **self.patch.changes.get(key, {})}
             if row == expected:
                 continue
-            for column, kind in self.columns.items():
+            for column, column_type in self.columns.items():
                 # The patch has what an approver entered, which may be masked in the released row.
                 is_masked = MASK in to_text(row.get(column))
-                if not is_masked and not kind.same(expected.get(column), row.get(column)):
+                if not is_masked and not column_type.same(expected.get(column), row.get(column)):
                     yield self._correction("calculated", key, column, expected.get(column), row.get(column))
 
     def _match_released_rows(self) -> dict[str, Row]:
@@ -244,8 +268,8 @@ class Review:
         keys = self.released_keys(self.patch)
         remaining = dict(self.released)
         is_key_calculated = any(
-            kind.schema.get("readOnly")
-            for name, kind in self.columns.items()
+            column_type.schema.get("readOnly")
+            for name, column_type in self.columns.items()
             if name in self.table.key_columns
         )
         matched = {}
@@ -261,7 +285,7 @@ class Review:
     def _correction(
         self, action: Action, key: str, column: str | None, before: Any, after: Any
     ) -> Correction:
-        found = Correction(
+        correction = Correction(
             action,
             field=self.table.field or "result",
             row=key if self.table.key else int(key),
@@ -272,9 +296,9 @@ class Review:
             path=(key,),
         )
         if column is None:
-            return found
-        label = f"{found.label}, {self.labels[column]}"
-        return replace(found, column=column, label=label, kind=self.columns[column])
+            return correction
+        label = f"{correction.label}, {self.labels[column]}"
+        return replace(correction, column=column, label=label, kind=self.columns[column])
 
     def text(self, column: str, value: Any, formats: Formats) -> str:
         """Format a cell for reading."""

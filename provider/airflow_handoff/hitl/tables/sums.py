@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import to_decimal
@@ -118,12 +118,12 @@ def describe_skipped(count: int) -> str:
     return f"without {count:,} values that are not numbers"
 
 
-def is_blank(value: Any) -> bool:
+def is_blank(value: object) -> bool:
     """Return whether a cell is null or has only white space."""
     return value is None or (isinstance(value, str) and not value.strip())
 
 
-def is_ambiguous(value: Any) -> bool:
+def is_ambiguous(value: object) -> bool:
     """Return whether a cell is text that means thousands in some locales, and a fraction in others."""
     return isinstance(value, str) and _AMBIGUOUS.fullmatch(value) is not None
 
