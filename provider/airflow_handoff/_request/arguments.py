@@ -6,7 +6,7 @@ Literal arguments are validated when the Dag is parsed, and all arguments after 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -55,19 +55,19 @@ class CheckedPolicy(Protocol):
     def has_resolver(self) -> bool:
         """Whether groups can be resolved."""
 
-    def problems(self, kind: str, given: Mapping[str, Any]) -> list[str]:
+    def problems(self, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
         """Return the errors that can be detected at parse time."""
 
 
-def is_template(value: Any) -> bool:
+def is_template(value: object) -> bool:
     """Return whether *value* contains a Jinja template."""
     return any(mark in str(value) for mark in ("{{", "{%", "{#"))
 
 
-def is_literal(value: Any) -> bool:
+def is_literal(value: object) -> bool:
     """Return whether *value* contains no template or anything else that is resolved at run time."""
     if isinstance(value, str):
-        return not any(mark in value for mark in ("{{", "{%", "{#"))
+        return not is_template(value)
     if isinstance(value, Mapping):
         return all(is_literal(item) for item in value.values())
     if isinstance(value, _LISTS):
@@ -77,7 +77,7 @@ def is_literal(value: Any) -> bool:
 
 def check_literals(
     kind: str,
-    given: Mapping[str, Any],
+    operator_args: Mapping[str, Any],
     form: Mapping[str, FormField],
     policy: CheckedPolicy | None,
     *,
@@ -85,42 +85,49 @@ def check_literals(
 ) -> None:
     """Validate the arguments that are known when the Dag is parsed.
 
-    :param given: The operator's arguments by name. Missing arguments are not validated.
+    :param operator_args: The operator's arguments by name. Missing arguments are not validated.
     :param policy: The policy, if there is one.
     :param final: Whether the policy is complete. Part of a mapped task's policy may be known only at run
         time.
     :raises InvalidQuestion: With one sentence per error.
     """
-    known = {name: given[name] for name in CHECKED if name in given and is_literal(given[name])}
+    literals = {
+        name: operator_args[name]
+        for name in CHECKED
+        if name in operator_args and is_literal(operator_args[name])
+    }
     problems = form_problems(form)
-    problems += literal_option_problems(known) + literal_default_problems(known)
+    problems += literal_option_problems(literals) + literal_default_problems(literals)
     # Groups are valid assignees only if there is a resolver.
-    who = references if not final or (policy and policy.has_resolver) else checked
-    for name, read in (("assigned_users", who), ("response_timeout", duration), ("approval_key", key)):
-        if known.get(name) is not None:
-            problems += errors_from(read, known[name])
+    may_have_resolver = not final or (policy and policy.has_resolver)
+    validators: dict[str, Callable[[Any], object]] = {
+        "assigned_users": references if may_have_resolver else checked,
+        "response_timeout": duration,
+        "approval_key": key,
+    }
+    for name, validate in validators.items():
+        if literals.get(name) is not None:
+            problems += errors_from(validate, literals[name])
     if policy and not problems:
-        problems += policy.problems(kind, given)
+        problems += policy.problems(kind, operator_args)
     if problems:
         raise InvalidQuestion(" ".join(problems))
 
 
-def literal_option_problems(given: Mapping[str, Any]) -> list[str]:
+def literal_option_problems(operator_args: Mapping[str, Any]) -> list[str]:
     """Validate the options among an operator's arguments, if they are known when the Dag is parsed."""
-    options = given.get("options")
-    if "options" not in given or not is_literal(options):
+    options = operator_args.get("options")
+    if "options" not in operator_args or not is_literal(options):
         return []
-    return (
-        option_problems(distinct(options))
-        if isinstance(options, _LISTS)
-        else [_not_a_list("options", options)]
-    )
+    if not isinstance(options, _LISTS):
+        return [_not_a_list("options", options)]
+    return option_problems(distinct(options))
 
 
-def literal_default_problems(given: Mapping[str, Any]) -> list[str]:
+def literal_default_problems(operator_args: Mapping[str, Any]) -> list[str]:
     """Validate the defaults among an operator's arguments, if they and the options are known."""
-    options = given.get("options")
-    defaults = given.get("defaults")
+    options = operator_args.get("options")
+    defaults = operator_args.get("defaults")
     if (
         defaults is None
         or not options
@@ -128,19 +135,21 @@ def literal_default_problems(given: Mapping[str, Any]) -> list[str]:
         or not is_literal([options, defaults])
     ):
         return []
-    return default_problems(texts(defaults), list(options), bool(given.get("multiple")))
+    return default_problems(texts(defaults), list(options), bool(operator_args.get("multiple")))
 
 
 def distinct(options: Iterable[Any]) -> list[Any]:
     """Return the options without repetitions, which stand for the same answer."""
-    listed = list(options)
-    return list(dict.fromkeys(listed)) if all(isinstance(one, str) for one in listed) else listed
+    option_list = list(options)
+    if not all(isinstance(option, str) for option in option_list):
+        return option_list  # Validation reports them, and they may not be hashable.
+    return list(dict.fromkeys(option_list))
 
 
-def errors_from(read: Any, *values: Any) -> list[str]:
-    """Call ``read(*values)`` and return the message of its ``ValueError``, if any, as a list."""
+def errors_from(validate: Callable[..., object], *values: object) -> list[str]:
+    """Call ``validate(*values)`` and return the message of its ``ValueError``, if any, as a list."""
     try:
-        read(*values)
+        validate(*values)
     except ValueError as error:
         return [str(error)]
     return []
@@ -148,8 +157,8 @@ def errors_from(read: Any, *values: Any) -> list[str]:
 
 def question(
     *,
-    subject: Any,
-    body: Any,
+    subject: object,
+    body: object,
     options: Any,
     defaults: Sequence[str] | None,
     multiple: bool,
@@ -162,37 +171,37 @@ def question(
     """
     if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
         raise InvalidQuestion(_not_a_list("options", options))
-    offered = distinct(texts(options))
-    problems = option_problems(offered)
+    option_names = distinct(texts(options))
+    problems = option_problems(option_names)
     if defaults is not None:
-        problems += default_problems(defaults, offered, multiple)
+        problems += default_problems(defaults, option_names, multiple)
     if subject is None:
         problems.append('"subject" is required.')
     if problems:
         raise InvalidQuestion(" ".join(problems))
-    asked = Question(
+    new_question = Question(
         subject=str(subject),
         body=None if body is None else str(body),
-        options=tuple(offered),
+        options=tuple(option_names),
         multiple=multiple,
         form=dict(form),
         assigned_users=people(assigned_users) if assigned_users else (),
     )
-    if problems := question_problems(asked):
+    if problems := question_problems(new_question):
         raise InvalidQuestion(" ".join(problems))
-    return asked
+    return new_question
 
 
 def question_problems(question: Question) -> list[str]:
     """Return the reasons why a question cannot be stored or displayed."""
     values = question.model_dump(exclude={"form"})
-    found = [f'"{name}" {problem}.' for name in values for problem in json_problems(values[name])]
+    problems = [f'"{name}" {problem}.' for name in values for problem in json_problems(values[name])]
     if (length := len(question.body or "")) > MAX_CHARS:
-        found.append(
+        problems.append(
             f'"body" has {length:,} characters, but the page can display only {MAX_CHARS:,}. Shorten it '
             "and link to the rest, so that approvers see everything they approve."
         )
-    return [*found, *form_problems(question.form)]
+    return [*problems, *form_problems(question.form)]
 
 
 def texts(value: Any) -> list[str]:
@@ -200,14 +209,22 @@ def texts(value: Any) -> list[str]:
 
     Numbers are converted to strings, because native template rendering turns numeric strings into numbers.
     """
-    items = [value] if isinstance(value, str) or not isinstance(value, Iterable) else list(value)
+    items: list[Any]
+    if isinstance(value, (set, frozenset)):
+        # The order of a set differs between processes, which would change the digest.
+        items = sorted(value, key=str)
+    elif isinstance(value, Iterable) and not isinstance(value, str):
+        items = list(value)
+    else:
+        items = [value]
     flat: list[str] = []
-    # The order of a set differs between processes, which would change the digest.
-    for item in sorted(items, key=str) if isinstance(value, (set, frozenset)) else items:
+    for item in items:
         if isinstance(item, (list, tuple)):
             flat += texts(item)
+        elif isinstance(item, (int, float)):
+            flat.append(str(item))
         else:
-            flat.append(str(item) if isinstance(item, (int, float)) else item)
+            flat.append(item)
     return flat
 
 
@@ -219,19 +236,20 @@ def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
     """
     if value is None:
         return None
+    if isinstance(value, bool):
+        raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.')
+    raw_length = float(value) if _is_number(value) else value
     try:
-        read = _TIMEDELTA.validate_python(float(value) if _is_number(value) else value)
-        if isinstance(value, bool):
-            raise OverflowError
-        timezone.utcnow() + read + _SPARE
+        length = _TIMEDELTA.validate_python(raw_length)
+        timezone.utcnow() + length + _SPARE  # Raises if the deadline would be out of range.
     except (ValidationError, OverflowError):
         raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.') from None
-    if read <= timedelta(0):
+    if length <= timedelta(0):
         raise InvalidQuestion(f'"{name}" must be positive, got {value!r}.')
-    return read
+    return length
 
 
-def due_date(value: Any) -> datetime | None:
+def due_date(value: object) -> datetime | None:
     """Return a ``response_timeout`` that is a datetime or an ISO 8601 timestamp, and otherwise ``None``.
 
     A naive value is in Airflow's default time zone.
@@ -245,13 +263,15 @@ def due_date(value: Any) -> datetime | None:
     return datetime.fromtimestamp(aware.timestamp(), timezone.utc)
 
 
-def duration(value: Any) -> timedelta | None:
+def duration(value: object) -> timedelta | None:
     """Parse a ``response_timeout``. Return ``None`` if there is none or it is a due date."""
     # The standard operators wait indefinitely with timedelta(0).
-    return None if value == timedelta(0) or due_date(value) else timeout(value)
+    if value == timedelta(0) or due_date(value):
+        return None
+    return timeout(value)
 
 
-def key(value: Any) -> str:
+def key(value: object) -> str:
     """Validate an approval key.
 
     :raises InvalidQuestion: If it cannot be used as a URL path segment.
@@ -263,11 +283,11 @@ def key(value: Any) -> str:
     )
 
 
-def _is_number(value: Any) -> bool:
+def _is_number(value: object) -> bool:
     return isinstance(value, str) and value.strip().replace(".", "", 1).isdecimal()
 
 
-def _not_a_list(name: str, value: Any) -> str:
+def _not_a_list(name: str, value: object) -> str:
     if not value:
         return f'"{name}" cannot be empty. Provide at least one value.'
     return (
@@ -290,16 +310,21 @@ _COMMENT_FIELD = {
 
 
 def form_fields(
-    params: Mapping[str, Any] | None, *, given: Collection[str] | None = None, dag: DAG | None = None
+    params: Mapping[str, Any] | None,
+    *,
+    task_param_names: Collection[str] | None = None,
+    dag: DAG | None = None,
 ) -> dict[str, FormField]:
     """Build form fields from the task's params. A param without a default is a required field.
 
-    :param given: The params passed to the task, as opposed to inherited from the Dag. Defaults to all.
+    :param task_param_names: The params that the task does not inherit from the Dag. Defaults to all.
     :raises InvalidQuestion: If a name is not a string.
     """
-    own = own_params(params, dag, params or () if given is None else given)
-    if wrong := [name for name in own if not isinstance(name, str)]:
-        raise InvalidQuestion(f"param names must be strings, got {wrong!r}.")
+    if task_param_names is None:
+        task_param_names = params or ()
+    task_params = own_params(params, dag, task_param_names)
+    if invalid_names := [name for name in task_params if not isinstance(name, str)]:
+        raise InvalidQuestion(f"param names must be strings, got {invalid_names!r}.")
     return {
         name: FormField(
             name=name,
@@ -308,7 +333,7 @@ def form_fields(
             has_default=has_default(param),
             value=param.value if has_default(param) else None,
         )
-        for name, param in own.items()
+        for name, param in task_params.items()
     }
 
 
@@ -329,16 +354,13 @@ class PartialTemplate(str):
 
 def marked(params: Mapping[str, Any]) -> dict[str, Any]:
     """Return *params* with templates marked for rendering."""
-    found = dict(params)
-    for name, param in found.items():
-        value = param.value if isinstance(param, Param) else param
-        if isinstance(value, str) and is_template(value):
-            found[name] = (
-                Param(PartialTemplate(value), param.description, **param.schema)
-                if param is not value
-                else PartialTemplate(value)
-            )
-    return found
+    marked_params = dict(params)
+    for name, param in params.items():
+        if isinstance(param, Param) and isinstance(param.value, str) and is_template(param.value):
+            marked_params[name] = Param(PartialTemplate(param.value), param.description, **param.schema)
+        elif isinstance(param, str) and is_template(param):
+            marked_params[name] = PartialTemplate(param)
+    return marked_params
 
 
 def rendered(
@@ -355,12 +377,12 @@ def rendered(
 def schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
     """Give the items of a nested list a type. The Airflow UI would otherwise show ``[object Object]``."""
     items = field.schema.get("items", {})
-    kind = field_type(field)
+    value_type = field_type(field)
     if "array" not in json_types(field.schema) or not isinstance(items, dict) or "type" in items:
         return field.schema
-    if isinstance(kind, ListOf) and isinstance(kind.item, Record):
-        types: Any = ["object", "null"] if kind.item.nullable else "object"
-    elif isinstance(field.value, list | tuple) and any(isinstance(one, dict | list) for one in field.value):
+    if isinstance(value_type, ListOf) and isinstance(value_type.item, Record):
+        types: str | list[str] = ["object", "null"] if value_type.item.nullable else "object"
+    elif isinstance(field.value, list | tuple) and any(isinstance(item, dict | list) for item in field.value):
         types = ["object", "array", "string", "number", "boolean", "null"]
     else:
         return field.schema

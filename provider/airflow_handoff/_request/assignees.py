@@ -47,7 +47,7 @@ class Named(NamedTuple):
         return f"{self.kind}:{self.name}"
 
 
-def references(value: Any, name: str = "assigned_users") -> tuple[Respondent | Named, ...]:
+def references(value: object, name: str = "assigned_users") -> tuple[Respondent | Named, ...]:
     """Parse one or more user IDs, ``{"id", "name"}`` mappings, groups, roles or email addresses.
 
     :param name: The argument name for error messages.
@@ -55,19 +55,24 @@ def references(value: Any, name: str = "assigned_users") -> tuple[Respondent | N
     """
     if value is None:
         return ()
-    single = isinstance(value, (str, Mapping, Respondent, Named)) or not isinstance(value, Iterable)
-    return tuple(_reference(item, value, name) for item in ([value] if single else list(value)))
+    return tuple(_reference(item, value, name) for item in _wrap_in_list(value))
 
 
-def _reference(item: Any, value: Any, name: str) -> Respondent | Named:
+def _wrap_in_list(value: object) -> list[object]:
+    if isinstance(value, (str, Mapping, Respondent, Named)) or not isinstance(value, Iterable):
+        return [value]
+    return list(value)
+
+
+def _reference(item: object, value: object, name: str) -> Respondent | Named:
     if isinstance(item, Named):
         return item
-    if isinstance(item, str) and (found := _WRITTEN.fullmatch(item)):
-        return Named(found[1], found[2])
+    if isinstance(item, str) and (match := _WRITTEN.fullmatch(item)):
+        return Named(match[1], match[2])
     if isinstance(item, Mapping) and len(item) == 1 and next(iter(item)) in _KINDS:
-        kind, called = next(iter(item.items()))
-        if isinstance(called, str) and called:
-            return Named(kind, called)
+        kind, reference_name = next(iter(item.items()))
+        if isinstance(reference_name, str) and reference_name:
+            return Named(kind, reference_name)
     try:
         user = Respondent.of(item)
     except ValidationError:
@@ -81,7 +86,7 @@ def _reference(item: Any, value: Any, name: str) -> Respondent | Named:
     return user
 
 
-def people(value: Any, name: str = "assigned_users") -> tuple[Respondent, ...]:
+def people(value: object, name: str = "assigned_users") -> tuple[Respondent, ...]:
     """Parse assignees without a resolver.
 
     :raises InvalidQuestion: If an item is not a user.
@@ -89,17 +94,20 @@ def people(value: Any, name: str = "assigned_users") -> tuple[Respondent, ...]:
     return resolved(references(value, name), None)
 
 
-def resolved(found: Iterable[Respondent | Named], resolver: Resolver | None) -> tuple[Respondent, ...]:
+def resolved(assignees: Iterable[Respondent | Named], resolver: Resolver | None) -> tuple[Respondent, ...]:
     """Resolve references to distinct users.
 
     :raises InvalidQuestion: If a reference needs a resolver and there is none.
     :raises ResolverFailed: If the resolver fails or returns no users.
     """
-    result: dict[str, Respondent] = {}
-    for one in found:
-        for user in (one,) if isinstance(one, Respondent) else _asked(one, resolver):
-            result.setdefault(user.id, user)
-    return tuple(result.values())
+    user_by_id: dict[str, Respondent] = {}
+    for assignee in assignees:
+        if isinstance(assignee, Respondent):
+            user_by_id.setdefault(assignee.id, assignee)
+        else:
+            for user in _asked(assignee, resolver):
+                user_by_id.setdefault(user.id, user)
+    return tuple(user_by_id.values())
 
 
 def one_per_account(users: Sequence[Respondent]) -> Callable[[Respondent], Respondent]:
@@ -107,39 +115,51 @@ def one_per_account(users: Sequence[Respondent]) -> Callable[[Respondent], Respo
 
     An account can be listed by ID, username and email address, and through roles and groups.
     """
-    forms = {"@" in user.id or (user.id.isdecimal() and "ID") for user in users}
-    emails = _email_addresses(users) if len(forms) > 1 else {}
-    by_id = {user.id: user for user in users if user.id != user.name}
-    chosen: dict[str, Respondent] = {}
-    folded = str.lower if accounts.ignores_case_on_worker() else str
+    id_formats = {_classify_id(user) for user in users}
+    emails = _email_addresses(users) if len(id_formats) > 1 else {}
+    account_by_id = {user.id: user for user in users if user.id != user.name}
+    user_by_key: dict[str, Respondent] = {}
+    fold_case = str.lower if accounts.ignores_case_on_worker() else str
 
-    def keys(user: Respondent) -> list[str]:
-        email = emails.get(user.id) or (user.id if "@" in user.id else "")
-        named = [one.id for one in by_id.values() if user.id == user.name and user.id in one.known_by]
-        # A name that several accounts share identifies none of them.
-        return [
-            f"id:{folded(named[0] if len(named) == 1 else user.id)}",
-            *([f"email:{email.lower()}"] if email else []),
-        ]
+    def list_account_keys(user: Respondent) -> list[str]:
+        account_id = user.id
+        if user.id == user.name:
+            matches = [account for account in account_by_id.values() if user.id in account.known_by]
+            if len(matches) == 1:  # A name that several accounts share identifies none of them.
+                account_id = matches[0].id
+        keys = [f"id:{fold_case(account_id)}"]
+        if email := emails.get(user.id):
+            keys.append(f"email:{email.lower()}")
+        elif "@" in user.id:
+            keys.append(f"email:{user.id.lower()}")
+        return keys
 
-    def representative(user: Respondent) -> Respondent:
-        return next((chosen[key] for key in keys(user) if key in chosen), user)
+    def normalize_user(user: Respondent) -> Respondent:
+        return next((user_by_key[key] for key in list_account_keys(user) if key in user_by_key), user)
 
     # Prefer the form that has both an ID and a name, and then usernames, by which notifiers list addresses.
-    for user in sorted(users, key=lambda one: (one.id == one.name, "@" in one.id, one.id.isdecimal())):
-        chosen.update(dict.fromkeys(keys(user), representative(user)))
-    return representative
+    for user in sorted(users, key=lambda user: (user.id == user.name, "@" in user.id, user.id.isdecimal())):
+        user_by_key.update(dict.fromkeys(list_account_keys(user), normalize_user(user)))
+    return normalize_user
+
+
+def _classify_id(user: Respondent) -> str:
+    if "@" in user.id:
+        return "email"
+    return "number" if user.id.isdecimal() else "username"
 
 
 def in_listed_case(excluded: Sequence[Excluded], users: Sequence[Respondent]) -> tuple[Excluded, ...]:
     """Extend exclusions to the *users* who are listed under the same username in another case."""
+    if not accounts.ignores_case_on_worker():
+        return tuple(excluded)
     spellings = (
-        Excluded(person=Respondent(id=one.person.id, name=user.id), reason=one.reason)
-        for one in excluded
+        Excluded(person=Respondent(id=exclusion.person.id, name=user.id), reason=exclusion.reason)
+        for exclusion in excluded
         for user in users
-        if user.id.lower() == one.person.name.lower() and not one.matches(user)
+        if user.id.lower() == exclusion.person.name.lower() and not exclusion.matches(user)
     )
-    return (*excluded, *(spellings if accounts.ignores_case_on_worker() else ()))
+    return (*excluded, *spellings)
 
 
 def _email_addresses(users: Sequence[Respondent]) -> Mapping[str, str]:
@@ -154,11 +174,8 @@ def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...
     if resolver is None:
         return _from_accounts(reference)
     try:
-        answered = resolver(reference.kind, reference.name)
-        single = isinstance(answered, (str, Mapping, Respondent)) or not isinstance(answered, Iterable)
-        assignees = tuple(
-            Respondent.of(one) for one in ([answered] if single else answered) if one is not None
-        )
+        members = _wrap_in_list(resolver(reference.kind, reference.name))
+        assignees = tuple(Respondent.of(member) for member in members if member is not None)
     except Exception as error:
         raise ResolverFailed(reference, f"the resolver raised {type(error).__name__}: {error}") from error
     if not assignees or any(not user.id for user in assignees):
@@ -176,12 +193,20 @@ def placeholder(kind: str, name: str) -> Respondent:
             f"group:{name} is not a user. Pass resolver= to look up groups, or list users, email addresses "
             "or FAB roles."
         )
-    return Respondent.of(name if kind == "email" else f"{kind}:{name}")
+    if kind == "email":
+        return Respondent.of(name)
+    return Respondent.of(f"{kind}:{name}")
 
 
-def checked(value: Any) -> tuple[Respondent, ...]:
+def checked(value: object) -> tuple[Respondent, ...]:
     """Validate assignees at parse time, without looking up roles."""
-    return tuple(one if isinstance(one, Respondent) else placeholder(*one) for one in references(value))
+    users = []
+    for assignee in references(value):
+        if isinstance(assignee, Respondent):
+            users.append(assignee)
+        else:
+            users.append(placeholder(assignee.kind, assignee.name))
+    return tuple(users)
 
 
 class RoleNotResolved(InvalidQuestion):
@@ -208,27 +233,35 @@ def _from_accounts(reference: Named) -> tuple[Respondent, ...]:
     return tuple(map(Respondent.of, members))
 
 
-def resolver_of(written: Any) -> Resolver | None:
+def resolver_of(argument: Any) -> Resolver | None:
     """Convert the ``resolver`` argument to a callable.
 
     :raises InvalidQuestion: If the argument is invalid.
     """
-    if written is None or isinstance(written, Mapping):
-        return None if written is None else _lookup(written)
-    if callable(written):
-        return written  # type: ignore[no-any-return]
-    if isinstance(written, str) and written.startswith(_VARIABLE):
-        return _lookup(_variable(written.removeprefix(_VARIABLE)))
-    module, _, name = written.rpartition(".") if isinstance(written, str) else ("", "", "")
-    try:
-        loaded = getattr(importlib.import_module(module), name) if module else None
-    except Exception as error:
-        raise InvalidQuestion(f'"resolver" {written!r} cannot be loaded: {error}.') from error
-    if not callable(loaded):
+    if argument is None:
+        return None
+    if isinstance(argument, Mapping):
+        return _lookup(argument)
+    if callable(argument):
+        return argument  # type: ignore[no-any-return]
+    if isinstance(argument, str) and argument.startswith(_VARIABLE):
+        return _lookup(_variable(argument.removeprefix(_VARIABLE)))
+    resolver = _import_resolver(argument) if isinstance(argument, str) else None
+    if not callable(resolver):
         raise InvalidQuestion(
-            f'"resolver" must be a callable, its path, a mapping or "variable:NAME", got {written!r}.'
+            f'"resolver" must be a callable, its path, a mapping or "variable:NAME", got {argument!r}.'
         )
-    return loaded  # type: ignore[no-any-return]
+    return resolver  # type: ignore[no-any-return]
+
+
+def _import_resolver(path: str) -> Any:
+    module, _, name = path.rpartition(".")
+    if not module:
+        return None
+    try:
+        return getattr(importlib.import_module(module), name)
+    except Exception as error:
+        raise InvalidQuestion(f'"resolver" {path!r} cannot be loaded: {error}.') from error
 
 
 def _variable(name: str) -> Mapping[str, Any]:
@@ -246,7 +279,7 @@ def _variable(name: str) -> Mapping[str, Any]:
 
 
 def _lookup(mapping: Mapping[str, Any]) -> Resolver:
-    def find(kind: str, name: str) -> Any:
+    def find_members(kind: str, name: str) -> object:
         return mapping.get(f"{kind}:{name}") or ()
 
-    return find
+    return find_members

@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
 
-def check_key(task: Operator, gates: type[BaseOperator], key: Any) -> None:
+def check_key(task: Operator, hitl_class: type[BaseOperator], key: object) -> None:
     """Check that no other HITL task in the Dag uses *key*. A task's key defaults to its task ID.
 
-    :param gates: The base class of HITL tasks.
+    :param hitl_class: The base class of HITL tasks.
     :param key: The approval key. Templates are not checked.
     :raises InvalidQuestion: If the key is already in use.
     """
@@ -29,30 +29,35 @@ def check_key(task: Operator, gates: type[BaseOperator], key: Any) -> None:
     if dag is None or not is_literal(key):
         return
     for other in dag.task_dict.values():
-        if other.task_id != task.task_id and _key_of(other, gates) == key:
+        if other.task_id != task.task_id and _key_of(other, hitl_class) == key:
             raise InvalidQuestion(
                 f"approval_key {key!r} of task {task.task_id!r} is already used by task "
                 f"{other.task_id!r} of Dag {dag.dag_id!r}. Approval keys must be unique."
             )
 
 
-def _key_of(task: Operator, gates: type[BaseOperator]) -> Any:
+def _key_of(task: Operator, hitl_class: type[BaseOperator]) -> object:
     if not isinstance(task, MappedOperator):
-        return (getattr(task, "approval_key", None) or task.task_id) if isinstance(task, gates) else None
-    mapped: Any = task.expand_input.value
-    several = mapped if isinstance(mapped, (list, tuple)) else [mapped]
-    if not issubclass(task.operator_class, gates) or any("approval_key" in one for one in several):
+        if not isinstance(task, hitl_class):
+            return None
+        return getattr(task, "approval_key", None) or task.task_id
+    mapped_kwargs: Any = task.expand_input.value
+    if not isinstance(mapped_kwargs, (list, tuple)):
+        mapped_kwargs = [mapped_kwargs]
+    if not issubclass(task.operator_class, hitl_class) or any(
+        "approval_key" in kwargs for kwargs in mapped_kwargs
+    ):
         return None
     return task.partial_kwargs.get("approval_key") or task.task_id
 
 
-def warn_about_rejections(task: Operator, given: Mapping[str, Any]) -> None:
+def warn_about_rejections(task: Operator, operator_args: Mapping[str, Any]) -> None:
     """Warn about effects of an approval or a branch that its author may not expect.
 
-    :param given: Its arguments, or those of ``partial``.
+    :param operator_args: Its arguments, or those of ``partial``.
     """
-    on_reject = given.get("on_reject") or getattr(given.get("policy"), "on_reject", None)
-    if given.get("fail_on_reject") or on_reject in ("fail", "continue"):
+    on_reject = operator_args.get("on_reject") or getattr(operator_args.get("policy"), "on_reject", None)
+    if operator_args.get("fail_on_reject") or on_reject in ("fail", "continue"):
         return
     if names := unmatched_tasks(task):
         _warn(
@@ -62,7 +67,7 @@ def warn_about_rejections(task: Operator, given: Mapping[str, Any]) -> None:
             "arguments, or over the output of @task.approval.",
         )
     skips_next_tasks = not on_reject or on_reject == "skip"
-    skips_all_levels = given.get("ignore_downstream_trigger_rules")
+    skips_all_levels = operator_args.get("ignore_downstream_trigger_rules")
     if skips_next_tasks and not skips_all_levels and (message := rejected_items_warning(task)):
         _warn(task, message)
     if task.outlets and _is_approval(task):
@@ -91,9 +96,8 @@ def _is_approval(task: Operator) -> bool:
 def _warn(task: Operator, message: str) -> None:
     """Attribute a warning to the Dag's file. These checks run after its code, so no frame refers to it."""
     dag = task.get_dag()
-    warnings.warn_explicit(
-        f"Dag {task.dag_id!r}: {message}", UserWarning, dag.fileloc if dag else __file__, 1
-    )
+    filename = dag.fileloc if dag else __file__
+    warnings.warn_explicit(f"Dag {task.dag_id!r}: {message}", UserWarning, filename, lineno=1)
 
 
 def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:
@@ -104,14 +108,14 @@ def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]
 
     :raises InvalidQuestion: If a name does not match a task.
     """
-    resolved = {name: downstream_named(task, name) or _tasks_named(task, name) for name in names}
-    unknown = [name for name, found in resolved.items() if not found]
+    task_ids_by_name = {name: downstream_named(task, name) or _tasks_named(task, name) for name in names}
+    unknown = [name for name, task_ids in task_ids_by_name.items() if not task_ids]
     if unknown:
         raise InvalidQuestion(
             f"task {task.task_id!r} offers {unknown!r}, but its direct downstream tasks are "
             f"{sorted(task.downstream_task_ids)!r}. Rename the option or map it with options_mapping."
         )
-    return resolved
+    return task_ids_by_name
 
 
 def _tasks_named(task: Operator, name: str) -> list[str]:
@@ -123,20 +127,20 @@ def _tasks_named(task: Operator, name: str) -> list[str]:
     return [name] if name in dag.task_dict else []
 
 
-def branch_on_reject(task: Operator, on_reject: Any) -> list[str]:
+def branch_on_reject(task: Operator, on_reject: object) -> list[str]:
     """Return the tasks that run only on rejection. Empty unless *on_reject* is a literal branch.
 
     :raises InvalidQuestion: If the branch is not a direct downstream task.
     """
     if not isinstance(on_reject, str) or not on_reject.startswith(BRANCH) or not is_literal(on_reject):
         return []
-    found = downstream_named(task, on_reject.removeprefix(BRANCH))
-    if not found:
+    task_ids = downstream_named(task, on_reject.removeprefix(BRANCH))
+    if not task_ids:
         raise InvalidQuestion(
             f"on_reject={on_reject!r} must name a direct downstream task of {task.task_id!r}: "
             f"{sorted(task.downstream_task_ids)!r}."
         )
-    return found
+    return task_ids
 
 
 def downstream_named(task: Operator, name: str) -> list[str]:
@@ -148,7 +152,9 @@ def downstream_named(task: Operator, name: str) -> list[str]:
         if candidate in task.downstream_task_ids:
             return [candidate]
         group = dag.task_group_dict.get(candidate)
-        roots = [str(root.node_id) for root in group.roots] if group is not None else []
+        if group is None:
+            continue
+        roots = [str(root.node_id) for root in group.roots]
         if roots and task.downstream_task_ids.issuperset(roots):
             return roots
     return []
@@ -186,7 +192,5 @@ def downstream_of(task: Operator, *, all_levels: bool) -> list[Operator]:
     """
     if not task.downstream_task_ids:  # The task may not belong to a Dag.
         return []
-    found = (
-        task.get_flat_relatives(upstream=False) if all_levels else task.get_direct_relatives(upstream=False)
-    )
-    return [node for node in found if not getattr(node, "is_teardown", False)]
+    get_relatives = task.get_flat_relatives if all_levels else task.get_direct_relatives
+    return [node for node in get_relatives(upstream=False) if not getattr(node, "is_teardown", False)]

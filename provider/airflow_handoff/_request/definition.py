@@ -11,6 +11,7 @@ from airflow.sdk import timezone
 
 from airflow_handoff._request import arguments
 from airflow_handoff._request.policy import Written
+from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.question import FormField
 from airflow_handoff.hitl.state import Kind
 
@@ -38,7 +39,7 @@ class RequestArguments:
     distinct_from: Mapping[str, bool]
     comment_mode: str | None
     fail_on_reject: bool
-    notifiers: tuple[Any, ...]
+    notifiers: tuple[Notifier, ...]
     signed_links: bool
     note_on_run: bool
     retries: int | None
@@ -48,7 +49,7 @@ class RequestArguments:
     @property
     def written(self) -> Written:
         """The policy, or an empty one."""
-        return self.policy or Written({}, {})
+        return self.policy or Written(fields={}, called={})
 
     def deadline(self, start: datetime | None = None) -> datetime | None:
         """Return the deadline for an answer.

@@ -7,7 +7,7 @@ import json
 import logging
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk.timezone import utcnow
 
@@ -16,49 +16,58 @@ from airflow_handoff._schema.keys import created_at
 from airflow_handoff._store import variables
 from airflow_handoff.hitl.delivery import callback
 
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
+
 log = logging.getLogger(__name__)
 
 
 class EarlyCallbacks:
     """A task instance's queue, which stays in its Variable until the task has finished."""
 
-    def __init__(self, ti: Any, address: callback.Address, run: Any) -> None:
+    def __init__(self, ti: RuntimeTaskInstanceProtocol, address: callback.Address, dag_run: Any) -> None:
         self.ti = ti
         self.address = address
-        self._run = run
+        self._run = dag_run
         # A callback to a loop may omit the iteration.
         self._names = {address.variable, dataclasses.replace(address, iteration=None).variable}
         self._seen: list[Mapping[str, Any]] = []
 
     def read_new(self) -> list[Mapping[str, Any]]:
         """Return the valid callbacks that this process has not read yet."""
-        queued = [post for name in sorted(self._names) for post in callback.queued(variables.of_task(name))]
-        new = [post for post in queued if post not in self._seen]
-        if not new:
+        queued_posts = [
+            post for name in sorted(self._names) for post in callback.queued(variables.of_task(name))
+        ]
+        new_posts = [post for post in queued_posts if post not in self._seen]
+        if not new_posts:
             return []
-        self._seen += new
+        self._seen += new_posts
         attempts = plugin_calls.attempts(self.ti)
         if attempts is None:
             # A later attempt could not tell a retry from a clear, so it must not find these.
             self.discard()
-            own = [post for post in new if post.get("attempt") in (None, str(self.ti.id))]
-            return [post for post in own if datetime.fromisoformat(post["at"]) >= self._run_created_at()]
-        return [post for post in new if _is_valid(post, attempts)]
+            own_posts = [post for post in new_posts if post.get("attempt") in (None, str(self.ti.id))]
+            return [
+                post for post in own_posts if datetime.fromisoformat(post["at"]) >= self._run_created_at()
+            ]
+        return [post for post in new_posts if _is_valid(post, attempts)]
 
     def _run_created_at(self) -> datetime:
         """Estimate when the Dag run was created. Earlier callbacks were for a deleted run with its ID."""
         times: list[datetime | None] = [created_at([self.ti.id])]
         # These task instances are younger than their run.
         if self.ti.try_number > 1 or self.address.map_index >= 0 or self.address.iteration is not None:
-            times += [self._run.start_date, self._run.run_after if self._run.run_type == "manual" else None]
+            times.append(self._run.start_date)
+            if self._run.run_type == "manual":
+                times.append(self._run.run_after)
         return min(filter(None, times))
 
     def keep_fatal(self, post: callback.Post) -> None:
         """Queue an escalated callback again, or a retried task would wait for it forever."""
-        entry = callback.queue_entry(post, utcnow(), "", str(self.ti.id))
+        entry = callback.queue_entry(post, utcnow(), idempotency="", attempt=str(self.ti.id))
         variables.set_in_task(self.address.variable, json.dumps([entry]))
 
-    def discard(self, _context: Any = None) -> None:
+    def discard(self, _context: object = None) -> None:
         """Delete the queue."""
         for name in self._names:
             if variables.of_task(name) is not None:

@@ -19,44 +19,47 @@ from airflow_handoff.hitl.state import RequestState
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
+
 log = logging.getLogger(__name__)
 
 _UNFINISHED = ("null", "scheduled", "queued", "running", "deferred", "awaiting_input", "up_for_retry")
 _DECIDED_BY_USERS = ("answered", "approved", "rejected", "branched")
 
 
-def excluded(given: RequestArguments, context: Context) -> Iterator[Excluded]:
+def excluded(request_args: RequestArguments, context: Context) -> Iterator[Excluded]:
     """Yield the excluded users.
 
     :raises InvalidQuestion: If one of them cannot be identified.
     """
-    if given.written.fields.get("allow_self_approval") is False:
+    if request_args.written.fields.get("allow_self_approval") is False:
         yield from _requesters(context)
-    for task_id, same_index in given.distinct_from.items():
+    for task_id, same_index in request_args.distinct_from.items():
         yield from _earlier_approvers(context["ti"], task_id, same_index)
 
 
-def excluded_since(given: RequestArguments, context: Context) -> list[Excluded]:
+def excluded_since(request_args: RequestArguments, context: Context) -> list[Excluded]:
     """Read ``distinct_from`` again, because those tasks can be cleared while this request is pending."""
-    found = list[Excluded]()
-    for task_id, same_index in given.distinct_from.items():
+    exclusions = list[Excluded]()
+    for task_id, same_index in request_args.distinct_from.items():
         # If the XComs have been deleted, the exclusions from the start of the request remain.
         with contextlib.suppress(InvalidQuestion):
-            found += _earlier_approvers(context["ti"], task_id, same_index)
-    return found
+            exclusions += _earlier_approvers(context["ti"], task_id, same_index)
+    return exclusions
 
 
-def undecided(given: RequestArguments, ti: Any) -> str | None:
+def undecided(request_args: RequestArguments, ti: RuntimeTaskInstanceProtocol) -> str | None:
     """Return an error if the respondent could still go on to decide a task in ``distinct_from``."""
-    for task_id, same_index in given.distinct_from.items():
+    for task_id, same_index in request_args.distinct_from.items():
         index = ti.map_index if same_index else None
         if comms.count_instances(ti, [task_id], map_index=index, states=_UNFINISHED):
             return f"{task_id} must be decided first, because its approvers may not answer this request."
     return None
 
 
-def _earlier_approvers(ti: Any, task_id: str, same_index: bool) -> Iterator[Excluded]:
-    for user in _respondents(ti, task_id, ti.map_index if same_index else None):
+def _earlier_approvers(ti: RuntimeTaskInstanceProtocol, task_id: str, same_index: bool) -> Iterator[Excluded]:
+    index = ti.map_index if same_index else None
+    for user in _respondents(ti, task_id, index):
         reason = f"{user.name} has decided {task_id}, so another user must decide this request."
         yield Excluded(person=user, reason=reason)
 
@@ -82,8 +85,8 @@ def unverifiable(state: RequestState, answer: Answer, context: Context) -> str |
 def _requester_name(context: Context) -> str | None:
     if comms.has_triggering_user():
         return getattr(context.get("dag_run"), "triggering_user_name", None)
-    found = plugin_calls.requester(context["ti"])
-    return found["name"] if found else None
+    requester = plugin_calls.requester(context["ti"])
+    return requester["name"] if requester else None
 
 
 def _requesters(context: Context) -> Iterator[Excluded]:
@@ -95,33 +98,35 @@ def _requesters(context: Context) -> Iterator[Excluded]:
     if not (name := _requester_name(context)):
         log.info("This Dag run has no triggering user, so allow_self_approval has no effect.")
         return
-    found = plugin_calls.requester(context["ti"])
-    if found and found["unknown"]:
+    requester = plugin_calls.requester(context["ti"])
+    if requester and requester["unknown"]:
         raise InvalidQuestion(
             f"allow_self_approval=False cannot be enforced because the account of {name}, who triggered "
             "this run, is unknown. Trigger a new run."
         )
     # If the account is not known here, the API server looks it up when an answer arrives.
-    users: list[Any] = found["users"] if found else []
+    users: list[Any] = requester["users"] if requester else []
     for user in users or [name]:
         yield Excluded(person=user, reason=f"{name} has triggered this run, so another user must decide.")
 
 
-def _respondents(ti: Any, task_id: str, index: int | None) -> tuple[Respondent, ...]:
+def _respondents(ti: RuntimeTaskInstanceProtocol, task_id: str, index: int | None) -> tuple[Respondent, ...]:
     """Return the users who answered another HITL task, of any provider."""
-    records = comms.pull_of_all_indexes(ti, XCom.OUTCOME, task_id, index) or [
-        {**result, "answer": {"respondent": result["responded_by_user"]}}
-        for result in comms.pull_of_all_indexes(ti, "return_value", task_id, index)
-        if "responded_by_user" in result
-    ]
-    succeeded = comms.count_instances(ti, [task_id], map_index=index, states=["success"])
+    records = comms.pull_of_all_indexes(ti, XCom.OUTCOME, task_id, index)
+    if not records:  # The standard operators push only their return value.
+        records = [
+            {**result, "answer": {"respondent": result["responded_by_user"]}}
+            for result in comms.pull_of_all_indexes(ti, "return_value", task_id, index)
+            if "responded_by_user" in result
+        ]
+    success_count = comms.count_instances(ti, [task_id], map_index=index, states=["success"])
     # In a loop, the XComs are those of one iteration, but the count may cover all of them.
-    expected = succeeded if comms.iteration(ti) is None else min(succeeded, 1)
-    anonymous = any(
+    expected_count = success_count if comms.iteration(ti) is None else min(success_count, 1)
+    has_unknown_respondent = any(
         record.get("outcome") in _DECIDED_BY_USERS and not record.get("timedout") and not _users_in(record)
         for record in records
     )
-    if anonymous or len(records) < expected:
+    if has_unknown_respondent or len(records) < expected_count:
         raise InvalidQuestion(
             f"distinct_from: the respondents of {task_id!r} are unknown. Its XComs were deleted, it was "
             f"marked as successful, or it has do_xcom_push=False. Clear {task_id!r} to ask again."

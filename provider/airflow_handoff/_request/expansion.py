@@ -17,24 +17,32 @@ from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
 def mapping_of(task: Any) -> indexes.Mapping:
     """Return the mapping of a task. The operator of a running mapped task is no longer the mapped one."""
     dag = task.get_dag()
-    defined = dag.task_dict.get(task.task_id, task) if dag else task
-    groups = [*defined.iter_mapped_task_groups()][::-1]
-    expanded = (*groups, defined) if isinstance(defined, MappedOperator) else groups
-    axes = tuple(_axis(value) for node in expanded for value in expand_inputs(node))
+    parsed_task = dag.task_dict.get(task.task_id, task) if dag else task
+    groups = [*parsed_task.iter_mapped_task_groups()][::-1]
+    mapped_nodes = list(groups)
+    if isinstance(parsed_task, MappedOperator):
+        mapped_nodes.append(parsed_task)
+    axes = tuple(_axis(value) for node in mapped_nodes for value in expand_inputs(node))
     return indexes.Mapping(
-        task.task_id, tuple(group.group_id for group in groups), axes, defined.trigger_rule == "all_success"
+        task.task_id,
+        tuple(group.group_id for group in groups),
+        axes,
+        needs_all=parsed_task.trigger_rule == "all_success",
     )
 
 
 def matcher_of(task: Any) -> indexes.Matcher:
     """Return the matcher of a deciding task."""
     dag = task.get_dag()
-    is_mapped = isinstance(task, MappedOperator)
+    operator = task.operator_class if isinstance(task, MappedOperator) else task
+    downstream_ids = set()
+    if task.downstream_task_ids:  # The task may not belong to a Dag.
+        downstream_ids = task.get_flat_relative_ids(upstream=False)
     return indexes.Matcher(
         mapping_of(task),
-        task.get_flat_relative_ids(upstream=False) if task.downstream_task_ids else (),
+        downstream_ids,
         functools.cache(lambda name: mapping_of(dag.task_dict[name])),
-        withholds=getattr(task.operator_class if is_mapped else task, "_withholds", False),
+        withholds=getattr(operator, "_withholds", False),
     )
 
 
@@ -47,12 +55,17 @@ def unmatched_tasks(task: Any) -> list[str]:
     children = task.downstream_task_ids
     absent = matcher.absent(children, has_result=not matcher.withholds)
 
-    def is_unmatched(other: Any) -> bool:
-        mapping = matcher.mapping_of(other.task_id)
-        if not mapping.axes or other.is_teardown or mapping.is_in_group_of(matcher.decider):
+    def is_unmatched(downstream_task: Any) -> bool:
+        mapping = matcher.mapping_of(downstream_task.task_id)
+        if not mapping.axes or downstream_task.is_teardown or mapping.is_in_group_of(matcher.decider):
             return False
-        is_in_doubt = other.task_id in items.related and other.trigger_rule in NEED_ONE_SUCCESS
-        return (other.task_id in children or is_in_doubt) and other.task_id not in {*items.same, *absent}
+        is_in_doubt = (
+            downstream_task.task_id in items.related and downstream_task.trigger_rule in NEED_ONE_SUCCESS
+        )
+        return (downstream_task.task_id in children or is_in_doubt) and downstream_task.task_id not in {
+            *items.same,
+            *absent,
+        }
 
     return sorted(name for name in matcher.downstream if is_unmatched(task.dag.task_dict[name]))
 
@@ -68,18 +81,22 @@ def unprotected_tasks(task: Any) -> list[str]:
     items = matcher.items()
     absent = matcher.absent(matcher.downstream, has_result=not matcher.withholds)
 
-    def runs_for_rejected(other: Any) -> bool:
-        mapping = matcher.mapping_of(other.task_id)
-        parents = other.upstream_task_ids & set(matcher.downstream)
-        if not mapping.axes or other.is_teardown or not any(matcher.mapping_of(one).axes for one in parents):
+    def runs_for_rejected(downstream_task: Any) -> bool:
+        mapping = matcher.mapping_of(downstream_task.task_id)
+        parents = downstream_task.upstream_task_ids & set(matcher.downstream)
+        if (
+            not mapping.axes
+            or downstream_task.is_teardown
+            or not any(matcher.mapping_of(parent_id).axes for parent_id in parents)
+        ):
             return False
-        is_related = other.task_id in items.related or other.task_id in items.same
-        if other.trigger_rule in NEED_ONE_SUCCESS:
+        is_related = downstream_task.task_id in items.related or downstream_task.task_id in items.same
+        if downstream_task.trigger_rule in NEED_ONE_SUCCESS:
             return not is_related and not mapping.shares_group_with(matcher.decider)
-        if other.trigger_rule == "all_success":
+        if downstream_task.trigger_rule == "all_success":
             # These parents have instances only for the approved items, so none of them is skipped.
             return is_related and parents <= absent
-        return bool(other.trigger_rule == "none_failed")
+        return bool(downstream_task.trigger_rule == "none_failed")
 
     candidates = set(matcher.downstream) - task.downstream_task_ids - absent
     return sorted(name for name in candidates if runs_for_rejected(task.dag.task_dict[name]))

@@ -19,6 +19,7 @@ from airflow_handoff.compat.suspension import (
 )
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
+from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.approvers import turns
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
@@ -44,17 +45,21 @@ _NOTIFIERS = {
 class Notifications:
     """Sends the notifications of one request.
 
-    :param show: Makes a question visible to notifiers, as attributes of the task.
+    :param expose_question: Makes a question visible to notifiers, as attributes of the task.
     """
 
     def __init__(
-        self, given: RequestArguments, context: Context, log: Any, show: Callable[[RequestState], object]
+        self,
+        request_args: RequestArguments,
+        context: Context,
+        log: Any,
+        expose_question: Callable[[RequestState], object],
     ) -> None:
-        self.notifiers = given.notifiers
-        self.policy = given.written
+        self.notifiers = request_args.notifiers
+        self.policy = request_args.written
         self.context = context
         self.log = log
-        self._show = show
+        self._show = expose_question
         #: The note of the reassignment that resumed the task, if any.
         self.note = ""
         self._earlier_threads: dict[str, str] = {}
@@ -66,8 +71,10 @@ class Notifications:
     def update(self, state: RequestState, **event: Any) -> None:
         """Let notifiers edit their earlier messages to show the current progress or the outcome."""
         threads = dict(state.threads.items() & self._earlier_threads.items())
-        known = (*self.notifiers, *self.for_reminders(), *self.for_steps(range(state.level)))
-        editors = {id(one): one for one in known if getattr(one, "updates_messages", False)}
+        notifiers = (*self.notifiers, *self.for_reminders(), *self.for_steps(range(state.level)))
+        editors = {
+            id(notifier): notifier for notifier in notifiers if getattr(notifier, "updates_messages", False)
+        }
         if threads and editors:
             self._show(state)
             context: Any = {**self.context, THREADS: threads, EVENT: {"event": "asked", **event}}
@@ -77,43 +84,56 @@ class Notifications:
         """Announce the outcome."""
         facts: dict[str, Any] = {
             "outcome": outcome,
-            "by": answer.respondent.name if answer and answer.respondent else None,
-            "values": answer.params_input if answer else {},
-            "comment": answer.comment if answer else None,
+            "by": None,
+            "values": {},
+            "comment": None,
             "said": outcomes.sentence(state, outcome, answer, timedout=timedout),
-            "chosen": list(answer.chosen_options) if answer else [],
+            "chosen": [],
         }
-        event = (
-            "cancelled" if outcome in ("withdrawn", "superseded") else "timed_out" if timedout else "answered"
-        )
+        if answer is not None:
+            facts.update(
+                values=answer.params_input, comment=answer.comment, chosen=list(answer.chosen_options)
+            )
+            if answer.respondent is not None:
+                facts["by"] = answer.respondent.name
+        if outcome in ("withdrawn", "superseded"):
+            event = "cancelled"
+        elif timedout:
+            event = "timed_out"
+        else:
+            event = "answered"
         self.update(state, event=event, **facts)
         if outcome == "superseded" and not self.policy.called.get(_NOTIFIERS[event]):
             from airflow_handoff.notifications.base import RequestNotifier
 
             # Other notifiers do not know about events, and would repeat the question.
-            notifiers = [one for one in self.notifiers if state.notified and isinstance(one, RequestNotifier)]
+            notifiers = [
+                notifier
+                for notifier in self.notifiers
+                if state.notified and isinstance(notifier, RequestNotifier)
+            ]
             self.send(state, event, notifiers, **facts)
         elif outcome != "refused":
             self.send(state, event, **facts)
 
-    def for_reminders(self) -> Sequence[Any]:
+    def for_reminders(self) -> Sequence[Notifier]:
         """Return the notifiers for reminders."""
         return self.policy.called.get("reminder_notifiers") or self.notifiers
 
-    def for_steps(self, steps: Sequence[int]) -> Sequence[Any]:
+    def for_steps(self, steps: Sequence[int]) -> Sequence[Notifier]:
         """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
         if not steps:
             return self.notifiers
-        own = self.policy.step_notifiers
-        found = list(self.policy.called.get("escalated_notifiers", ()))
+        notifiers_by_step = dict(enumerate(self.policy.step_notifiers))
+        notifiers = list(self.policy.called.get("escalated_notifiers", ()))
         for step in steps:
-            written = own[step] if step < len(own) else None
-            found += self.notifiers if written is None else written
+            step_notifiers = notifiers_by_step.get(step)
+            notifiers += self.notifiers if step_notifiers is None else step_notifiers
         # Compare by equality, because each access to a bound method creates a new object.
-        return [one for number, one in enumerate(found) if one not in found[:number]]
+        return [notifier for number, notifier in enumerate(notifiers) if notifier not in notifiers[:number]]
 
     def send(
-        self, state: RequestState, event: str, notifiers: Sequence[Any] | None = None, **facts: Any
+        self, state: RequestState, event: str, notifiers: Sequence[Notifier] | None = None, **facts: Any
     ) -> RequestState:
         """Call notifiers with the event and *facts* under the ``handoff`` context key.
 
@@ -128,14 +148,15 @@ class Notifications:
         from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
 
         self._show(state)
-        able = turns(state, utcnow())
-        heard = dict[str, str | None]()
-        failed = False
+        eligible_users = turns(state, utcnow())
+        # The error for each recipient, or None after a delivery. The key "" stands for no particular user.
+        delivery_errors: dict[str, str | None] = {}
+        should_retry = False
         threads = dict(state.threads)
         members = set(state.slack_members)
         context: Any = {
             **self.context,
-            HEARD: heard,
+            HEARD: delivery_errors,
             THREADS: threads,
             SLACK_MEMBERS: members,
             "handoff_note": self.note,
@@ -146,26 +167,33 @@ class Notifications:
             if isinstance(notifier, RequestNotifier) and isinstance(error, NotSent | None):
                 pass  # It has recorded its own deliveries.
             elif error is None:
-                heard.update(dict.fromkeys(("", *(one.id for one in able)), None))
+                delivery_errors.update(dict.fromkeys(("", *(user.id for user in eligible_users)), None))
             else:
-                why = reason(error)
-                if not able:
-                    heard.setdefault("", why)
-                heard.update({one.id: f"{one.name} ({why})" for one in able if one.id not in heard})
-            failed = failed or not (error is None or (isinstance(error, NotSent) and error.permanent))
+                cause = reason(error)
+                if not eligible_users:
+                    delivery_errors.setdefault("", cause)
+                delivery_errors.update(
+                    {
+                        user.id: f"{user.name} ({cause})"
+                        for user in eligible_users
+                        if user.id not in delivery_errors
+                    }
+                )
+            is_permanent = isinstance(error, NotSent) and error.permanent
+            should_retry |= error is not None and not is_permanent
         if event in _NOTIFIERS:
             return state
         state = state.model_copy(update={"threads": threads, "slack_members": tuple(sorted(members))})
-        return self._record_deliveries(state, heard, failed=failed)
+        return self._record_deliveries(state, delivery_errors, should_retry=should_retry)
 
     def _record_deliveries(
-        self, state: RequestState, heard: Mapping[str, str | None], *, failed: bool
+        self, state: RequestState, delivery_errors: Mapping[str, str | None], *, should_retry: bool
     ) -> RequestState:
         """Record deliveries and schedule a retry for the failed ones.
 
-        :param failed: Whether a notifier raised. Other failures, such as a missing address, are not retried.
+        :param should_retry: Whether a notifier raised. A failure such as a missing address is not retried.
         """
-        state = transitions.notified(state, heard, utcnow(), retry=failed)
+        state = transitions.notified(state, delivery_errors, utcnow(), retry=should_retry)
         if state.undelivered is not None:
             self.log.error("%s", state.undelivered)
         if state.digest not in state.notified.values():
@@ -177,7 +205,7 @@ class Notifications:
     ) -> Iterator[tuple[Any, BaseException | None]]:
         """Call each notifier and yield it with its exception, if any."""
         standard.register_virtual_subclasses(load=True)
-        limit = notifier_timeout()
+        timeout_seconds = notifier_timeout()
         with execution_timeout_paused():
             for notifier in notifiers:
                 failure: BaseException | None = None
@@ -186,17 +214,19 @@ class Notifications:
                     name: getattr(notifier, name) for name in getattr(notifier, "template_fields", ())
                 }
                 try:
-                    with at_most(limit):
+                    with at_most(timeout_seconds):
                         if update:
                             notifier.render_template_fields(context)
-                        (notifier.update if update else notifier)(context)
+                            notifier.update(context)
+                        else:
+                            notifier(context)
                 except TookTooLong as error:
                     failure = error
                     self.log.error(
                         "Notifier %s timed out after %g s ([handoff] notifier_timeout). Continuing "
                         "without it.",
                         _name(notifier),
-                        limit,
+                        timeout_seconds,
                     )
                 except (Exception, SystemExit) as error:
                     failure = error
@@ -214,5 +244,5 @@ class Notifications:
 
 
 def _name(notifier: Any) -> str:
-    named = notifier if hasattr(notifier, "__qualname__") else type(notifier)
-    return f"{named.__module__}.{named.__qualname__}"
+    definition = notifier if hasattr(notifier, "__qualname__") else type(notifier)
+    return f"{definition.__module__}.{definition.__qualname__}"

@@ -38,10 +38,9 @@ def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: C
             if "value" not in entry:
                 raise OnceUncertain(name, "it was too large for the audit log or cannot be decrypted")
             return entry["value"]
-    run = (
-        _call_once_with_audit_log if context.get("task_state_store") is None else _call_once_with_state_store
-    )
-    return run(context, retries, name, call)
+    if context.get("task_state_store") is None:
+        return _call_once_with_audit_log(context, retries, name, call)
+    return _call_once_with_state_store(context, retries, name, call)
 
 
 def _call_once_with_state_store(
@@ -52,14 +51,16 @@ def _call_once_with_state_store(
     key = keys.ONCE_RESULT + hashlib.sha256(name.encode()).hexdigest()[:32]
     # The store survives a clear, which changes max_tries. A custom backend may even outlive the run.
     scope = f"{context['dag_run'].run_after.timestamp():.0f}/{ti.max_tries}"
-    stored = store.get(key)
-    formats.ONCE_RESULT.check(stored)
-    if stored is not None and stored["scope"] == scope:
-        if stored["try_number"] <= plugin_calls.last_cleared_try(ti, retries) < ti.try_number:
+    stored_entry = store.get(key)
+    formats.ONCE_RESULT.check(stored_entry)
+    if stored_entry is not None and stored_entry["scope"] == scope:
+        if stored_entry["try_number"] <= plugin_calls.last_cleared_try(ti, retries) < ti.try_number:
             raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
-        if "json" in stored:
-            return json.loads(stored["json"])
-        log.warning("Running once(%r) again because it did not finish in try %d.", name, stored["try_number"])
+        if "json" in stored_entry:
+            return json.loads(stored_entry["json"])
+        log.warning(
+            "Running once(%r) again because it did not finish in try %d.", name, stored_entry["try_number"]
+        )
     entry = {
         "version": formats.ONCE_RESULT.version,
         "name": name,
@@ -77,12 +78,12 @@ def _call_once_with_audit_log(
 ) -> Any:
     ti = context["ti"]
     attempts = plugin_calls.attempts(ti)
-    tries = ti.try_number - plugin_calls.last_cleared_try(ti, retries)
+    tries_since_clear = ti.try_number - plugin_calls.last_cleared_try(ti, retries)
     if attempts is None:
-        if ti.try_number > 1 and tries != 1:
+        if ti.try_number > 1 and tries_since_clear != 1:
             raise OnceUncertain(name, "the execution API does not load the Handoff plugin")
         log.warning("A retry will fail at once(%r) because the execution API does not load the plugin.", name)
-    elif len(attempts["ids"]) > max(tries, 1):
+    elif len(attempts["ids"]) > max(tries_since_clear, 1):
         raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
     elif len(attempts["ids"]) > 1 and not attempts["log_complete"]:
         raise OnceUncertain(name, "the audit log was cleaned")

@@ -24,63 +24,74 @@ log = logging.getLogger(__name__)
 BY_RULE = Rules.model_construct()
 
 
-def create_state(given: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
+def create_state(request_args: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
     """Validate the arguments, and resolve the policy and its users.
 
     :param may_approve: Whether to evaluate ``approve_if``. If it is true, no users are looked up.
     :raises InvalidQuestion: If the arguments are invalid.
     """
     rules = None
-    users = given.assigned_users
-    if given.policy is None:
-        found = assignees.people(users)
-        users = tuple(dict.fromkeys(map(assignees.one_per_account(found), found)))
-    elif may_approve and policy.approves(given.policy, context):
+    users = request_args.assigned_users
+    if request_args.policy is None:
+        listed_users = assignees.people(users)
+        normalize_user = assignees.one_per_account(listed_users)
+        users = tuple(dict.fromkeys(map(normalize_user, listed_users)))
+    elif may_approve and policy.approves(request_args.policy, context):
         rules = BY_RULE
         users = ()
     else:
         try:
-            rules = policy.read(given.policy, vars(given), exclusions.excluded(given, context))
+            rules = policy.read(
+                request_args.policy, vars(request_args), exclusions.excluded(request_args, context)
+            )
         except unanswerable.TooManyExcluded as error:
             if may_approve:  # Otherwise, the request is open already.
-                unanswerable.publish(context["ti"], str(given.subject or given.task_id), error)
+                unanswerable.publish(context["ti"], str(request_args.subject or request_args.task_id), error)
             raise
         users = rules.everyone
-    if given.assigned_users is not None and not users and rules is not BY_RULE:
+    if request_args.assigned_users is not None and not users and rules is not BY_RULE:
         log.warning("assigned_users is empty, so any user with permission on this Dag may answer.")
     # Empty defaults are treated as no defaults, so a timeout fails the task.
-    defaults = None if given.defaults is None else arguments.texts(given.defaults) or None
+    defaults = None
+    if request_args.defaults is not None:
+        defaults = tuple(arguments.texts(request_args.defaults)) or None
     question = arguments.question(
-        subject=given.subject,
-        body=given.body,
-        options=given.options,
+        subject=request_args.subject,
+        body=request_args.body,
+        options=request_args.options,
         defaults=defaults,
-        multiple=given.multiple,
-        form=given.form,
+        multiple=request_args.multiple,
+        form=request_args.form,
         assigned_users=users,
     )
     ti: Any = context["ti"]
     if may_approve and rules is not BY_RULE:
         _warn_without_start_check(context)
+    approval_key = request_args.task_id
+    if request_args.approval_key:
+        approval_key = arguments.key(request_args.approval_key)
+    dag_params: tuple[str, ...] = ()
+    if request_args.form and rules is None:
+        dag_params = inherited_names(context.get("dag"))
     state = RequestState(
-        approval_key=arguments.key(given.approval_key) if given.approval_key else given.task_id,
-        kind=given.kind,
+        approval_key=approval_key,
+        kind=request_args.kind,
         question=question,
-        defaults=None if defaults is None else tuple(defaults),
-        attachments=uploads.attach(ti, given.attachments),
+        defaults=defaults,
+        attachments=uploads.attach(ti, request_args.attachments),
         try_number=ti.try_number,
         ti_id=str(ti.id),
-        deadline=given.deadline(),
+        deadline=request_args.deadline(),
         policy=rules,
-        people_at=utcnow() if given.written.has_resolver else None,
-        signed_links=given.signed_links,
-        dag_params=inherited_names(context.get("dag")) if given.form and rules is None else (),
+        people_at=utcnow() if request_args.written.has_resolver else None,
+        signed_links=request_args.signed_links,
+        dag_params=dag_params,
     )
     return state.asking(question)
 
 
 def _warn_without_start_check(context: Context) -> None:
-    """The pages and the other guards can work while the server that workers call lacks the plugin."""
+    """Warn if the API server that workers call lacks the plugin, which the one for users may still have."""
     if not comms.is_running(context) or not context["task"].downstream_task_ids:
         return
     if not plugin_calls.checks_starts(context["ti"]):

@@ -97,14 +97,16 @@ class SkipImpossible(HandoffError, AirflowException):
 def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
     """Build the return value: the standard operators' keys, ``timedout``, and the comment if any."""
     respondent = answer.respondent
-    returned: dict[str, Any] = {
+    return_value: dict[str, Any] = {
         "chosen_options": list(answer.chosen_options),
         "params_input": answer.params_input,
         "responded_at": answer.responded_at,
         "responded_by_user": respondent.model_dump() if respondent else None,
         "timedout": timedout,
     }
-    return {**returned, "comment": answer.comment} if answer.comment else returned
+    if answer.comment:
+        return_value["comment"] = answer.comment
+    return return_value
 
 
 def decided(state: RequestState, outcome: str, code: str | None) -> dict[str, Any]:
@@ -119,20 +121,26 @@ def decided(state: RequestState, outcome: str, code: str | None) -> dict[str, An
 
 def sentence(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> str:
     """Summarize the outcome, for example ``approved by ada and bob``."""
-    what = outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
+    decision = outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
     if answer is None:
-        return what
+        return decision
     if state.kind in ("hitl", "branch") and answer.chosen_options:
-        what = ", ".join(answer.chosen_options)
-    agreed: list[Answer] = [vote for vote in state.votes if vote.chosen_options == answer.chosen_options]
-    names = [one.respondent.name for one in agreed or [answer] if one.respondent]
-    by = "rule" if outcome.endswith("_by_rule") else "default" if timedout else listed(names)
-    return f"{what} by {by}" if by else what
+        decision = ", ".join(answer.chosen_options)
+    agreeing_votes: list[Answer] = [
+        vote for vote in state.votes if vote.chosen_options == answer.chosen_options
+    ]
+    names = [vote.respondent.name for vote in agreeing_votes or [answer] if vote.respondent]
+    if outcome.endswith("_by_rule"):
+        return f"{decision} by rule"
+    if timedout:
+        return f"{decision} by default"
+    voter_names = listed(names)
+    return f"{decision} by {voter_names}" if voter_names else decision
 
 
-def votes(counted: Sequence[Vote]) -> list[dict[str, Any]]:
+def votes(counted_votes: Sequence[Vote]) -> list[dict[str, Any]]:
     """Return votes as JSON values."""
-    return [vote.model_dump(mode="json") for vote in counted]
+    return [vote.model_dump(mode="json") for vote in counted_votes]
 
 
 def record(
@@ -145,20 +153,23 @@ def record(
     :param code: The name of the error that fails the task, if any.
     :param timedout: Whether the request timed out. If so, *answer* contains the defaults.
     """
-    return {
+    fields: dict[str, Any] = {
         "approval_key": state.approval_key,
         "kind": state.kind,
         "outcome": outcome,
         "code": code,
         "timedout": timedout,
         "answer": answer.model_dump(mode="json") if answer else None,
-        "votes": votes(state.votes) if state.votes else [],
+        "votes": votes(state.votes),
         "digest": state.digest,
         "try_number": state.try_number,
-        # The audit log takes the subject from the HITL row, which approve_if does not create.
-        **({"subject": state.question.subject} if outcome.endswith("_by_rule") else {}),
-        **({"earlier": votes(state.earlier), "rounds": state.round} if state.earlier else {}),
     }
+    if outcome.endswith("_by_rule"):
+        # The audit log takes the subject from the HITL row, which approve_if does not create.
+        fields["subject"] = state.question.subject
+    if state.earlier:
+        fields.update(earlier=votes(state.earlier), rounds=state.round)
+    return fields
 
 
 class Decided(msgspec.Struct, frozen=True):
@@ -182,13 +193,15 @@ def automatic_answer(state: RequestState, option: str) -> Answer:
 
 def voters(state: RequestState, answer: Answer | None) -> list[dict[str, Any]]:
     """Return the user, options and time of each answer that counted, for the audit log."""
-    answers = state.votes or ([answer] if answer else [])
+    answers: Sequence[Answer] = state.votes
+    if not answers and answer is not None:
+        answers = [answer]
     return [
         {
-            "name": one.respondent.name,
-            "options": list(one.chosen_options),
-            "at": one.responded_at and one.responded_at.isoformat(),
+            "name": vote.respondent.name,
+            "options": list(vote.chosen_options),
+            "at": vote.responded_at.isoformat() if vote.responded_at else None,
         }
-        for one in answers
-        if one.respondent
+        for vote in answers
+        if vote.respondent
     ]

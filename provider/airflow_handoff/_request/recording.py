@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def record_outcome(
-    given: RequestArguments,
+    request_args: RequestArguments,
     context: Context,
     state: RequestState,
     outcome: str,
@@ -29,12 +29,13 @@ def record_outcome(
 ) -> None:
     """Write the outcome to XComs, the run's note, the metrics and the trace."""
     ti = context["ti"]
-    pushed_answer = answer if given.do_xcom_push else None
+    pushed_answer = answer if request_args.do_xcom_push else None
     record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
     record["voters"] = outcomes.voters(state, answer)
     # For the audit log. The API server knows only the result of a pending request, before any correction.
     if state.result is not None and (state.result.edited or state.table or outcome.endswith("_by_rule")):
-        record["result"] = state.result.model_dump(mode="json", exclude=None if state.table else {"table"})
+        omitted_fields = None if state.table else {"table"}
+        record["result"] = state.result.model_dump(mode="json", exclude=omitted_fields)
     if state.attachments:
         record["attachments"] = [file.model_dump() for file in state.attachments]
     # An ApprovalOperator that fails on a rejection still returns the answer.
@@ -43,13 +44,13 @@ def record_outcome(
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.keeps_xcoms_elsewhere():
         names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result", "attachments")
-        facts = {name: record[name] for name in names if name in record}
-        comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, facts)
-    if given.note_on_run:
-        ended = outcomes.sentence(state, outcome, answer, timedout=timedout)
-        index = -1 if ti.map_index is None else ti.map_index
+        summary = {name: record[name] for name in names if name in record}
+        comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, summary)
+    if request_args.note_on_run:
+        outcome_text = outcomes.sentence(state, outcome, answer, timedout=timedout)
+        index = comms.get_map_index(ti)
         label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
-        plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{label}: {ended}".split())))
+        plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{label}: {outcome_text}".split())))
     metrics.incr(telemetry.ENDED, {"kind": state.kind, "outcome": outcome})
     if state.events:
         telemetry.ended(context, state, outcome, answer, timedout=timedout, error=code)

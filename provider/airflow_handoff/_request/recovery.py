@@ -31,9 +31,9 @@ class RecoveredAnswer:
     """An answer that was accepted before this process started.
 
     :param level: The escalation level at the time.
-    :param stands: Whether the HITL row still has this answer. False if the task reopened the request.
+    :param is_in_row: Whether the HITL row still has this answer. False if the task reopened the request.
     :param on_behalf_of: The delegator, even if the delegation has since ended.
-    :param asked: The subject, body and options that were answered, if there is no digest.
+    :param row_question: The subject, body and options that were answered, if there is no digest.
     """
 
     answer: Answer
@@ -45,45 +45,55 @@ class RecoveredAnswer:
     @property
     def event(self) -> dict[str, Any]:
         """The event with which Airflow would have resumed the task."""
-        given = self.answer
-        comment = {COMMENT: given.comment} if given.comment is not None else {}
+        answer = self.answer
+        params_input = dict(answer.params_input)
+        if answer.comment is not None:
+            params_input[COMMENT] = answer.comment
         return {
-            "chosen_options": list(given.chosen_options),
-            "params_input": {**given.params_input, **comment},
-            "responded_at": given.responded_at,
-            "responded_by_user": given.respondent.model_dump() if given.respondent else None,
+            "chosen_options": list(answer.chosen_options),
+            "params_input": params_input,
+            "responded_at": answer.responded_at,
+            "responded_by_user": answer.respondent.model_dump() if answer.respondent else None,
             "timedout": False,
         }
 
     def serialize(self) -> dict[str, Any]:
         """Serialize the answer for the resume kwargs."""
         delegator = self.on_behalf_of.model_dump() if self.on_behalf_of else None
-        more = {"level": self.level, "stands": self.stands, "on_behalf_of": delegator, "asked": self.asked}
-        return {**self.answer.model_dump(mode="json"), **more}
+        recovery_fields = {
+            "level": self.level,
+            "stands": self.stands,
+            "on_behalf_of": delegator,
+            "asked": self.asked,
+        }
+        return {**self.answer.model_dump(mode="json"), **recovery_fields}
 
     def restore_state(self, state: RequestState) -> RequestState:
         """Return the state as it was on resume. Respondents in the audit log are already authorized."""
         user = self.answer.respondent
         delegator = self.on_behalf_of
-        at = self.answer.responded_at
-        reassignments: tuple[Delegation, ...] = ()
-        if user and delegator and at:
-            reassignments = (Delegation(delegator=delegator.id, receiver=user.id, until=at + _MARGIN),)
+        responded_at = self.answer.responded_at
+        delegations: tuple[Delegation, ...] = ()
+        if user and delegator and responded_at:
+            delegations = (
+                Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _MARGIN),
+            )
         admitted = (user.id,) if user else ()
         level = max(state.level, self.level)
-        changed = {
+        updates = {
             "admitted": admitted,
-            "delegations": reassignments,
+            "delegations": delegations,
             "level": level,
             "channel": self.answer.channel,
         }
-        return self.with_its_digest(state).model_copy(update=changed)
+        return self.with_its_digest(state).model_copy(update=updates)
 
     def with_its_digest(self, state: RequestState) -> RequestState:
         """Return *state* with this answer's digest, if the request began under the previous formula."""
         digest = self.answer.digest or ""
-        is_earlier = digest.startswith(V2) and state.is_about(digest)
-        return state.model_copy(update={"digest": digest}) if is_earlier else state
+        if digest.startswith(V2) and state.is_about(digest):
+            return state.model_copy(update={"digest": digest})
+        return state
 
     def is_about(self, state: RequestState) -> bool:
         """Return whether this answer belongs to the current question."""
@@ -93,37 +103,34 @@ class RecoveredAnswer:
             return False  # The row does not record whose quorum slot a delegate filled.
         if self.asked is None:
             return self.answer.digest is None or state.is_about(self.answer.digest)
-        asked = state.question
-        body = self.asked["body"] or ""
-        added = ""
-        if state.policy is not None and body.startswith(asked.body or ""):
-            added = body.removeprefix(asked.body or "")
-            body = asked.body or ""
-        same = (self.asked["subject"], tuple(self.asked["options"]), body) == (
-            asked.subject,
-            asked.options,
-            asked.body or "",
-        )
-        # The HITL row does not identify a result pending approval.
-        return state.held is None and same and _PROGRESS.fullmatch(added) is not None
+        if state.held is not None:
+            return False  # The HITL row does not identify a result pending approval.
+        question = state.question
+        if self.asked["subject"] != question.subject or tuple(self.asked["options"]) != question.options:
+            return False
+        row_body: str = self.asked["body"] or ""
+        body = question.body or ""
+        if state.policy is None:
+            return row_body == body
+        return row_body.startswith(body) and _PROGRESS.fullmatch(row_body.removeprefix(body)) is not None
 
     def evaluate(self, state: RequestState) -> Accepted | Counted | None:
         """Evaluate the answer against *state*. Return ``None`` if it does not count."""
-        given = self.answer
+        answer = self.answer
         if not self.is_about(state):
             return None
-        at = given.responded_at or datetime.now(timezone.utc)
-        decided = decide(self.restore_state(state), given, at)
-        return decided if isinstance(decided, (Accepted, Counted)) else None
+        responded_at = answer.responded_at or datetime.now(timezone.utc)
+        decision = decide(self.restore_state(state), answer, responded_at)
+        return decision if isinstance(decision, (Accepted, Counted)) else None
 
 
-def read(item: Mapping[str, Any]) -> RecoveredAnswer:
+def read(record: Mapping[str, Any]) -> RecoveredAnswer:
     """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.serialize`."""
-    delegator = item.get("on_behalf_of")
+    delegator = record.get("on_behalf_of")
     return RecoveredAnswer(
-        Answer.model_validate(item),
-        level=int(item.get("level") or 0),
-        stands=bool(item.get("stands")),
+        Answer.model_validate(record),
+        level=int(record.get("level") or 0),
+        stands=bool(record.get("stands")),
         on_behalf_of=Respondent.of(delegator) if delegator else None,
-        asked=item.get("asked"),
+        asked=record.get("asked"),
     )

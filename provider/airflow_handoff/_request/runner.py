@@ -45,6 +45,7 @@ from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import delegation, events, transitions
+from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import APPROVE, APPROVED, REJECT, Answer, Question
 from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
@@ -91,25 +92,25 @@ class RequestOperator(Protocol):
     def log(self) -> Any:
         """The task's logger."""
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         """Build the first request."""
 
-    def _apply_revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+    def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
         """Return the state with the question and result that ``revise`` returned."""
 
     def _apply_corrections(
-        self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
+        self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
         """Return the state with its result recalculated for these form values."""
 
-    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run the checks that need Dag code."""
 
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return the outcome of an answer, and the error name if it fails the task."""
 
     def _release_value(
-        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         """Compute the task's return value from the standard result."""
 
@@ -119,7 +120,7 @@ class RequestOperator(Protocol):
     def _show(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the task's attributes, and return Airflow's form for it."""
 
-    def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
+    def _replay(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         """Resume the task with a recovered answer, so that a subclass sees it too."""
 
     def _call_error_hook(self, event: Mapping[str, Any]) -> None:
@@ -135,33 +136,33 @@ class RequestRunner:
 
     def __init__(
         self,
-        given: RequestArguments,
+        request_args: RequestArguments,
         task: RequestOperator,
         context: Context,
         resumed: RequestState | None,
         extra_kwargs: Mapping[str, Any],
     ) -> None:
-        self.arguments = given
-        self.policy = given.written
+        self.arguments = request_args
+        self.policy = request_args.written
         self.task = task
         self.log = task.log
         self.context = context
         self.resumed = resumed
         self.extra_kwargs = dict(extra_kwargs)
-        self.notifications = Notifications(given, context, self.log, task._show)
-        self._is_due_date = arguments.due_date(given.response_timeout) is not None
-        #: Where ``@task.approval`` keeps its ``HeldResult`` for this process.
-        self.held_result: Any = None
+        self.notifications = Notifications(request_args, context, self.log, task._show)
+        self._is_due_date = arguments.due_date(request_args.response_timeout) is not None
+        #: The ``HeldResult`` of ``@task.approval``. Its class is in a higher layer, which narrows the type.
+        self.held_result: object = None
 
     # -- Start
 
-    def state_for(self, given: RequestArguments, *, may_approve: bool = False) -> RequestState:
+    def state_for(self, request_args: RequestArguments, *, may_approve: bool = False) -> RequestState:
         """Build a request from the task's arguments, of which a decorated function may have replaced some.
 
         :param may_approve: Whether to evaluate ``approve_if``, which applies only before the request opens.
         """
-        self._is_due_date = arguments.due_date(given.response_timeout) is not None
-        return opening.create_state(given, self.context, may_approve=may_approve)
+        self._is_due_date = arguments.due_date(request_args.response_timeout) is not None
+        return opening.create_state(request_args, self.context, may_approve=may_approve)
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
@@ -182,19 +183,19 @@ class RequestRunner:
 
     def _recover_votes(self, state: RequestState) -> Any:
         """Count the votes of earlier attempts, and open the request unless they decide it."""
-        for found in self.earlier():
-            decided = self.evaluate_recovered(state, found)
-            if not isinstance(decided, Counted):
+        for recovered in self.earlier():
+            decision = self.evaluate_recovered(state, recovered)
+            if not isinstance(decision, Counted):
                 continue
-            vote = decided.vote
-            state = found.with_its_digest(state)
+            vote = decision.vote
+            state = recovered.with_its_digest(state)
             self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
-            if isinstance(decided, Revised):
-                state = self._run_revision(state, decided)
-            elif isinstance(decided, (Approved, Rejected)):
-                return self.finish(self._count_vote(state, decided))
+            if isinstance(decision, Revised):
+                state = self._run_revision(state, decision)
+            elif isinstance(decision, (Approved, Rejected)):
+                return self.finish(self._count_vote(state, decision))
             else:
-                state = transitions.with_recovered_vote(state, decided, utcnow())
+                state = transitions.with_recovered_vote(state, decision, utcnow())
         if state.votes:
             self._push_votes(state)
         self.ask(state)
@@ -235,36 +236,43 @@ class RequestRunner:
         """Return the reassignments made on this task's earlier requests."""
         if self.resumed is not None:
             return self.resumed.reassignments
-        return delegation.read_reassignments(
-            plugin_calls.reassignments(self.context["ti"]) if self._began_before else ()
-        )
+        if not self._began_before:
+            return ()
+        return delegation.read_reassignments(plugin_calls.reassignments(self.context["ti"]))
 
-    def evaluate_recovered(self, state: RequestState, found: RecoveredAnswer) -> Accepted | Counted | None:
+    def evaluate_recovered(
+        self, state: RequestState, recovered: RecoveredAnswer
+    ) -> Accepted | Counted | None:
         """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
-        decided = found.evaluate(state)
-        return None if decided is None or self._answer_errors(state, decided.answer) else decided
+        decision = recovered.evaluate(state)
+        if decision is None or self._answer_errors(state, decision.answer):
+            return None
+        return decision
 
     def _answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run the checks that only the task can make."""
-        unverifiable = exclusions.unverifiable(state, answer, self.context)
-        reason = unverifiable or exclusions.undecided(self.arguments, self.context["ti"])
-        return [reason] if reason else self.task._answer_errors(self, state, answer)
+        if error := exclusions.unverifiable(state, answer, self.context):
+            return [error]
+        if error := exclusions.undecided(self.arguments, self.context["ti"]):
+            return [error]
+        return self.task._answer_errors(self, state, answer)
 
     def ask_unless_answered(self, state: RequestState) -> Any:
         """Resume with a recovered answer if there is one, and otherwise open the request."""
-        for one in self.earlier():
-            if one.stands and one.is_about(state):
-                who = one.answer.respondent
-                self.log.info("Recovered an earlier answer from %s.", who.name if who else "an unknown user")
-                return self.task._replay(self, one.restore_state(state), one.event)
-            if one.stands:
+        for recovered in self.earlier():
+            if recovered.stands and recovered.is_about(state):
+                user = recovered.answer.respondent
+                name = user.name if user else "an unknown user"
+                self.log.info("Recovered an earlier answer from %s.", name)
+                return self.task._replay(self, recovered.restore_state(state), recovered.event)
+            if recovered.stands:
                 self.log.warning("The question has changed since it was answered. Asking again.")
         self.ask(state)
 
     # -- Opening the request
 
     def ask(
-        self, state: RequestState, *, notifiers: Iterable[Any] | None = None, write: bool = True
+        self, state: RequestState, *, notifiers: Iterable[Notifier] | None = None, write: bool = True
     ) -> NoReturn:
         """Notify, write the HITL row and suspend. Time spent in notifiers extends the deadline.
 
@@ -274,31 +282,36 @@ class RequestRunner:
         if state.result is not None and state.result.is_outdated:
             state = self.task._apply_corrections(self, state, display.defaults(state.question.form))
         if state.question.assigned_users:
-            known = delegation.read(variables.of_task(delegation.VARIABLE))
-            delegations = delegation.concerning(known, state, utcnow())
+            all_delegations = delegation.read(variables.of_task(delegation.VARIABLE))
+            delegations = delegation.concerning(all_delegations, state, utcnow())
             # The inbox finds delegates through the row. With the plugin, no answer arrives while this runs.
-            write = write or (
-                set(delegations) != set(state.delegations) and bool(plugin_calls.attempts(self.context["ti"]))
-            )
+            if not write and set(delegations) != set(state.delegations):
+                write = bool(plugin_calls.attempts(self.context["ti"]))
             reassignments = state.reassignments or self._reassignments()
             state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
         self.task._show(state)  # Notifiers read the question from the task.
-        before = utcnow()
-        selected = self.arguments.notifiers if notifiers is None else list(notifiers)
-        if selected:
-            state = telemetry.noted(
-                self.notifications.send(state, "asked", selected), "notified", len(selected)
-            )
+        notifying_started_at = utcnow()
+        selected_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
+        if selected_notifiers:
+            state = self.notifications.send(state, "asked", selected_notifiers)
+            state = telemetry.noted(state, "notified", len(selected_notifiers))
         self.notifications.update(state)
         if not self._is_due_date:
-            state = transitions.extended(state, utcnow() - before)
-        resumes = False
+            state = transitions.extended(state, utcnow() - notifying_started_at)
+        resumed_by_server = False
         params = self.task._show(state)  # The deadline may have changed.
         if write:
-            state, resumes = self._write_row(state, params)
+            state, resumed_by_server = self._write_row(state, params)
             if traces.recording():
                 state = telemetry.asked(self.context, state)
-        suspend.wait(self.context, state, params, self.extra_kwargs, reopened=write, resumes=resumes)
+        suspend.wait(
+            self.context,
+            state,
+            params,
+            self.extra_kwargs,
+            reopened=write,
+            resumed_by_server=resumed_by_server,
+        )
 
     def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
         return suspend.write_row(self.context, state, params, self.log)
@@ -313,85 +326,92 @@ class RequestRunner:
         state = self.resumed
         if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.task._create_state(self)
-            ends = self.arguments.deadline(self.context["ti"].start_date)
-            state = state.model_copy(update={"row_people": state.question.assigned_users, "deadline": ends})
+            deadline = self.arguments.deadline(self.context["ti"].start_date)
+            state = state.model_copy(
+                update={"row_people": state.question.assigned_users, "deadline": deadline}
+            )
         self.task._show(state)
         self.notifications.remember(state)
         self._skip_if_superseded(state)
         state = transitions.with_exclusions(state, exclusions.excluded_since(self.arguments, self.context))
-        parsed = events.parse(event, state)
-        now = events.time_of(parsed, state, utcnow())
-        answer = parsed if isinstance(parsed, Answer) else None
-        match decided := decide(state, parsed, now):
+        resume_event = events.parse(event, state)
+        now = events.time_of(resume_event, state, utcnow())
+        answer = resume_event if isinstance(resume_event, Answer) else None
+        decision = decide(state, resume_event, now)
+        match decision:
             case Refused():
-                self.discard_answer(state, replace(decided, answer=answer))
+                self.discard_answer(state, replace(decision, answer=answer))
             case Accepted() | Counted():
-                if reasons := self._answer_errors(state, decided.answer):
+                if reasons := self._answer_errors(state, decision.answer):
                     self.discard_answer(state, Refused(tuple(reasons), answer=answer))
-                return (
-                    self._count_vote(state, decided)
-                    if isinstance(decided, Counted)
-                    else Decided(state, decided.answer)
-                )
+                if isinstance(decision, Counted):
+                    return self._count_vote(state, decision)
+                return Decided(state, decision.answer)
             case TimedOut():
                 if postponed := delayed.postponed(state, self.context["ti"], self.log):
                     # Writing the row removes the defaults with which Airflow has answered.
-                    self.ask(postponed, notifiers=(), write=isinstance(parsed, events.DefaultsApplied))
-                return self._timed_out(after(state, decided, utcnow()), event)
-            case events.Withdrawn(by=who, note=note):
+                    self.ask(postponed, notifiers=(), write=isinstance(resume_event, events.DefaultsApplied))
+                return self._timed_out(after(state, decision, utcnow()), event)
+            case events.Withdrawn(by=requester, note=note):
                 self.task.hitl_summary_extra["error_type"] = event["error_type"]
-                withdrawal = Answer(chosen_options=(), respondent=who, comment=note)
+                withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
                 self.end(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
-                raise RequestWithdrawn(state.approval_key, who.name)
+                raise RequestWithdrawn(state.approval_key, requester.name)
             case events.Lost(error=error):
                 self.task.hitl_summary_extra["error_type"] = event.get("error_type")
                 self.task._call_error_hook(event)
                 raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {error}")
-        self._keep_waiting(state, decided, now)
+        self._keep_waiting(state, decision, now)
 
-    def _keep_waiting(self, state: RequestState, decided: Decision, now: datetime) -> NoReturn:
+    def _keep_waiting(self, state: RequestState, decision: Decision, now: datetime) -> NoReturn:
         """Act on a timer or a change of assignees, without overwriting an answer that has just arrived."""
         self.log_progress(state)
-        known = state.policy
+        previous_rules = state.policy
         state = self.refresh_assignees(state.model_copy(update={"progress": ()}))
-        notifiers: Sequence[Any] = ()
-        match decided:
+        notifiers: Sequence[Notifier] = ()
+        match decision:
             case Escalate():
-                state = timers.escalate(self.notifications, state, decided)
+                state = timers.escalate(self.notifications, state, decision)
             case Remind():
-                state = timers.remind(self.notifications, state, decided, now)
+                state = timers.remind(self.notifications, state, decision, now)
             case RetryNotifications() | events.AssigneesChanged():
-                self.notifications.note = getattr(decided, "note", "")
+                self.notifications.note = getattr(decision, "note", "")
                 notifiers = self.notifications.for_steps(range(state.level))
         # The user who caused the lookup is waiting for the row to list them.
-        write = isinstance(decided, events.RefreshAssignees) and state.policy != known
+        write = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
         self.ask(state, notifiers=notifiers, write=write)
 
     def _timed_out(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
         """Apply ``on_timeout`` or the defaults."""
-        action = state.policy and state.policy.on_timeout
+        action = state.policy.on_timeout if state.policy else None
         if "error" in event:
             self.task.hitl_summary_extra["error_type"] = "timeout"
         if action in ("reject", "auto_approve"):
             self.log.info("The request timed out. Applying on_timeout=%r.", action)
-            option, outcome = (REJECT, None) if action == "reject" else (APPROVE, "auto_approved")
-            return Decided(state, outcomes.automatic_answer(state, option), timedout=True, outcome=outcome)
-        reasons: Sequence[str] = ("no decision was made.",)
-        if uses_defaults := action in (None, "default"):
-            verdict = validate_defaults(state)
-            reasons = (
-                verdict.reasons
-                if isinstance(verdict, Refused)
-                else self.task._answer_errors(self, state, verdict.answer)
+            if action == "reject":
+                return Decided(state, outcomes.automatic_answer(state, REJECT), timedout=True)
+            return Decided(
+                state, outcomes.automatic_answer(state, APPROVE), timedout=True, outcome="auto_approved"
             )
+        reasons: Sequence[str] = ("no decision was made.",)
+        uses_defaults = action in (None, "default")
+        if uses_defaults:
+            verdict = validate_defaults(state)
+            if isinstance(verdict, Refused):
+                reasons = verdict.reasons
+            else:
+                reasons = self.task._answer_errors(self, state, verdict.answer)
             if isinstance(verdict, Accepted) and not reasons:
-                at = events.answer_from(event).responded_at or utcnow()
+                responded_at = events.answer_from(event).responded_at or utcnow()
                 self.log.info(
                     "The request timed out. Using the defaults %s.", list(verdict.answer.chosen_options)
                 )
-                return Decided(state, verdict.answer.model_copy(update={"responded_at": at}), timedout=True)
+                return Decided(
+                    state, verdict.answer.model_copy(update={"responded_at": responded_at}), timedout=True
+                )
         self.task.hitl_summary_extra["error_type"] = "timeout"
-        self.end(state, "timed_out", None if action == "skip" else HumanTimeout.__name__, timedout=True)
+        error_code = None if action == "skip" else HumanTimeout.__name__
+        self.end(state, "timed_out", error_code, timedout=True)
         if action == "skip":
             raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
         if uses_defaults and "error" in event:
@@ -403,18 +423,20 @@ class RequestRunner:
         state = self.task._create_state(self)
         ti = self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
-        known, votes = (
-            ti.xcom_pull(key=key, task_ids=self.arguments.task_id, map_indexes=map_index(ti))
+        invalid_records, votes = (
+            ti.xcom_pull(key=key, task_ids=self.arguments.task_id, map_indexes=comms.get_map_index(ti))
             for key in (keys.XCom.INVALID_ANSWERS, keys.XCom.VOTES)
         )
-        voted = state
-        digest = votes and comms.pull_plainly(ti, keys.XCom.VOTED_ON)
+        state_with_votes = state
+        digest = comms.pull_plainly(ti, keys.XCom.VOTED_ON) if votes else None
         for vote in votes or ():  # Without guard_airflow_api, the audit log does not have them.
-            if isinstance(decided := self.evaluate_recovered(voted, recovery.read(vote)), Counted):
-                voted = transitions.with_recovered_vote(voted, decided, utcnow())
+            decision = self.evaluate_recovered(state_with_votes, recovery.read(vote))
+            if isinstance(decision, Counted):
+                state_with_votes = transitions.with_recovered_vote(state_with_votes, decision, utcnow())
         # A function may have computed another question, or a revision may have been lost with the kwargs.
-        state = voted if digest and voted.is_about(digest) else state
-        invalid_answers = tuple(InvalidAnswer.model_validate(item) for item in known or ())
+        if digest and state_with_votes.is_about(digest):
+            state = state_with_votes
+        invalid_answers = tuple(InvalidAnswer.model_validate(record) for record in invalid_records or ())
         deadline = self.arguments.deadline(ti.start_date)
         state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
         self.discard_answer(state, Refused((f"the form input cannot be stored: {reason}.",)))
@@ -429,8 +451,8 @@ class RequestRunner:
             MAX_INVALID_ANSWERS,
             invalid_answers[-1],
         )
-        pushed = [item.model_dump(mode="json") for item in invalid_answers]
-        self.context["ti"].xcom_push(key=keys.XCom.INVALID_ANSWERS, value=pushed)
+        records = [invalid_answer.model_dump(mode="json") for invalid_answer in invalid_answers]
+        self.context["ti"].xcom_push(key=keys.XCom.INVALID_ANSWERS, value=records)
         if len(invalid_answers) >= MAX_INVALID_ANSWERS:
             self.end(state, "refused", TooManyRefused.__name__)
             raise TooManyRefused(state.approval_key, invalid_answers)
@@ -447,16 +469,21 @@ class RequestRunner:
         timedout = decided.timedout
         outcome, code = self.task._outcome(state, answer)
         outcome = decided.outcome or outcome
-        returned = outcomes.result(answer, timedout=timedout)
+        standard_result = outcomes.result(answer, timedout=timedout)
         if state.policy is not None:
-            returned.update(outcomes.decided(state, outcome, code))
-        at = answer.responded_at
-        shown = {name: returned[name] for name in ("chosen_options", "params_input", "responded_by_user")}
-        self.task.hitl_summary_extra.update(shown, responded_at=at.isoformat() if at else None)
-        value = self.task._release_value(self, state, answer, returned)
-        is_approved = APPROVE in answer.chosen_options
-        final = answer.params_input if is_approved else display.defaults(state.question.form)
-        self.end(self.task._apply_corrections(self, state, final), outcome, code, answer, timedout=timedout)
+            standard_result.update(outcomes.decided(state, outcome, code))
+        responded_at = answer.responded_at.isoformat() if answer.responded_at else None
+        summary = {
+            name: standard_result[name] for name in ("chosen_options", "params_input", "responded_by_user")
+        }
+        self.task.hitl_summary_extra.update(summary, responded_at=responded_at)
+        value = self.task._release_value(self, state, answer, standard_result)
+        if APPROVE in answer.chosen_options:
+            final_values = answer.params_input
+        else:
+            final_values = display.defaults(state.question.form)
+        final_state = self.task._apply_corrections(self, state, final_values)
+        self.end(final_state, outcome, code, answer, timedout=timedout)
         self.task._finish(self.context, state, answer, value)
         return value
 
@@ -481,25 +508,27 @@ class RequestRunner:
 
     def _count_vote(self, state: RequestState, verdict: Counted) -> Decided:
         """Count a vote, then return the decision or reopen the request."""
-        asked = state
+        state_before_vote = state
         state = after(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
-            self.ask(self.refresh_assignees(self._run_revision(asked, verdict)))
+            self.ask(self.refresh_assignees(self._run_revision(state_before_vote, verdict)))
         if isinstance(verdict, Approved):
             return Decided(state, verdict.answer)
         if isinstance(verdict, Rejected):
-            answer = next((vote for vote in reversed(verdict.votes) if REJECT in vote.chosen_options), None)
             if verdict.exhausted:
                 self.log.info("All approvers have voted without reaching the quorum.")
-            return Decided(state, answer.plain if answer else outcomes.automatic_answer(state, REJECT))
+            if rejections := [vote for vote in verdict.votes if REJECT in vote.chosen_options]:
+                return Decided(state, rejections[-1].plain)
+            return Decided(state, outcomes.automatic_answer(state, REJECT))
         # After a correction, notify the earlier voters that they must vote again.
-        self.ask(self.refresh_assignees(state), notifiers=None if isinstance(verdict, Corrected) else ())
+        notifiers = self.arguments.notifiers if isinstance(verdict, Corrected) else ()
+        self.ask(self.refresh_assignees(state), notifiers=notifiers)
 
     def _push_votes(self, state: RequestState) -> None:
-        found = progress(state)
-        if found is not None:
-            self.log.info("%s", found.sentence)
+        vote_progress = progress(state)
+        if vote_progress is not None:
+            self.log.info("%s", vote_progress.sentence)
         self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.votes(state.votes))
         comms.push_plainly(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 
@@ -508,27 +537,27 @@ class RequestRunner:
 
         :raises InvalidQuestion: If it returns an invalid question.
         """
-        returned = self.policy.called["revise"](self.context, verdict.vote.comment)
-        if isinstance(returned, QuestionChange) and "attachments" in (given := returned.said()):
-            attachments = uploads.attach(self.context["ti"], given["attachments"])
+        revision = self.policy.called["revise"](self.context, verdict.vote.comment)
+        if isinstance(revision, QuestionChange) and "attachments" in (revised_fields := revision.said()):
+            attachments = uploads.attach(self.context["ti"], revised_fields["attachments"])
             state = state.model_copy(update={"attachments": attachments})
-        revised = self.task._apply_revision(self, state, returned)
-        changed = revised.question
+        revised_state = self.task._apply_revision(self, state, revision)
+        new_question = revised_state.question
         options = state.question.options
         users = state.question.assigned_users
-        if changed.options != options or changed.multiple:
+        if new_question.options != options or new_question.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
-        question = changed.model_copy(update={"assigned_users": users})
+        question = new_question.model_copy(update={"assigned_users": users})
         if problems := arguments.question_problems(question):
             raise InvalidQuestion(" ".join(problems))
         state = after(state, replace(verdict, question=question), utcnow())
-        if revised.held is not None:
+        if revised_state.held is not None:
             update = {
-                "result": revised.result,
+                "result": revised_state.result,
                 "result_round": state.round,
-                "attachments": revised.attachments,
+                "attachments": revised_state.attachments,
             }
-            state = state.model_copy(update=update).asking(question, held=revised.held)
+            state = state.model_copy(update=update).asking(question, held=revised_state.held)
         self.log.info("Changes were requested. Starting round %d.", state.round)
         return state.model_copy(update={"deadline": self.arguments.deadline()})
 
@@ -537,39 +566,38 @@ class RequestRunner:
 
         Users are never removed, so existing votes stay valid and the quorum stays reachable.
         """
-        known = state.policy
-        if known is None or not self.policy.has_resolver:
+        current_rules = state.policy
+        if current_rules is None or not self.policy.has_resolver:
             return state
         state = state.model_copy(update={"people_at": utcnow()})
         try:
-            rules = known.joined_by(policy.read(self.policy, vars(self.arguments), known.excluded))
+            rules = current_rules.joined_by(
+                policy.read(self.policy, vars(self.arguments), current_rules.excluded)
+            )
         except Exception as error:
             self.log.warning("Keeping the current assignees because the resolver failed: %s", error)
             return state
-        if rules == known:
+        if rules == current_rules:
             return state
-        before = {user.id for user in known.named}
-        names = [user.name for user in rules.named if user.id not in before]
+        current_ids = {user.id for user in current_rules.named}
+        names = [user.name for user in rules.named if user.id not in current_ids]
         self.log.info("Added assignees: %s.", ", ".join(names))
         return transitions.with_rules(state, rules)
 
     def log_progress(self, state: RequestState) -> None:
         """Log a callback's recent progress updates."""
-        for at, message in state.progress:
-            self.log.info("Progress at %s: %s", at, message or "no message")
+        for timestamp, message in state.progress:
+            self.log.info("Progress at %s: %s", timestamp, message or "no message")
 
 
-def revised_question(state: RequestState, returned: Any) -> Question:
+def revised_question(state: RequestState, revision: object) -> Question:
     """Convert what ``revise`` returned to a complete question.
 
     :raises InvalidQuestion: If it is not a question.
     """
-    changed = returned.changing(state.question) if isinstance(returned, QuestionChange) else returned
-    if not isinstance(changed, Question):
-        raise InvalidQuestion(f'"revise" must return a Question, got {type(changed).__name__}.')
-    return changed
-
-
-def map_index(ti: Any) -> int:
-    """Return the map index of a task instance, or -1 if it is not mapped."""
-    return -1 if ti.map_index is None else int(ti.map_index)
+    question = revision
+    if isinstance(revision, QuestionChange):
+        question = revision.changing(state.question)
+    if not isinstance(question, Question):
+        raise InvalidQuestion(f'"revise" must return a Question, got {type(question).__name__}.')
+    return question

@@ -11,7 +11,7 @@ import time
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request.dagchecks import downstream_of, rejected_items_warning
@@ -48,7 +48,7 @@ class Reach:
     :param shared: Tasks shared by all map indexes. All instances are skipped if the reject policy is met.
     :param unmatched: Mapped tasks whose indexes cannot be matched. All instances are skipped.
     :param expanded: The tasks that are mapped.
-    :param checked: The tasks in *index_wise* whose index 0 can be left to the start check.
+    :param start_checked: The tasks in *index_wise* whose index 0 can be left to the start check.
     """
 
     own_index: tuple[str, ...] = ()
@@ -62,35 +62,38 @@ class Reach:
 def reach(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> Reach:
     """Group *targets* by their relation to *task*."""
     matcher = matcher_of(task)
-    mappings = {one.task_id: mapping_of(one) for one in targets}
-    own = matcher.decider
+    mappings = {target.task_id: mapping_of(target) for target in targets}
+    decider = matcher.decider
     upstream = task.get_flat_relative_ids(upstream=True)
-    count = functools.cache(lambda name: count_instances(ti, [name]))
+    count_task_instances = functools.cache(lambda name: count_instances(ti, [name]))
     # The scheduler finishes an EmptyOperator itself, and a trigger starts before the check.
-    checked = {
-        one.task_id
-        for one in targets
-        if not (one.inherits_from_empty_operator or getattr(one, "start_from_trigger", False))
+    start_checked = {
+        target.task_id
+        for target in targets
+        if not (target.inherits_from_empty_operator or getattr(target, "start_from_trigger", False))
     }
 
     def has_same_indexes(target: indexes.Mapping) -> bool:
-        if (names := matcher.to_count(target)) is None or (own.groups and not HAS_GROUP_SKIP_BY_INDEX):
+        names = matcher.to_count(target)
+        if names is None or (decider.groups and not HAS_GROUP_SKIP_BY_INDEX):
             return False
         # Only the start check can count the tasks that may not have finished yet.
-        can_count = not (names - upstream) & target.producers or (
-            target.task_id in checked and plugin_calls.checks_starts(ti)
+        needs_start_check = bool((names - upstream) & target.producers)
+        if needs_start_check and not (target.task_id in start_checked and plugin_calls.checks_starts(ti)):
+            return False
+        return all(
+            count_task_instances(name) == count_task_instances(task.task_id) for name in names & upstream
         )
-        return can_count and all(count(name) == count(task.task_id) for name in names & upstream)
 
-    mapped = {name: one for name, one in mappings.items() if one.axes}
-    shared = tuple(name for name in mappings if not own.axes or name not in mapped)
-    own_index = tuple(name for name, one in mapped.items() if one.is_in_group_of(own))
-    others = [name for name in mapped if name not in (*shared, *own_index)]
-    index_wise = tuple(name for name in others if has_same_indexes(mapped[name]))
-    unmatched = tuple(name for name in others if name not in index_wise)
+    mapped = {name: mapping for name, mapping in mappings.items() if mapping.axes}
+    shared = tuple(name for name in mappings if not decider.axes or name not in mapped)
+    own_index = tuple(name for name, mapping in mapped.items() if mapping.is_in_group_of(decider))
+    outside_group = [name for name in mapped if name not in (*shared, *own_index)]
+    index_wise = tuple(name for name in outside_group if has_same_indexes(mapped[name]))
+    unmatched = tuple(name for name in outside_group if name not in index_wise)
     # A task over literal lists is expanded when the run is created, so the scheduler can skip its index 0.
-    checked &= {name for name in index_wise if mapped[name].producers}
-    return Reach(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(checked))
+    start_checked &= {name for name in index_wise if mapped[name].producers}
+    return Reach(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(start_checked))
 
 
 def record_items(context: Context, *, has_failed_with_result: bool = False) -> None:
@@ -98,16 +101,20 @@ def record_items(context: Context, *, has_failed_with_result: bool = False) -> N
 
     :param has_failed_with_result: Whether this item is in the task's output although the task fails.
     """
-    if comms.is_running(context) and (matcher := matcher_of(context["task"])).decider.axes:
+    if not comms.is_running(context):
+        return
+    matcher = matcher_of(context["task"])
+    if matcher.decider.axes:
         items = matcher.items()
-        items = replace(items, results=frozenset()) if has_failed_with_result else items
+        if has_failed_with_result:
+            items = replace(items, results=frozenset())
         comms.push_plainly(context["ti"], keys.XCom.ITEMS, items.serialize())
 
 
 def exclude(
     task: BaseOperator,
     context: Context,
-    value: Any,
+    value: object,
     targets: Sequence[Operator],
     policy: RejectPolicy = "all",
     *,
@@ -137,7 +144,7 @@ def exclude(
 
 
 def skip(
-    task: BaseOperator, context: Context, value: Any, targets: Sequence[Operator], routing: Routing
+    task: BaseOperator, context: Context, value: object, targets: Sequence[Operator], routing: Routing
 ) -> None:
     """Skip *targets* and finish the task with *value*. Returns only if there is nothing to skip.
 
@@ -150,12 +157,15 @@ def skip(
             _record(context["ti"], [], children)
     elif comms.is_running(context):
         comms.push_result(context["ti"], value, task.log)
-        where = reach(task, [one for one in targets if one.task_id not in routing.absent], context["ti"])
-        skip_instances(context["ti"], where, policy=routing.reject_policy, children=children)
+        plan = reach(
+            task, [target for target in targets if target.task_id not in routing.absent], context["ti"]
+        )
+        skip_instances(context["ti"], plan, policy=routing.reject_policy, children=children)
     else:  # Called outside a running task.
         index = getattr(context.get("ti"), "map_index", -1)
-        index = index if isinstance(index, int) else -1
-        raise DownstreamTasksSkipped(tasks=[(one.task_id, index) for one in targets])  # type: ignore[no-untyped-call]
+        if not isinstance(index, int):
+            index = -1
+        raise DownstreamTasksSkipped(tasks=[(target.task_id, index) for target in targets])  # type: ignore[no-untyped-call]
     if value is None and comms.is_running(context) and comms.is_expanded_over(context["ti"]):
         # If this returned, Airflow would fail the task for having no result.
         raise DownstreamTasksSkipped(tasks=[])  # type: ignore[no-untyped-call]
@@ -163,60 +173,67 @@ def skip(
 
 def next_tasks(task: BaseOperator, names: Collection[str]) -> list[Operator]:
     """Return the direct downstream tasks listed in *names*."""
-    return [one for one in downstream_of(task, all_levels=False) if one.task_id in names]
+    return [target for target in downstream_of(task, all_levels=False) if target.task_id in names]
 
 
 def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
     """Return the direct downstream tasks that are alternatives to the chosen ones."""
     followed = set(chosen)
     dag = task.get_dag()
-    for name in chosen:
-        # A task downstream of a chosen branch is a join, and must not be skipped.
-        followed |= dag.get_task(name).get_flat_relative_ids(upstream=False) if dag else set()
-    return [one for one in downstream_of(task, all_levels=False) if one.task_id not in followed]
+    if dag:
+        for name in chosen:
+            # A task downstream of a chosen branch is a join, and must not be skipped.
+            followed |= dag.get_task(name).get_flat_relative_ids(upstream=False)
+    return [target for target in downstream_of(task, all_levels=False) if target.task_id not in followed]
 
 
 def _record(ti: RuntimeTaskInstanceProtocol, skipped: list[str], children: Collection[str] | None) -> None:
     """Store the decision. The scheduler skips every direct downstream task that is not ``followed``."""
-    followed = {} if children is None else {"followed": sorted(set(children) - set(skipped))}
+    decision = {"skipped": skipped}
+    if children is not None:
+        decision["followed"] = sorted(set(children) - set(skipped))
     # The scheduler cannot read a value that a custom XCom backend stores.
-    comms.push_plainly(ti, keys.XCom.SKIPPED, {"skipped": skipped, **followed})
+    comms.push_plainly(ti, keys.XCom.SKIPPED, decision)
 
 
 def skip_instances(
     ti: RuntimeTaskInstanceProtocol,
-    where: Reach,
+    plan: Reach,
     *,
     policy: str,
     children: Collection[str] | None = None,
 ) -> None:
-    """Skip the tasks in *where*. Returns only if there is nothing to skip.
+    """Skip the tasks in *plan*. Returns only if there is nothing to skip.
 
     :param policy: How many map indexes must agree to skip a shared task.
     :raises DownstreamTasksSkipped: Makes the task runner skip the targets and mark this task successful.
     """
-    index = -1 if ti.map_index is None else ti.map_index
-    shared = list(where.shared) if index < 0 or policy == "any" else _vote_to_skip(ti, where.shared, policy)
-    names = sorted({*where.own_index, *where.index_wise, *where.unmatched, *shared})
+    index = comms.get_map_index(ti)
+    shared = list(plan.shared)
+    if index >= 0 and policy != "any":
+        shared = _vote_to_skip(ti, plan.shared, policy)
+    names = sorted({*plan.own_index, *plan.index_wise, *plan.unmatched, *shared})
     if not names:
         return
     # If the scheduler skips index 0 in the pass that expands a task, it can end the run before the other
     # indexes have started. The start check skips it later.
-    later = where.checked if index == 0 and where.checked and plugin_calls.checks_starts(ti) else ()
-    _record(ti, [name for name in names if name not in later], children)
-    instances = [(name, index) for name in (*where.own_index, *where.index_wise)]
-    if where.unmatched:
-        _report_unmatched(ti, where.unmatched)
-    for name in (*shared, *where.unmatched):
-        instances += _instances(ti, name, expanded=name in where.expanded, shared=index >= 0)
-    if where.own_index:
-        _wait_for_expansion(ti, where.own_index, index)
+    if index == 0 and plan.checked and plugin_calls.checks_starts(ti):
+        _record(ti, [name for name in names if name not in plan.checked], children)
+    else:
+        _record(ti, names, children)
+    instances = [(name, index) for name in (*plan.own_index, *plan.index_wise)]
+    if plan.unmatched:
+        _report_unmatched(ti, plan.unmatched)
+    for name in (*shared, *plan.unmatched):
+        instances += _instances(ti, name, expanded=name in plan.expanded, shared=index >= 0)
+    if plan.own_index:
+        _wait_for_expansion(ti, plan.own_index, index)
     if not HAS_SAFE_SKIP and count_instances(ti, names, states=_UNTOUCHABLE):
         # A task with one_success may have run before this decision.
         instances = [
-            (name, n)
-            for name, n in instances
-            if not count_instances(ti, [name], map_index=n, states=_UNTOUCHABLE)
+            (name, map_index)
+            for name, map_index in instances
+            if not count_instances(ti, [name], map_index=map_index, states=_UNTOUCHABLE)
         ]
     log.info("Skipping %s", instances)
     raise DownstreamTasksSkipped(tasks=instances)  # type: ignore[no-untyped-call]
@@ -264,8 +281,8 @@ def _wait_for_expansion(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], i
 
     :raises SkipImpossible: If they do not appear in time, so that rejected tasks cannot run.
     """
-    end = time.monotonic() + EXPANSION_WAIT
-    while (found := count_instances(ti, names, map_index=index)) < len(names):
-        if time.monotonic() >= end:
-            raise SkipImpossible(names, found, index)
+    deadline = time.monotonic() + EXPANSION_WAIT
+    while (created_count := count_instances(ti, names, map_index=index)) < len(names):
+        if time.monotonic() >= deadline:
+            raise SkipImpossible(names, created_count, index)
         time.sleep(EXPANSION_POLL)

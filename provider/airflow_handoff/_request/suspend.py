@@ -28,6 +28,7 @@ from airflow_handoff.hitl.votes import progress
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
+    from airflow.triggers.base import BaseTrigger
 
 
 def write_row(
@@ -39,30 +40,30 @@ def write_row(
     :returns: The state with the row's actual assignees (Airflow may keep those of an earlier round), and
         whether the API server will resume the task when it is answered.
     """
-    asked = state.question
-    users = open_to(state) if asked.assigned_users else ()
-    log.info("Asking %s: %s", state.approval_key, asked.subject)
+    question = state.question
+    users = open_to(state) if question.assigned_users else ()
+    log.info("Asking %s: %s", state.approval_key, question.subject)
     row = _upsert(
         ti_id=context["ti"].id,
-        subject=asked.subject,
-        body=result.in_full(state) if state.policy is None else _with_progress(state),
-        options=asked.options,
-        defaults=_row_defaults(state) if state.defaults else None,
-        multiple=asked.multiple,
+        subject=question.subject,
+        body=_with_progress(state),
+        options=question.options,
+        defaults=_row_defaults(state),
+        multiple=question.multiple,
         params=params,
         assigned_users=[approver.model_dump() for approver in users],
     )
-    subject = getattr(row, "subject", asked.subject)
-    options = list(getattr(row, "options", asked.options))
-    if (subject, options) != (asked.subject, list(asked.options)):
+    subject = getattr(row, "subject", question.subject)
+    options = list(getattr(row, "options", question.options))
+    if (subject, options) != (question.subject, list(question.options)):
         log.warning(
             "Users will see the question of an earlier round (%r, options %s) because the API "
             "server has not loaded the airflow-provider-handoff plugin.",
             subject,
             options,
         )
-    named = getattr(row, "assigned_users", None) or ()
-    row_people = tuple(Respondent(id=user.id, name=user.name) for user in named)
+    row_users = getattr(row, "assigned_users", None) or ()
+    row_people = tuple(Respondent(id=user.id, name=user.name) for user in row_users)
     state = state.model_copy(update={"row_people": row_people, "admitted": ()})
     return state, RESUMES in (getattr(row, "params", None) or {})
 
@@ -79,7 +80,9 @@ def _upsert(body: str | None, **row: Any) -> Any:
     return comms.upsert_hitl_detail(body=truncated, **row)
 
 
-def _trigger(context: Context, state: RequestState, params: Mapping[str, Any], resumes: bool) -> Any:
+def _trigger(
+    context: Context, state: RequestState, params: Mapping[str, Any], resumed_by_server: bool
+) -> BaseTrigger:
     from airflow_handoff.triggers.hitl import HITLTrigger
 
     return HITLTrigger(
@@ -89,25 +92,28 @@ def _trigger(context: Context, state: RequestState, params: Mapping[str, Any], r
         defaults=list(_row_defaults(state) or ()) or None,
         multiple=state.question.multiple,
         timeout_datetime=state.wakes_at,
-        resumed_by_server=resumes,
+        resumed_by_server=resumed_by_server,
     )
 
 
 def _with_progress(state: RequestState) -> str | None:
     """Append the voting progress to the body, the only place where the Airflow UI can show it."""
-    found = progress(state)
+    vote_progress = progress(state)
     body = result.in_full(state)
-    if found is None or (not state.votes and len(found.missing) == 1 and found.required_approvals == 1):
+    if vote_progress is None or (
+        not state.votes and len(vote_progress.missing) == 1 and vote_progress.required_approvals == 1
+    ):
         return body
-    return "\n\n".join(filter(None, (body, f"**{text.escaped(found.sentence)}**")))
+    return "\n\n".join(filter(None, (body, f"**{text.escaped(vote_progress.sentence)}**")))
 
 
 def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
     """Return the defaults that Airflow itself may apply on timeout."""
     # With several timers, Airflow cannot distinguish the deadline from the others.
-    alone = state.policy is None and state.undelivered is None
-    stand_in = alone and isinstance(validate_defaults(state), Accepted)
-    return state.defaults if stand_in else None
+    has_only_deadline = state.policy is None and state.undelivered is None
+    if has_only_deadline and isinstance(validate_defaults(state), Accepted):
+        return state.defaults
+    return None
 
 
 def wait(
@@ -117,20 +123,23 @@ def wait(
     extra_kwargs: Mapping[str, Any],
     *,
     reopened: bool,
-    resumes: bool,
+    resumed_by_server: bool,
 ) -> NoReturn:
     """Suspend the task until an answer arrives or the next timer is due.
 
     :param reopened: Whether this process has written the HITL row.
-    :param resumes: Whether the API server resumes the task when it is answered.
+    :param resumed_by_server: Whether the API server resumes the task when it is answered.
     """
     now = utcnow()
     # Like an answer, a timer must not resume the task before the resume delay has passed. After a timer,
     # wait longer, so that a delayed answer can be delivered before the next one.
-    state = transitions.suspended(state, now, timer_delay() * (1 if reopened else 3))
+    min_delay = timer_delay()
+    if not reopened:
+        min_delay *= 3
+    state = transitions.suspended(state, now, min_delay)
     suspend_task(
         cast("BaseOperator", context["task"]),
-        trigger=lambda: _trigger(context, state, params, resumes),
+        trigger=lambda: _trigger(context, state, params, resumed_by_server),
         method_name="execute_complete",
         kwargs={**state.to_kwargs(), **extra_kwargs},
         timeout=None if state.wakes_at is None else state.wakes_at - now,

@@ -10,11 +10,14 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import traces
+from airflow_handoff.compat import comms
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import Event, EventName, RequestState
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
 
 #: The span that covers a request from creation to resume.
 SPAN = "handoff.request"
@@ -43,7 +46,9 @@ def noted(
     if not traces.recording():
         return state
     state = state.with_event(Event(at=at or datetime.now(timezone.utc), name=name, detail=str(detail)))
-    return state if state.asked_in else state.model_copy(update={"asked_in": traces.current()})
+    if state.asked_in:
+        return state
+    return state.model_copy(update={"asked_in": traces.current()})
 
 
 def asked(context: Context, state: RequestState) -> RequestState:
@@ -66,8 +71,8 @@ def ended(
     error: str | None = None,
 ) -> None:
     """Emit the span of a finished request."""
-    asked = next((event for event in state.events if event.name == "asked"), None)
-    if asked is None or not traces.recording():
+    opening_event = next((event for event in state.events if event.name == "asked"), None)
+    if opening_event is None or not traces.recording():
         return
     ti: Any = context["ti"]
     now = datetime.now(timezone.utc)
@@ -81,7 +86,7 @@ def ended(
             "airflow.dag_id": ti.dag_id,
             "airflow.dag_run.run_id": ti.run_id,
             "airflow.task_id": ti.task_id,
-            "airflow.task_instance.map_index": -1 if ti.map_index is None else ti.map_index,
+            "airflow.task_instance.map_index": comms.get_map_index(ti),
             "airflow.task_instance.try_number": ti.try_number,
             "handoff.kind": state.kind,
             "handoff.outcome": outcome,
@@ -91,25 +96,29 @@ def ended(
         },
     )
     for event in state.events:
-        detail = _DETAILS.get(event.name)
-        attributes = {detail: event.detail} if detail and event.detail else {}
+        attribute_name = _DETAILS.get(event.name)
+        attributes = {}
+        if attribute_name and event.detail:
+            attributes[attribute_name] = event.detail
         traces.event(span, event.name, attributes, event.at)
-    answered = None if answer is None or timedout else answer.responded_at
-    if answer is not None and answered is not None:
-        waited = (answered - asked.at).total_seconds()
+    if answer is not None and answer.responded_at is not None and not timedout:
+        waited_seconds = (answer.responded_at - opening_event.at).total_seconds()
         channel = answer.channel or state.channel or "airflow"
         traces.event(
-            span, "answered", {"handoff.channel": channel, "handoff.waited_seconds": waited}, answered
+            span,
+            "answered",
+            {"handoff.channel": channel, "handoff.waited_seconds": waited_seconds},
+            answer.responded_at,
         )
     traces.event(span, "resumed", {}, now)
     traces.end(span, at=now, error=error)
 
 
-def _parent_and_links(ti: Any, state: RequestState) -> tuple[Any, list[str]]:
+def _parent_and_links(ti: RuntimeTaskInstanceProtocol, state: RequestState) -> tuple[Any, list[str]]:
     """Return the carrier of the request's parent span, and the spans of the task that it links to."""
     carrier = getattr(ti, "context_carrier", None)
-    if (resumed := traces.current()) is not None:
-        return carrier, [found for found in dict.fromkeys((state.asked_in, resumed)) if found]
+    if (resuming_span := traces.current()) is not None:
+        return carrier, [span for span in dict.fromkeys((state.asked_in, resuming_span)) if span]
     # On Airflow 3.1, the task process has no span to link to. It does not even get a parent if it resumes
     # before the scheduler has seen it defer.
     if not carrier and state.asked_in:

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING
 
 from airflow_handoff._schema.keys import XCom
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import APPROVE, REJECT
+
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
 
 log = logging.getLogger(__name__)
 
@@ -19,14 +22,16 @@ class TooManyExcluded(InvalidQuestion):
     """Raised if a policy cannot be satisfied only because of the users that it excludes in this run."""
 
     def __init__(self, problems: Sequence[str], rules: Rules) -> None:
-        said = " ".join(problems)
-        reasons = dict.fromkeys(one.reason for one in rules.excluded if one.reason not in said)
+        message = " ".join(problems)
+        reasons = dict.fromkeys(
+            exclusion.reason for exclusion in rules.excluded if exclusion.reason not in message
+        )
         remedy = "Add an assignee to the Dag and clear the task, or repeat the run with other users."
-        super().__init__(" ".join((said, *reasons, remedy)))
+        super().__init__(" ".join((message, *reasons, remedy)))
         self.assignees = rules.first
 
 
-def publish(ti: Any, subject: str, error: TooManyExcluded) -> None:
+def publish(ti: RuntimeTaskInstanceProtocol, subject: str, error: TooManyExcluded) -> None:
     """Store the reason, and a HITL row with only the subject, through which lists find the task."""
     try:
         comms.push_plainly(ti, XCom.NOT_OPENED, str(error))

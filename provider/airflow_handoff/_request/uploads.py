@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._schema import formats, keys
 from airflow_handoff._schema.file_parts import joined
@@ -20,34 +20,37 @@ from airflow_handoff.hitl.files import (
 )
 from airflow_handoff.hitl.question import json_problems
 
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
+
 _MAX_NAME_CHARS = 200
 #: The Base64 characters in one XCom. By default, nginx accepts 1 MB, and MySQL sorts rows of 256 KB.
 _PART_CHARS = 100_000
 
 
-def push(ti: Any, name: str, content: bytes, *, is_table: bool = False) -> File:
+def push(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes, *, is_table: bool = False) -> File:
     """Store a file. The plugin copies tables and small attachments to the audit log."""
     file = File.of(name, content)
     data = packed(content)
     parts = [data[start : start + _PART_CHARS] for start in range(0, len(data), _PART_CHARS)]
-    first = {"version": 1, "data": parts[0], "is_table": is_table, "name": name}
+    first_part = {"version": 1, "data": parts[0], "is_table": is_table, "name": name}
     if len(parts) > 1:
-        first |= {"version": formats.FILE.version, "parts": len(parts)}
+        first_part |= {"version": formats.FILE.version, "parts": len(parts)}
     for number, part in enumerate(parts[1:], 1):
         value = {"version": formats.FILE.version, "data": part}
         comms.push_plainly(ti, keys.file_part(file.sha256, number), value)
     # The first part comes last, because the plugin reads the whole file when it sees that one.
-    comms.push_plainly(ti, keys.file_part(file.sha256, 0), first)
+    comms.push_plainly(ti, keys.file_part(file.sha256, 0), first_part)
     return file
 
 
-def pull(ti: Any, file: File) -> bytes | None:
+def pull(ti: RuntimeTaskInstanceProtocol, file: File) -> bytes | None:
     """Return a file that this attempt has stored, or ``None`` if a part of it was deleted or changed."""
     data = joined(lambda number: comms.pull_plainly(ti, keys.file_part(file.sha256, number)))
     return unpacked(data, file.sha256)
 
 
-def attach(ti: Any, attachments: Any) -> tuple[File, ...]:
+def attach(ti: RuntimeTaskInstanceProtocol, attachments: object) -> tuple[File, ...]:
     """Read and store attachments.
 
     :raises InvalidQuestion: If one cannot be read, or they exceed a limit.
@@ -61,16 +64,18 @@ def attach(ti: Any, attachments: Any) -> tuple[File, ...]:
     if len(attachments) > MAX_ATTACHMENTS:
         raise InvalidQuestion(f"There are {len(attachments)} attachments. The limit is {MAX_ATTACHMENTS}.")
     contents = {}
-    total = 0
+    total_bytes = 0
     for name, source in attachments.items():
         if not isinstance(name, str) or not 0 < len(name.strip()) <= _MAX_NAME_CHARS or json_problems(name):
             raise InvalidQuestion(
                 f"The attachment name {name!r} must be text of 1 to {_MAX_NAME_CHARS} characters."
             )
-        content = contents[name] = _content(name, source)
+        content = _content(name, source)
+        contents[name] = content
+        total_bytes += len(content)
         if len(content) > MAX_FILE_BYTES:
             raise InvalidQuestion(f"The attachment {name!r} exceeds the limit of {MAX_FILE_BYTES // MB} MB.")
-        if (total := total + len(content)) > MAX_TOTAL_BYTES:
+        if total_bytes > MAX_TOTAL_BYTES:
             raise InvalidQuestion(
                 f"With {name!r}, the attachments exceed the limit of {MAX_TOTAL_BYTES // MB} MB in all."
             )
