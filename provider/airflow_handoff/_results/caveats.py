@@ -27,7 +27,7 @@ _UNEVEN_KEYS = (
 )
 
 
-def list_warnings(result: Any) -> list[str]:
+def list_warnings(result: object) -> list[str]:
     """Return one warning for each kind of change, with the first place that it affects."""
     first_paths: dict[str, Path] = {}
     for template, path in _find_changes(result, (), is_in_dataclass=False):
@@ -35,7 +35,7 @@ def list_warnings(result: Any) -> list[str]:
     return [template.format(at(path)) for template, path in first_paths.items()]
 
 
-def _find_changes(value: Any, path: Path, *, is_in_dataclass: bool) -> Iterator[tuple[str, Path]]:
+def _find_changes(value: object, path: Path, *, is_in_dataclass: bool) -> Iterator[tuple[str, Path]]:
     children: Iterable[tuple[Any, Any]] = ()
     if isinstance(value, dict):
         children = value.items()
@@ -60,7 +60,7 @@ def _list_uneven_columns(frame: Any) -> list[str]:
     return [str(name) for name, cells in frame.items() if cells.dtype == object and _has_uneven_keys(cells)]
 
 
-def _has_uneven_keys(cells: Iterable[Any]) -> bool:
+def _has_uneven_keys(cells: Iterable[object]) -> bool:
     items = [item for cell in cells if isinstance(cell, list) for item in cell]
     if items:
         return _has_uneven_keys(items)

@@ -41,56 +41,67 @@ class _Side(NamedTuple):
         return _Side(_child(self.python, step), self.json[step])
 
 
-def first_difference(shown: Any, read: Any, path: Path = ()) -> Difference | None:
+def first_difference(shown_result: Any, received_result: Any, path: Path = ()) -> Difference | None:
     """Compare two results by meaning. The order of a set or the notation of a number does not matter."""
-    if is_frame(shown) and is_frame(read) and shown.equals(read):
+    if is_frame(shown_result) and is_frame(received_result) and shown_result.equals(received_result):
         return None
-    return next(_differences(_Side(shown, to_json(shown)), _Side(read, to_json(read)), path), None)
+    return next(
+        _differences(
+            _Side(shown_result, to_json(shown_result)), _Side(received_result, to_json(received_result)), path
+        ),
+        None,
+    )
 
 
-def _differences(shown: _Side, read: _Side, path: Path) -> Iterator[Difference]:
-    if shown.json == read.json or _is_equivalent(shown, read):
+def _differences(shown_side: _Side, received_side: _Side, path: Path) -> Iterator[Difference]:
+    if shown_side.json == received_side.json or _is_equivalent(shown_side, received_side):
         return
     steps: list[Any]
-    if isinstance(shown.json, dict) and isinstance(read.json, dict):
-        steps = list({**shown.json, **read.json})
-    elif isinstance(shown.json, list) and isinstance(read.json, list) and len(shown.json) == len(read.json):
-        steps = list(range(len(shown.json)))
+    if isinstance(shown_side.json, dict) and isinstance(received_side.json, dict):
+        steps = list({**shown_side.json, **received_side.json})
+    elif (
+        isinstance(shown_side.json, list)
+        and isinstance(received_side.json, list)
+        and len(shown_side.json) == len(received_side.json)
+    ):
+        steps = list(range(len(shown_side.json)))
     else:
-        yield Difference(path, shown.json, read.json, shown.python)
+        yield Difference(path, shown_side.json, received_side.json, shown_side.python)
         return
     for step in steps:
-        for difference in _differences(shown.child(step), read.child(step), (*path, step)):
-            if not _depends_on_the_clock(shown, step):
-                yield difference
+        for mismatch in _differences(shown_side.child(step), received_side.child(step), (*path, step)):
+            if not _depends_on_the_clock(shown_side, step):
+                yield mismatch
 
 
-def _is_equivalent(shown: _Side, read: _Side) -> bool:
-    if isinstance(shown.json, float) and type(read.json) in (int, float):
+def _is_equivalent(shown_side: _Side, received_side: _Side) -> bool:
+    if isinstance(shown_side.json, float) and type(received_side.json) in (int, float):
         # MySQL can change the last digit of a float.
-        return math.isclose(shown.json, read.json, rel_tol=1e-15)
-    if shown.python is MISSING or read.python is MISSING:
+        return math.isclose(shown_side.json, received_side.json, rel_tol=1e-15)
+    if shown_side.python is MISSING or received_side.python is MISSING:
         return False
-    if isinstance(shown.python, Mapping) and isinstance(read.python, Mapping):
+    if isinstance(shown_side.python, Mapping) and isinstance(received_side.python, Mapping):
         # Airflow converts keys with str(), which spells a tuple or a time differently.
-        with_text_keys = {str(key): item for key, item in shown.python.items()}
-        is_respelled = shown.json.keys() != read.json.keys() if isinstance(shown.json, dict) else False
-        return is_respelled and to_json(with_text_keys) == read.json
-    if isinstance(shown.json, dict | list) and not isinstance(shown.python, set | frozenset):
+        with_text_keys = {str(key): item for key, item in shown_side.python.items()}
+        is_respelled = (
+            isinstance(shown_side.json, dict) and shown_side.json.keys() != received_side.json.keys()
+        )
+        return is_respelled and to_json(with_text_keys) == received_side.json
+    if isinstance(shown_side.json, dict | list) and not isinstance(shown_side.python, set | frozenset):
         return False
     with suppress(TypeError, ValueError):
-        return bool(shown.python == read.python)
+        return bool(shown_side.python == received_side.python)
     return False
 
 
-def _depends_on_the_clock(record: _Side, key: Any) -> bool:
+def _depends_on_the_clock(record: _Side, key: str | int) -> bool:
     """Return whether a computed field gives another value now than it did a moment ago."""
     if not isinstance(record.python, BaseModel) or key not in keys.computed_attributes(type(record.python)):
         return False
     return bool(to_json(record.python).get(key) != record.json.get(key))
 
 
-def _child(value: Any, step: str | int) -> Any:
+def _child(value: object, step: str | int) -> object:
     if isinstance(value, RootModel):
         value = value.root
     if isinstance(step, str):

@@ -23,7 +23,7 @@ from airflow_handoff.hitl.question import field_name
 _NANOSECONDS = re.compile(r"(\d{4}-\d\d-\d\d.)?\d\d:\d\d:\d\d\.\d{6,20}[1-9]")
 
 
-def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Any]:
+def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Param]:
     """Return the form in which a reviewer corrects *value*.
 
     :param value: A Pydantic model or a mapping with string keys gets one field per key. Anything else gets a
@@ -33,14 +33,18 @@ def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Any]
     :raises InvalidQuestion: If the value is not JSON serializable or a named field does not exist.
     """
     names = None
-    if edit is not True:
-        names = [keys.key_of(value, name) for name in ([edit] if isinstance(edit, str) else edit)]
+    if isinstance(edit, str):
+        names = [keys.key_of(value, edit)]
+    elif edit is not True:
+        names = [keys.key_of(value, name) for name in edit]
     if isinstance(value, BaseModel):
         params = models.correction_params(value)
         available = list(params)
     else:
-        whole = Shape([value], hint)
-        shapes = whole.members if display.is_edited_by_field(value, names) else {VALUE_FIELD: whole}
+        result_shape = Shape([value], hint)
+        shapes = {VALUE_FIELD: result_shape}
+        if display.is_edited_by_field(value, names):
+            shapes = result_shape.members
         params = {key: _param(shape) for key, shape in shapes.items() if names is None or key in names}
         available = list(shapes)
     if unknown := [name for name in names or () if name not in available]:
@@ -74,17 +78,25 @@ def member_schemas(rows: Shape) -> dict[str, dict[str, Any]]:
     return schemas
 
 
-def editable_keys(value: Any) -> list[str]:
+def editable_keys(value: object) -> list[str]:
     """Return the fields of a model, dataclass or mapping that are not calculated."""
-    return list(keys.attributes(type(value)) if isinstance(value, BaseModel) else members_of(value))
+    if isinstance(value, BaseModel):
+        return list(keys.attributes(type(value)))
+    return list(members_of(value))
 
 
 def entered(value: Any, form: Mapping[str, Any], fields: Sequence[str]) -> dict[str, Any]:
     """Return the values of those form *fields* that correct *value*, by their key in it."""
-    by_field_name = {field_name(key): key for key in editable_keys(value)}
+    key_by_field_name = {field_name(key): key for key in editable_keys(value)}
     if display.is_edited_by_field(value, fields):
-        return {by_field_name[name]: form[name] for name in fields if name in form and name in by_field_name}
-    return {VALUE_FIELD: form[VALUE_FIELD]} if VALUE_FIELD in fields and VALUE_FIELD in form else {}
+        return {
+            key_by_field_name[name]: form[name]
+            for name in fields
+            if name in form and name in key_by_field_name
+        }
+    if VALUE_FIELD in fields and VALUE_FIELD in form:
+        return {VALUE_FIELD: form[VALUE_FIELD]}
+    return {}
 
 
 def corrected(
@@ -104,7 +116,9 @@ def corrected(
     shape = Shape([value], hint)
     if display.is_edited_by_field(value, fields):
         return corrected_record(shape, value, changes, rows)
-    return shape.restore(changes[VALUE_FIELD], value, (VALUE_FIELD,)) if changes else value
+    if not changes:
+        return value
+    return shape.restore(changes[VALUE_FIELD], value, (VALUE_FIELD,))
 
 
 def corrected_record(
@@ -116,11 +130,11 @@ def corrected_record(
     """
     if isinstance(record, BaseModel):
         return models.corrected(record, changes, rows=rows)
-    current = members_of(record)
+    current_values = members_of(record)
     updates = dict(rows or {})
     for key, new in changes.items():
-        restored = shape.members.get(key, Shape([])).restore(new, current.get(key), (key,))
-        if restored is not current.get(key):
+        restored = shape.members.get(key, Shape([])).restore(new, current_values.get(key), (key,))
+        if restored is not current_values.get(key):
             updates[key] = restored
     if not updates:
         return record
@@ -144,19 +158,23 @@ def form_values(value: Any, fields: Sequence[str], table_field: str | None) -> d
     return {VALUE_FIELD: to_json_value(value)}
 
 
-def is_lost(kind: FieldType, old: Any, new: Any, released: Any) -> bool:
+def is_lost(value_type: FieldType, old: object, new: object, released: object) -> bool:
     """Return whether a correction from *old* to *new* has had no effect. All three are JSON values."""
-    return kind.same(released, old) and not kind.same(new, old) and _unordered(new) != _unordered(old)
+    return (
+        value_type.same(released, old)
+        and not value_type.same(new, old)
+        and _unordered(new) != _unordered(old)
+    )
 
 
-def is_rounded(new: Any, released: Any) -> bool:
+def is_rounded(new: object, released: object) -> bool:
     """Return whether a correction has more digits than a float or a time can hold. Both are JSON values."""
     if isinstance(new, int) and isinstance(released, float):
         return float(new) != new
     return isinstance(new, str) and bool(_NANOSECONDS.match(new)) and new != released
 
 
-def list_opaque_keys(value: Any) -> list[str]:
+def list_opaque_keys(value: object) -> list[str]:
     """Return the fields of a mapping or a dataclass that no form can edit, such as a DataFrame."""
     opaque = []
     for key, item in members_of(value).items():
@@ -167,8 +185,10 @@ def list_opaque_keys(value: Any) -> list[str]:
     return opaque
 
 
-def _unordered(value: Any) -> Any:
+def _unordered(value: object) -> object:
     """Sort lists, because the order of a set differs between processes."""
     if isinstance(value, dict):
         return {key: _unordered(item) for key, item in value.items()}
-    return sorted(map(_unordered, value), key=to_json) if isinstance(value, list) else value
+    if isinstance(value, list):
+        return sorted(map(_unordered, value), key=to_json)
+    return value

@@ -41,32 +41,40 @@ def shown(
     :param table: Its table, whose rows are stored separately.
     :param attached: The fields that are in a file instead.
     """
-    found = ShownResult(is_private=is_private, table=table, not_secret=tuple(not_secret), attached=attached)
+    without_value = ShownResult(
+        is_private=is_private, table=table, not_secret=tuple(not_secret), attached=attached
+    )
     if table is not None and table.field is None:
-        return found.model_copy(update={"value": "{}"})
+        return without_value.model_copy(update={"value": "{}"})
     if markdown and isinstance(result, str):
-        text = json.dumps(masking.masked(result), ensure_ascii=False) if len(result) <= MAX_CHARS else None
-        return found.model_copy(update={"value": text, "edited": tuple(fields), "markdown": True})
+        text = None
+        if len(result) <= MAX_CHARS:
+            text = json.dumps(masking.masked(result), ensure_ascii=False)
+        return without_value.model_copy(update={"value": text, "edited": tuple(fields), "markdown": True})
     if fields and not is_edited_by_field(result, fields):
         result = {VALUE_FIELD: result}
-    omitted = table.field if table else None
-    full = json_without(result, omitted)
+    table_field = table.field if table else None
+    json_result = json_without(result, table_field)
     if attached:
-        full |= attached.placeholders
-    editable = json_without(result, omitted, round_trip=True) if fields else {}
+        json_result |= attached.placeholders
+    editable = json_without(result, table_field, round_trip=True) if fields else {}
     edited = tuple(key for key in editable if field_name(key) in fields)
-    in_form = tuple(key for key in edited if editable[key] == full[key] and fits_control(full[key]))
-    found = found.model_copy(update={"edited": edited, "in_form": in_form})
+    in_form = tuple(
+        key for key in edited if editable[key] == json_result[key] and fits_control(json_result[key])
+    )
+    without_value = without_value.model_copy(update={"edited": edited, "in_form": in_form})
     # Check the size first, because masking a huge result is slow.
-    if len(json.dumps(full, ensure_ascii=False)) > 10 * MAX_CHARS:
-        return found
-    value = json.dumps(masking.masked(full, not_secret), ensure_ascii=False)
-    types = json.dumps(_record_schema([result], omitted) if omitted else schema([result]))
-    described = found.model_copy(update={"value": value, "types": types})
-    return described if len(rendered(described, ENGLISH)) <= MAX_CHARS else found
+    if len(json.dumps(json_result, ensure_ascii=False)) > 10 * MAX_CHARS:
+        return without_value
+    value = json.dumps(masking.masked(json_result, not_secret), ensure_ascii=False)
+    types = _record_schema([result], table_field) if table_field else schema([result])
+    with_value = without_value.model_copy(update={"value": value, "types": json.dumps(types)})
+    if len(rendered(with_value, ENGLISH)) > MAX_CHARS:
+        return without_value
+    return with_value
 
 
-def is_edited_by_field(value: Any, names: Collection[str] | None) -> bool:
+def is_edited_by_field(value: object, names: Collection[str] | None) -> bool:
     """Return whether each key is a field. A dataclass is one field, unless ``edit`` names its attributes."""
     if isinstance(value, BaseModel):
         return True
@@ -87,21 +95,21 @@ def json_without(result: Any, field: str | None, *, round_trip: bool = False) ->
     return to_json(others, round_trip=round_trip)
 
 
-def in_order_of(shown: ShownResult, earlier: ShownResult) -> ShownResult:
+def in_order_of(shown_result: ShownResult, earlier_result: ShownResult) -> ShownResult:
     """Restore the order of fields and columns, which PostgreSQL does not keep in an XCom."""
-    if shown.value is None or earlier.value is None:
-        return shown
-    value = _ordered(json.loads(shown.value), json.loads(earlier.value))
-    types = _ordered(json.loads(shown.types), json.loads(earlier.types))
+    if shown_result.value is None or earlier_result.value is None:
+        return shown_result
+    value = _ordered(json.loads(shown_result.value), json.loads(earlier_result.value))
+    types = _ordered(json.loads(shown_result.types), json.loads(earlier_result.types))
     texts = {"value": json.dumps(value, ensure_ascii=False), "types": json.dumps(types, ensure_ascii=False)}
-    return shown.model_copy(update=texts)
+    return shown_result.model_copy(update=texts)
 
 
-def _ordered(value: Any, like: Any) -> Any:
-    if isinstance(value, dict) and isinstance(like, dict):
-        return {key: _ordered(value[key], like.get(key)) for key in {**like, **value} if key in value}
-    if isinstance(value, list) and isinstance(like, list) and like:
-        return [_ordered(item, like[0]) for item in value]
+def _ordered(value: object, template: object) -> object:
+    if isinstance(value, dict) and isinstance(template, dict):
+        return {key: _ordered(value[key], template.get(key)) for key in {**template, **value} if key in value}
+    if isinstance(value, list) and isinstance(template, list) and template:
+        return [_ordered(item, template[0]) for item in value]
     return value
 
 
@@ -111,19 +119,19 @@ def schema(values: Sequence[Any]) -> dict[str, Any]:
     if not classes:
         return {}
     if any(issubclass(cls, RootModel) for cls in classes):
-        return schema([one.root if isinstance(one, RootModel) else one for one in values])
-    present = [one for one in values if one is not None]
-    if all(map(is_frame, present)):
+        return schema([value.root if isinstance(value, RootModel) else value for value in values])
+    non_null = [value for value in values if value is not None]
+    if all(map(is_frame, non_null)):
         from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
 
-        return schema([list_shown_rows(frame) for frame in present])
+        return schema([list_shown_rows(frame) for frame in non_null])
     if all(issubclass(cls, _COLLECTIONS) for cls in classes):
-        return {"type": "array", "items": schema([item for one in present for item in one])}
+        return {"type": "array", "items": schema([item for value in non_null for item in value])}
     if all(issubclass(cls, BaseModel | Mapping) or dataclasses.is_dataclass(cls) for cls in classes):
-        return _record_schema(present)
+        return _record_schema(non_null)
     types = {column_type(cls) for cls in classes - {int, float}}
-    only = types.pop() if len(types) == 1 else None
-    return only.schema if only and only.format else {}
+    common_type = types.pop() if len(types) == 1 else None
+    return common_type.schema if common_type and common_type.format else {}
 
 
 def _record_schema(records: Sequence[Any], omitted: str | None = None) -> dict[str, Any]:
@@ -145,16 +153,16 @@ def column_schema(cells: Sequence[Any]) -> dict[str, Any]:
     types = {column_type(to_builtin_class(cls)) for cls in set(map(type, cells)) - {type(None)}}
     if types == {column_type(int), column_type(float)}:
         types = {column_type(float)}
-    only = types.pop() if len(types) == 1 else None
-    return only.schema if only else {}
+    common_type = types.pop() if len(types) == 1 else None
+    return common_type.schema if common_type else {}
 
 
 def zone_of(cells: Sequence[Any]) -> dict[str, bool]:
     """Return the keyword that says whether a column of date-times has a time zone, if all of them agree."""
-    present = [cell for cell in cells if cell is not None]
-    if not all(isinstance(cell, datetime) for cell in present):
+    non_null = [cell for cell in cells if cell is not None]
+    if not all(isinstance(cell, datetime) for cell in non_null):
         return {}
-    zoned = {cell.tzinfo is not None for cell in present}
+    zoned = {cell.tzinfo is not None for cell in non_null}
     return {ZONED: zoned.pop()} if len(zoned) == 1 else {}
 
 

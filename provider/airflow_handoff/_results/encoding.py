@@ -34,10 +34,11 @@ def encodable(value: Any, *, is_in_dataclass: bool = False) -> Any:
     if isinstance(value, dict):
         return _encode_dictionary(value, is_in_dataclass=is_in_dataclass)
     if isinstance(value, _COLLECTIONS):
-        listed = [encodable(item, is_in_dataclass=is_in_dataclass) for item in value]
-        if all(new is old for new, old in zip(listed, value, strict=True)):
+        items = [encodable(item, is_in_dataclass=is_in_dataclass) for item in value]
+        if all(new is old for new, old in zip(items, value, strict=True)):
             return value
-        return next(cls for cls in _COLLECTIONS if isinstance(value, cls))(listed)
+        builtin_class = next(cls for cls in _COLLECTIONS if isinstance(value, cls))
+        return builtin_class(items)
     if isinstance(value, BaseModel):
         return _model(value)
     if isinstance(value, datetime):
@@ -48,14 +49,14 @@ def encodable(value: Any, *, is_in_dataclass: bool = False) -> Any:
 
 
 def _encode_dictionary(value: dict[Any, Any], *, is_in_dataclass: bool) -> dict[Any, Any]:
-    replaced = {}
+    replacements = {}
     for key, item in value.items():
         if type(item) in _UNCHANGED:
             continue
         encoded = encodable(item, is_in_dataclass=is_in_dataclass)
         if encoded is not item:
-            replaced[key] = encoded
-    return {**value, **replaced} if replaced else value
+            replacements[key] = encoded
+    return {**value, **replacements} if replacements else value
 
 
 def _model(model: BaseModel) -> Any:
@@ -63,14 +64,14 @@ def _model(model: BaseModel) -> Any:
     cls = type(model)
     if keys.reads_what_it_writes(cls):
         return model
-    accepted = keys.as_input(cls, model.model_dump(mode="json", by_alias=True, round_trip=True))
-    intended = _validated(cls, accepted)
-    if intended is None or _validated(cls, model.model_dump(mode="json")) == intended:
+    input_data = keys.as_input(cls, model.model_dump(mode="json", by_alias=True, round_trip=True))
+    intended_model = _validated(cls, input_data)
+    if intended_model is None or _validated(cls, model.model_dump(mode="json")) == intended_model:
         return model
-    return envelopes.stand_in(model, accepted, _MODEL_VERSION)
+    return envelopes.stand_in(model, input_data, _MODEL_VERSION)
 
 
-def _validated(cls: type[BaseModel], data: Any) -> BaseModel | None:
+def _validated(cls: type[BaseModel], data: object) -> BaseModel | None:
     try:
         return cls.model_validate(data)
     except ValidationError:
@@ -90,14 +91,16 @@ def _dataclass(record: Any, *, is_nested: bool) -> Any:
     return envelopes.stand_in(record, arguments, getattr(record, "__version__", 0))
 
 
-def _datetime(at: datetime) -> datetime:
-    if hasattr(at, "to_pydatetime"):  # A Timestamp of pandas, or NaT.
-        if at != at:
-            return at
-        at = at.to_pydatetime(warn=False)
-    zone = at.tzinfo
+def _datetime(timestamp: datetime) -> datetime:
+    if hasattr(timestamp, "to_pydatetime"):  # A Timestamp of pandas, or NaT.
+        if timestamp != timestamp:  # Only NaT differs from itself.
+            return timestamp
+        timestamp = timestamp.to_pydatetime(warn=False)
+    zone = timestamp.tzinfo
     if zone is None or zone is timezone.utc or any(hasattr(zone, name) for name in ("key", "name", "zone")):
-        return at
+        return timestamp
     # Airflow 3.1 stores only time zones that have a name, and those of Pendulum.
-    offset = at.utcoffset()
-    return at if offset is None else at.replace(tzinfo=pendulum.FixedTimezone(int(offset.total_seconds())))
+    offset = timestamp.utcoffset()
+    if offset is None:
+        return timestamp
+    return timestamp.replace(tzinfo=pendulum.FixedTimezone(int(offset.total_seconds())))

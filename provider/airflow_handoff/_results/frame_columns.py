@@ -55,11 +55,11 @@ class Column:
     name: str
     position: int | None
     dtype: Any
-    array: Any
+    array: pa.Array
     is_described: bool
 
     @classmethod
-    def of(cls, name: str, position: int | None, values: Any) -> Column:
+    def of(cls, name: str, position: int | None, values: pd.Series | pd.Index) -> Column:
         """Convert a Series or an Index.
 
         :raises InvalidQuestion: If Airflow cannot pass its values.
@@ -78,7 +78,7 @@ class Column:
         if pa.types.is_dictionary(array.type):
             array = array.dictionary_decode()
         if isinstance(values.dtype, pd.PeriodDtype) or _has_intervals(values):
-            array = pa.array([None if pd.isna(one) else str(one) for one in values], pa.string())
+            array = pa.array([None if pd.isna(cell) else str(cell) for cell in values], pa.string())
             return cls(name, position, values.dtype, array, is_described=True)
         is_described = _has_bytes(array) or _has_nanoseconds(array)
         return cls(name, position, values.dtype, array, is_described)
@@ -113,25 +113,25 @@ class Column:
         if self.is_described:
             return {"type": "string"}
         cls = next((cls for test, cls in _PYTHON_TYPES if test(self.array.type)), object)
-        found = column_type(cls)
-        if found is None:
+        registered_type = column_type(cls)
+        if registered_type is None:
             return {}
         if cls is datetime:
-            return {**found.schema, ZONED: self.array.type.tz is not None}
-        return found.schema
+            return {**registered_type.schema, ZONED: self.array.type.tz is not None}
+        return registered_type.schema
 
 
-def _has_bytes(array: Any) -> bool:
+def _has_bytes(array: pa.Array) -> bool:
     return bool(pa.types.is_binary(array.type) or pa.types.is_large_binary(array.type))
 
 
-def _has_nanoseconds(array: Any) -> bool:
+def _has_nanoseconds(array: pa.Array) -> bool:
     if getattr(array.type, "unit", None) != "ns":
         return False
     return not _drop_nanoseconds(array).cast(array.type).equals(array)
 
 
-def _drop_nanoseconds(array: Any) -> Any:
+def _drop_nanoseconds(array: pa.Array) -> pa.Array:
     if pa.types.is_timestamp(array.type):
         return array.cast(pa.timestamp("us", array.type.tz), safe=False)
     if pa.types.is_duration(array.type):
@@ -153,19 +153,19 @@ def _describe_value(value: Any) -> Any:
     return value
 
 
-def list_columns(frame: Any, *, with_row_numbers: bool) -> list[Column]:
+def list_columns(frame: pd.DataFrame, *, with_row_numbers: bool) -> list[Column]:
     """Return the index levels, followed by the columns.
 
     :param with_row_numbers: Whether to include an unnamed integer index.
     :raises InvalidQuestion: If two have the same name, or Airflow cannot pass one.
     """
-    own = [
+    data_columns = [
         Column.of(_name(label), position, frame.iloc[:, position])
         for position, label in enumerate(frame.columns)
     ]
-    columns = own
+    columns = data_columns
     if with_row_numbers or not has_row_numbers(frame):
-        columns = [*_list_index_levels(frame, own), *own]
+        columns = [*_list_index_levels(frame, data_columns), *data_columns]
     names = [column.name for column in columns]
     if repeated := [name for name in names if names.count(name) > 1]:
         raise InvalidQuestion(
@@ -174,13 +174,13 @@ def list_columns(frame: Any, *, with_row_numbers: bool) -> list[Column]:
     return columns
 
 
-def list_records(frame: Any) -> list[dict[str, Any]]:
+def list_records(frame: pd.DataFrame) -> list[dict[str, Any]]:
     """Return each row as a dictionary of Python values, without its row number."""
     columns = list_columns(frame, with_row_numbers=False)
     return rows_from({column.name: column.values for column in columns}, len(frame))
 
 
-def list_shown_rows(frame: Any) -> list[dict[str, Any]]:
+def list_shown_rows(frame: pd.DataFrame) -> list[dict[str, Any]]:
     """Return each row as approvers see it, before its conversion to JSON."""
     columns = list_columns(frame, with_row_numbers=not has_default_index(frame))
     return rows_from({column.name: column.shown_values for column in columns}, len(frame))
@@ -193,14 +193,14 @@ def rows_from(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]
     return [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
 
 
-def fingerprint(frame: Any) -> str:
+def fingerprint(frame: pd.DataFrame) -> str:
     """Return a hash of a frame's content. Its Parquet file also depends on the versions of libraries."""
     columns = {column.name: column.values for column in list_columns(frame, with_row_numbers=False)}
     numbers = frame.index.tolist() if has_row_numbers(frame) else None
     return hashlib.sha256(to_json([columns, numbers], serialize_unknown=True, bytes_mode="hex")).hexdigest()
 
 
-def has_row_numbers(frame: Any) -> bool:
+def has_row_numbers(frame: pd.DataFrame) -> bool:
     """Return whether the index is unnamed and has integers, which may be positions or IDs."""
     index = frame.index
     if index.nlevels > 1 or index.name is not None:
@@ -208,12 +208,12 @@ def has_row_numbers(frame: Any) -> bool:
     return len(index) == 0 or bool(pd.api.types.is_integer_dtype(index.dtype))
 
 
-def has_default_index(frame: Any) -> bool:
+def has_default_index(frame: pd.DataFrame) -> bool:
     """Return whether the index counts the rows from 0, and so has no information."""
     return has_row_numbers(frame) and frame.index.tolist() == list(range(len(frame)))
 
 
-def _list_index_levels(frame: Any, columns: list[Column]) -> list[Column]:
+def _list_index_levels(frame: pd.DataFrame, columns: list[Column]) -> list[Column]:
     by_name = {column.name: column for column in columns}
     levels = []
     for number, name in enumerate(frame.index.names):
@@ -229,25 +229,27 @@ def _list_index_levels(frame: Any, columns: list[Column]) -> list[Column]:
     return levels
 
 
-def _name(label: Any) -> str:
+def _name(label: object) -> str:
     if isinstance(label, tuple):
         return " / ".join(str(part) for part in label if part != "")
     return str(label)
 
 
-def _has_intervals(values: Any) -> bool:
+def _has_intervals(values: pd.Series | pd.Index) -> bool:
     return isinstance(values.dtype, pd.IntervalDtype)
 
 
-def _refuse_mixed(name: str, values: Any, error: Exception) -> NoReturn:
-    present = [(row, one) for row, one in enumerate(values, 1) if pd.isna(one) is not True]
-    first = type(present[0][1]) if present else object
-    others = [(row, one) for row, one in present if type(one) is not first]
-    if others:
-        row, other = others[0]
-        problem = f"Row {row}, column {name!r} has a {type(other).__name__} among {first.__name__} values"
+def _refuse_mixed(name: str, values: pd.Series | pd.Index, error: Exception) -> NoReturn:
+    numbered_cells = [(row, cell) for row, cell in enumerate(values, 1) if pd.isna(cell) is not True]
+    first_type = type(numbered_cells[0][1]) if numbered_cells else object
+    odd_cells = [(row, cell) for row, cell in numbered_cells if type(cell) is not first_type]
+    if odd_cells:
+        row, odd_cell = odd_cells[0]
+        problem = (
+            f"Row {row}, column {name!r} has a {type(odd_cell).__name__} among {first_type.__name__} values"
+        )
     else:
-        problem = f"The column {name!r} has values of type {first.__name__}"
+        problem = f"The column {name!r} has values of type {first_type.__name__}"
     raise InvalidQuestion(
         f"{problem}, which Airflow cannot pass in a DataFrame. Convert the column, for example with "
         ".astype('string') or pandas.to_numeric()."

@@ -34,12 +34,12 @@ class Frame:
     :param shows_row_numbers: Whether an unnamed integer index is a column.
     """
 
-    value: Any
+    value: pd.DataFrame
     key_columns: tuple[str, ...]
     shows_row_numbers: bool
 
     @classmethod
-    def wrap(cls, value: Any, key_columns: tuple[str, ...]) -> Frame:
+    def wrap(cls, value: pd.DataFrame, key_columns: tuple[str, ...]) -> Frame:
         """Show the index unless it only counts the rows."""
         is_key = frame_columns.INDEX in key_columns and frame_columns.INDEX not in value.columns
         return cls(value, key_columns, is_key or not frame_columns.has_default_index(value))
@@ -68,8 +68,8 @@ class Frame:
     @functools.cached_property
     def json(self) -> Sequence[Row]:
         """The rows as JSON values."""
-        shown = {name: column.shown_values for name, column in self._columns.items()}
-        return frame_columns.rows_from(to_json(shown), len(self))
+        shown_columns = {name: column.shown_values for name, column in self._columns.items()}
+        return frame_columns.rows_from(to_json(shown_columns), len(self))
 
     def key_of(self, name: str) -> str:
         """Return *name*, because a column has only one."""
@@ -83,7 +83,7 @@ class Frame:
         """Allow only what each column's dtype can hold. The index cannot be corrected."""
         return {name: _input_schema(column) for name, column in self._columns.items() if column.is_editable}
 
-    def wrap_released(self, value: Any) -> Frame:
+    def wrap_released(self, value: pd.DataFrame) -> Frame:
         """Show the same columns, whatever exclusions have left of the index."""
         return replace(self, value=value)
 
@@ -118,7 +118,7 @@ class Frame:
             if converted.columns[name] != cells:
                 raise InvalidQuestion(self._does_not_fit(name))
 
-    def _convert_columns(self, old: Any) -> Any:
+    def _convert_columns(self, old: pd.DataFrame) -> pd.DataFrame:
         converted = old[self.value.columns].copy()
         for column in self._columns.values():
             if column.position is None:
@@ -137,7 +137,7 @@ class Frame:
             "a dtype that fits both, such as Int64 for integers with missing values."
         )
 
-    def select(self, selection: Sequence[Selected], old: Frame) -> Any:
+    def select(self, selection: Sequence[Selected], old: Frame) -> pd.DataFrame:
         """Return a new frame. Each row keeps its index label, as after ``DataFrame.drop``."""
         frame = self._apply_corrections([row for row in selection if row.cells])
         restored: list[Selected] = []
@@ -151,9 +151,11 @@ class Frame:
         if restored:
             old_rows = self._restore_rows(restored, old)
             frame = pd.concat([frame, old_rows]) if len(frame) else old_rows
-        return frame if positions == list(range(len(frame))) else frame.iloc[positions]
+        if positions == list(range(len(frame))):
+            return frame
+        return frame.iloc[positions]
 
-    def _restore_rows(self, restored: Sequence[Selected], old: Frame) -> Any:
+    def _restore_rows(self, restored: Sequence[Selected], old: Frame) -> pd.DataFrame:
         """Return rows of ``before`` with these dtypes, so that appending them changes no other row."""
         rows = old.value.iloc[[row.old_position for row in restored]]
         if not self._columns:
@@ -175,19 +177,19 @@ class Frame:
         """Give a changed row the number of its new version. A removed row keeps a number that was shown."""
         numbers = self.value.index.tolist()
         old_numbers = old.value.index.tolist() if old.row_number_column else []
-        unused = itertools.count(max([*numbers, *old_numbers], default=-1) + 1)
-        taken = set(numbers)
+        free_numbers = itertools.count(max([*numbers, *old_numbers], default=-1) + 1)
+        used_numbers = set(numbers)
         labels = []
         for row in restored:
             if row.position is not None:
                 labels.append(numbers[row.position])
-            elif old_numbers and old.value.index[row.old_position] not in taken:
+            elif old_numbers and old.value.index[row.old_position] not in used_numbers:
                 labels.append(int(old.value.index[row.old_position]))
             else:
-                labels.append(next(unused))
+                labels.append(next(free_numbers))
         return labels
 
-    def _convert_index(self, old: Any) -> Any:
+    def _convert_index(self, old: pd.Index) -> pd.Index:
         index = self.value.index
         if len(index) == 0:
             return old
@@ -202,9 +204,11 @@ class Frame:
             if Column.of("", None, converted).values != Column.of("", None, labels).values:
                 raise ValueError("A label would change.")
             levels.append(converted)
-        return pd.MultiIndex.from_arrays(levels) if isinstance(index, pd.MultiIndex) else levels[0]
+        if isinstance(index, pd.MultiIndex):
+            return pd.MultiIndex.from_arrays(levels)
+        return levels[0]
 
-    def _apply_corrections(self, selection: Sequence[Selected]) -> Any:
+    def _apply_corrections(self, selection: Sequence[Selected]) -> pd.DataFrame:
         frame = self.value.copy()
         for name in dict.fromkeys(name for row in selection for name in row.cells):
             column = self._columns[name]
@@ -224,23 +228,26 @@ def _convert_values(values: Any, dtype: Any) -> Any:
 
 def _set_cell(values: Any, column: Column, selected: Selected) -> None:
     """Store a correction, unless the dtype cannot hold it exactly."""
-    entered = selected.cells[column.name]
-    kind = type_of(column.schema())
+    correction = selected.cells[column.name]
+    column_type = type_of(column.schema())
     try:
-        value = kind.to_python(entered)
+        value = column_type.to_python(correction)
         if isinstance(value, datetime) and value.tzinfo is not None:
             value = pd.Timestamp(value).tz_convert(column.array.type.tz)
-            value = value.to_pydatetime() if column.dtype == object else value
+            if column.dtype == object:
+                value = value.to_pydatetime()
         with np.errstate(over="raise"):
             values[selected.position] = value
-        stored = Column.of(column.name, None, pd.Series(values[[selected.position]], dtype=column.dtype))
-        fits = kind.same(to_json(stored.values[0]), entered)
+        stored_column = Column.of(
+            column.name, None, pd.Series(values[[selected.position]], dtype=column.dtype)
+        )
+        fits = column_type.same(to_json(stored_column.values[0]), correction)
     except _CONVERSION_ERRORS:
         fits = False
     if not fits:
         raise ValueError(
-            f"row {selected.key!r}: column {column.name!r} cannot hold {entered!r} exactly, because its type "
-            f"is {column.dtype}."
+            f"row {selected.key!r}: column {column.name!r} cannot hold {correction!r} exactly, because its "
+            f"type is {column.dtype}."
         )
 
 
@@ -268,7 +275,11 @@ def _integer_limits(column: Column) -> Mapping[str, int]:
     return {"minimum": 0} if limits.min == 0 else {}
 
 
-def changed_dtypes(frame: Any, read: Any) -> list[str]:
+def changed_dtypes(frame: pd.DataFrame, received_frame: pd.DataFrame) -> list[str]:
     """Describe the columns whose dtype is different after Airflow has passed the frame as Parquet."""
-    pairs = zip(frame.columns, frame.dtypes, read.dtypes, strict=False)
-    return [f"{name!r} from {sent} to {received}" for name, sent, received in pairs if sent != received]
+    pairs = zip(frame.columns, frame.dtypes, received_frame.dtypes, strict=False)
+    return [
+        f"{name!r} from {old_dtype} to {new_dtype}"
+        for name, old_dtype, new_dtype in pairs
+        if old_dtype != new_dtype
+    ]

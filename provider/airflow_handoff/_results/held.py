@@ -20,10 +20,10 @@ from airflow_handoff._results.values import is_frame, to_json
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import digest
+from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.fields.display import defaults
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.question import PATCH_FIELDS, Answer
+from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.review import Review
@@ -76,13 +76,13 @@ class HeldResult:
     :param has_multiple_outputs: Whether Airflow also pushes each key of the result as an XCom.
     """
 
-    def __init__(self, options: ResultOptions, run: RequestRunner, *, has_multiple_outputs: bool) -> None:
+    def __init__(self, options: ResultOptions, runner: RequestRunner, *, has_multiple_outputs: bool) -> None:
         self.options = options
-        self.run = run
-        self._ti = run.context["ti"]
+        self.run = runner
+        self._ti = runner.context["ti"]
         self._has_multiple_outputs = has_multiple_outputs
         #: An answer is checked, shown and released in one process, and reading a large result is slow.
-        self._last: tuple[Any, Release] | None = None
+        self._last: tuple[dict[str, Any], Release] | None = None
 
     @property
     def fields(self) -> Sequence[str]:
@@ -101,22 +101,24 @@ class HeldResult:
         proposal = Proposal.of(result, before, body, self.options)
         self._check_outputs(proposal.result)
         self._last = None
-        read = transport.store(self._ti, keys.XCom.PENDING_RESULT, proposal.result, RESULT)
-        read_before = None
+        stored_result = transport.store(self._ti, keys.XCom.PENDING_RESULT, proposal.result, RESULT)
+        stored_before = None
         if proposal.before is not None:
-            read_before = transport.store(self._ti, keys.XCom.BEFORE, proposal.before, BEFORE)
+            stored_before = transport.store(self._ti, keys.XCom.BEFORE, proposal.before, BEFORE)
 
-        held = _digest(read, computed=True)
-        shown = proposal.shown
-        if shown is not None:
-            stored_digest = _digest(read, computed=False) if _has_computed_fields(read) else held
-            shown = shown.model_copy(update={"stored_digest": stored_digest})
-        if shown is not None and proposal.table is not None:
-            self._check_rows(proposal.table.table, read)
+        result_digest = _digest(stored_result, computed=True)
+        shown_result = proposal.shown
+        if shown_result is not None:
+            stored_digest = result_digest
+            if _has_computed_fields(stored_result):
+                stored_digest = _digest(stored_result, computed=False)
+            shown_result = shown_result.model_copy(update={"stored_digest": stored_digest})
+        if shown_result is not None and proposal.table is not None:
+            self._check_rows(proposal.table.table, stored_result)
             self._push_files(proposal.table.files)
-            before_digest = None if read_before is None else _digest(read_before, computed=False)
+            before_digest = None if stored_before is None else _digest(stored_before, computed=False)
             table = proposal.table.shown.model_copy(update={"before_digest": before_digest})
-            shown = shown.model_copy(update={"table": table})
+            shown_result = shown_result.model_copy(update={"table": table})
         if proposal.attached_content is not None:
             self._push_files({overflow.FILE_NAME: proposal.attached_content})
         text = proposal.text_difference()
@@ -125,24 +127,23 @@ class HeldResult:
         self._log_warnings(proposal)
         if self.options.edit or proposal.table:
             self.run.extra_kwargs = {"edited": list(proposal.fields)} if proposal.fields else {}
-        return StoredProposal(proposal, shown, held, text_diff)
+        return StoredProposal(proposal, shown_result, result_digest, text_diff)
 
     def _check_outputs(self, result: Any) -> None:
-        names = result if self._has_multiple_outputs and isinstance(result, Mapping) else ()
-        if reserved := [name for name in _RESERVED_KEYS if name in names]:
+        if reserved := [name for name in _RESERVED_KEYS if self._is_replaced(name, result)]:
             raise InvalidQuestion(
                 f"The result has the key {reserved[0]!r}, which would replace the XCom of that name. Rename "
                 "the key, or set multiple_outputs=False."
             )
 
-    def _check_rows(self, table: Table, read: Any) -> None:
-        rows = Table(read, table.field).rows.value
+    def _check_rows(self, table: Table, stored_result: Any) -> None:
+        rows = Table(stored_result, table.field).rows.value
         if is_frame(rows):
             from airflow_handoff._results.frames import changed_dtypes  # It imports pandas.
 
             if changed := changed_dtypes(table.rows.value, rows):
                 self.run.log.warning("Airflow's XCom changes the dtype of %s.", ", ".join(changed))
-        elif isinstance(read, BaseModel):
+        elif isinstance(stored_result, BaseModel):
             # A model writes its rows as the class in its annotation, but the table shows each as its own.
             transport.check_same(table.rows.value, rows, RESULT, table.path)
 
@@ -190,8 +191,8 @@ class HeldResult:
 
     def store_corrections(self, state: RequestState, values: Mapping[str, Any]) -> RequestState:
         """Store the rows that these form values release, and return the state that shows them."""
-        known = state.result
-        if known is None or not (known.is_correctable or known.table):
+        previous_result = state.result
+        if previous_result is None or not (previous_result.is_correctable or previous_result.table):
             return state
         try:
             release = self._release(state, values)
@@ -199,22 +200,26 @@ class HeldResult:
             return state
         table = None
         if release.table is not None:
-            table, contents = release.table.described(release.rows, known.not_secret)
-            stored = {file.sha256 for file in state.files}
-            self._push_files({n: one for n, one in contents.items() if File.of(n, one).sha256 not in stored})
-        shown = display.shown(
+            table, contents = release.table.described(release.rows, previous_result.not_secret)
+            stored_hashes = {file.sha256 for file in state.files}
+            new_contents = {
+                name: content
+                for name, content in contents.items()
+                if File.of(name, content).sha256 not in stored_hashes
+            }
+            self._push_files(new_contents)
+        shown_result = display.shown(
             release.result,
             self.fields,
-            is_private=known.is_private,
-            markdown=known.markdown,
+            is_private=previous_result.is_private,
+            markdown=previous_result.markdown,
             table=table,
-            not_secret=known.not_secret,
-            attached=known.attached,
+            not_secret=previous_result.not_secret,
+            attached=previous_result.attached,
         )
-        retained = {"notice": known.notice, "stored_digest": known.stored_digest}
-        return state.model_copy(
-            update={"result": display.in_order_of(shown, known).model_copy(update=retained)}
-        )
+        retained = {"notice": previous_result.notice, "stored_digest": previous_result.stored_digest}
+        shown_result = display.in_order_of(shown_result, previous_result).model_copy(update=retained)
+        return state.model_copy(update={"result": shown_result})
 
     def approved(self, state: RequestState, answer: Answer) -> Release:
         """Return what an accepted approval releases.
@@ -232,13 +237,17 @@ class HeldResult:
             self._push_output(DIFF_KEY, dict(release.diff), release.result)
         if release.table is not None:
             corrections = authors.released(state, release.table.review, answer)
-            by = {one.key: one.by for one in corrections if one.action == "excluded"}
-            self._push_output(EXCLUDED_KEY, encodable(release.table.excluded_rows(by)), release.result)
+            author_by_key = {
+                correction.key: correction.by for correction in corrections if correction.action == "excluded"
+            }
+            self._push_output(
+                EXCLUDED_KEY, encodable(release.table.excluded_rows(author_by_key)), release.result
+            )
         if state.votes and self._is_replaced(keys.XCom.VOTES, release.result):
             self._push_output(keys.XCom.VOTES, self.stored(keys.XCom.VOTES), release.result)
         return encodable(release.result)
 
-    def _push_output(self, key: str, value: Any, result: Any) -> None:
+    def _push_output(self, key: str, value: object, result: object) -> None:
         if self._is_replaced(key, result):
             self.run.log.warning(
                 "The result has the key %r, which replaces the XCom of that name. Read handoff_%s instead.",
@@ -248,16 +257,22 @@ class HeldResult:
             key = f"handoff_{key}"
         self._ti.xcom_push(key=key, value=value)
 
-    def _is_replaced(self, key: str, result: Any) -> bool:
+    def _is_replaced(self, key: str, result: object) -> bool:
         return self._has_multiple_outputs and isinstance(result, Mapping) and key in result
 
     def _release(self, state: RequestState, values: Mapping[str, Any]) -> Release:
         form = state.question.form
-        complete = {**defaults(form), **values}
-        relevant = {name: complete[name] for name in (*self.fields, *PATCH_FIELDS) if name in complete}
-        if self._last is None or self._last[0] != relevant:
-            self._last = (relevant, self._load(state).release(form, relevant))
-        return self._last[1]
+        all_values = {**defaults(form), **values}
+        correction_values = {
+            name: all_values[name] for name in (*self.fields, *PATCH_FIELDS) if name in all_values
+        }
+        if self._last is not None:
+            cached_values, cached_release = self._last
+            if cached_values == correction_values:
+                return cached_release
+        release = self._load(state).release(form, correction_values)
+        self._last = (correction_values, release)
+        return release
 
     def _load(self, state: RequestState) -> PendingResult:
         """Read the stored result.
@@ -269,30 +284,35 @@ class HeldResult:
         result = self._read(keys.XCom.PENDING_RESULT, stored_digest or state.held, is_verified)
         hint = self.options.hint
         pending = PendingResult(result, self.fields, hint)
-        if shown := state.table:
-            before = self._read(keys.XCom.BEFORE, shown.before_digest, is_verified) if shown.before else None
-            review = Review.load(shown, functools.partial(uploads.pull, self._ti))
+        if shown_table := state.table:
+            before = None
+            if shown_table.before:
+                before = self._read(keys.XCom.BEFORE, shown_table.before_digest, is_verified)
+            review = Review.load(shown_table, functools.partial(uploads.pull, self._ti))
             if review is None:
                 raise ResultChanged
             # The Dag's arguments may have changed since the request opened.
-            table = Table(result, shown.field, shown.key_columns, before, hint)
+            table = Table(result, shown_table.field, shown_table.key_columns, before, hint)
             pending = PendingResult(result, self.fields, hint, table, review)
         if not is_verified and not earlier.is_as_shown(state, pending):
             raise ResultChanged
         return pending
 
-    def _read(self, key: str, expected: str | None, is_verified: bool) -> Any:
+    def _read(self, key: str, expected_digest: str | None, is_verified: bool) -> Any:
         try:
             value = self.stored(key)
         except ValidationError as error:  # The model or its data has changed.
             raise ResultChanged from error
-        found = _digest(value, computed=False) if is_verified else digest.of_value(value, comms.encoded)
-        if expected is not None and found != expected:
+        if is_verified:
+            actual_digest = _digest(value, computed=False)
+        else:
+            actual_digest = digest.of_value(value, comms.encoded)  # The formula before 0.4.
+        if expected_digest is not None and actual_digest != expected_digest:
             raise ResultChanged
         return value
 
 
-def _digest(value: Any, *, computed: bool) -> str:
+def _digest(value: object, *, computed: bool) -> str:
     return digest.of_value(value, _encoded, computed=computed)
 
 
@@ -304,10 +324,12 @@ def _encoded(value: Any) -> Any:
     return comms.encoded(value)
 
 
-def _has_computed_fields(value: Any) -> bool:
+def _has_computed_fields(value: object) -> bool:
     return not is_frame(value) and bool(to_json(value) != to_json(value, round_trip=True))
 
 
-def _abbreviate_names(names: Sequence[str], most: int = 20) -> str:
-    listed = ", ".join(names[:most])
-    return listed if len(names) <= most else f"{listed} and {len(names) - most:,} more"
+def _abbreviate_names(names: Sequence[str], max_names: int = 20) -> str:
+    text = ", ".join(names[:max_names])
+    if len(names) > max_names:
+        text += f" and {len(names) - max_names:,} more"
+    return text

@@ -47,7 +47,7 @@ def computed_attributes(model: type[BaseModel]) -> Mapping[str, str]:
     return {json_key(model, name): name for name in model.model_computed_fields}
 
 
-def is_record(value: Any) -> bool:
+def is_record(value: object) -> bool:
     """Return whether *value* is a model, a dataclass or a mapping with string keys."""
     if isinstance(value, (dict, Mapping)):
         return all(map(isinstance, value, itertools.repeat(str)))
@@ -70,19 +70,19 @@ def fields_of(value: Any) -> Mapping[str, Any]:
     return {}
 
 
-def names_of(value: Any) -> Mapping[str, str]:
+def names_of(value: object) -> Mapping[str, str]:
     """Return the key for each name by which a Dag may refer to a field of a record."""
-    own = {key: key for key in fields_of(value) if isinstance(key, str)}
+    by_key = {key: key for key in fields_of(value) if isinstance(key, str)}
     if not isinstance(value, BaseModel):
-        return own
+        return by_key
     model = type(value)
     declared = {**attributes(model), **computed_attributes(model)}
     by_input = {input_key(model, name): key for key, name in declared.items()}
     by_attribute = {name: key for key, name in declared.items()}
-    return {**by_input, **by_attribute, **own}
+    return {**by_input, **by_attribute, **by_key}
 
 
-def key_of(value: Any, name: str) -> str:
+def key_of(value: object, name: str) -> str:
     """Return the key of the field that *name* refers to, or *name* if the record has no such field."""
     return names_of(value).get(name, name)
 
@@ -95,14 +95,14 @@ def as_input(annotation: Any, data: Any) -> Any:
 def _as_input(annotations: Sequence[Any], data: Any) -> Any:
     if not annotations or not isinstance(data, dict | list):
         return data
-    alternatives = [one for annotation in annotations for one in _alternatives(annotation)]
-    inner = [argument for one in alternatives for argument in get_args(one)]
+    alternatives = [alternative for annotation in annotations for alternative in _alternatives(annotation)]
+    item_annotations = [argument for alternative in alternatives for argument in get_args(alternative)]
     if isinstance(data, list):
-        return [_as_input(inner, item) for item in data]
-    models = [one for one in alternatives if _is_model(one)]
+        return [_as_input(item_annotations, item) for item in data]
+    models = [alternative for alternative in alternatives if _is_model(alternative)]
     if not models:
-        return {key: _as_input(inner, item) for key, item in data.items()}
-    model = max(models, key=lambda one: len(attributes(one).keys() & data.keys()))
+        return {key: _as_input(item_annotations, item) for key, item in data.items()}
+    model = max(models, key=lambda alternative: len(attributes(alternative).keys() & data.keys()))
     renamed = {}
     for key, item in data.items():
         if name := attributes(model).get(key):

@@ -24,12 +24,12 @@ def masked(value: Any, not_secret: Collection[str] = ()) -> Any:
     return secrets.redacted(value, not_secret)
 
 
-def hidden_names(value: Any, not_secret: Collection[str]) -> list[str]:
+def hidden_names(value: object, not_secret: Collection[str]) -> list[str]:
     """Return the names, at any depth, because of which :func:`masked` has hidden a part of *value*."""
     return [name for name in dict.fromkeys(_names(value)) if name not in not_secret and is_sensitive(name)]
 
 
-def _names(value: Any) -> Iterator[str]:
+def _names(value: object) -> Iterator[str]:
     if isinstance(value, dict):
         for key, item in value.items():
             if is_masked(item):
@@ -40,7 +40,7 @@ def _names(value: Any) -> Iterator[str]:
             yield from _names(item)
 
 
-def is_masked(value: Any) -> bool:
+def is_masked(value: object) -> bool:
     """Return whether a shown value may hide something."""
     return isinstance(value, str | dict | list) and MASK in to_text(value)
 
@@ -48,16 +48,16 @@ def is_masked(value: Any) -> bool:
 def masked_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Collection[str]) -> list[Row]:
     """Mask a table, and put its cells in the order of *columns*. Rows that need neither are not copied."""
     order = list(columns)
-    suspects = [name for name in order if _may_have_secrets(name, rows, not_secret)]
+    suspect_columns = [name for name in order if _may_have_secrets(name, rows, not_secret)]
     masker = secrets.build_task_masker(not_secret)
-    shown: list[Row] = []
+    shown_rows: list[Row] = []
     for row in rows:
         if list(row) != order:
             row = {name: row[name] for name in order if name in row}
-        if suspects:
-            row = {**row, **masker.mask_value({name: row[name] for name in suspects if name in row})}
-        shown.append(row)
-    return shown
+        if suspect_columns:
+            row = {**row, **masker.mask_value({name: row[name] for name in suspect_columns if name in row})}
+        shown_rows.append(row)
+    return shown_rows
 
 
 def _may_have_secrets(name: str, rows: Sequence[Row], not_secret: Collection[str]) -> bool:

@@ -46,16 +46,18 @@ class _FormSchema(GenerateJsonSchema):
 class _ResultSchema(_FormSchema):
     def model_schema(self, schema: Any) -> dict[str, Any]:
         """Name each field by the key that it has in the result, which may not be the one for input."""
-        described = super().model_schema(schema)
+        json_schema = super().model_schema(schema)
         model = schema["cls"]
-        renamed = {keys.input_key(model, name): keys.json_key(model, name) for name in model.model_fields}
-        if "properties" in described:
-            described["properties"] = {
-                renamed.get(name, name): field for name, field in described["properties"].items()
+        key_by_input_name = {
+            keys.input_key(model, name): keys.json_key(model, name) for name in model.model_fields
+        }
+        if "properties" in json_schema:
+            json_schema["properties"] = {
+                key_by_input_name.get(name, name): field for name, field in json_schema["properties"].items()
             }
-        if "required" in described:
-            described["required"] = [renamed.get(name, name) for name in described["required"]]
-        return described
+        if "required" in json_schema:
+            json_schema["required"] = [key_by_input_name.get(name, name) for name in json_schema["required"]]
+        return json_schema
 
 
 def schema_of(annotation: Any, *, by_key: bool = False) -> dict[str, Any]:
@@ -63,8 +65,11 @@ def schema_of(annotation: Any, *, by_key: bool = False) -> dict[str, Any]:
 
     :param by_key: Whether the form corrects a value of this type, as opposed to creating one.
     """
-    generate = annotation.model_json_schema if is_model(annotation) else TypeAdapter(annotation).json_schema
-    schema: dict[str, Any] = generate(schema_generator=_ResultSchema if by_key else _FormSchema)
+    generator = _ResultSchema if by_key else _FormSchema
+    if is_model(annotation):
+        schema = annotation.model_json_schema(schema_generator=generator)
+    else:
+        schema = TypeAdapter(annotation).json_schema(schema_generator=generator)
     for part in (schema, *schema.get("$defs", {}).values()):
         if "properties" in part:
             part["propertyOrder"] = list(part["properties"])
@@ -76,7 +81,7 @@ def is_model(form: object) -> TypeGuard[type[BaseModel]]:
     return isinstance(form, type(BaseModel))
 
 
-def params_of(form: Any) -> dict[str, Any]:
+def params_of(form: object) -> dict[str, Any]:
     """Convert the ``form`` argument to params.
 
     :param form: A mapping of ``Param`` objects or default values, a Pydantic model class, a model instance
@@ -103,20 +108,20 @@ def model_params(
     :param values: Overrides the model's defaults.
     :param by_key: See :func:`schema_of`.
     """
-    described = schema_of(model, by_key=by_key)
-    definitions = described.get("$defs", {})
-    described = inlined(described, definitions)  # The schema of a recursive model is a reference.
+    json_schema = schema_of(model, by_key=by_key)
+    definitions = json_schema.get("$defs", {})
+    json_schema = inlined(json_schema, definitions)  # The schema of a recursive model is a reference.
     params = {}
-    for name, schema in described.get("properties", {}).items():
+    for name, schema in json_schema.get("properties", {}).items():
         field = inlined(schema, definitions)
         description = field.pop("description", None)
-        declared = field.pop("default", None)
+        declared_default = field.pop("default", None)
         if values is not None and name in values:
             params[name] = Param(values[name], description=description, **field)
-        elif name in described.get("required", ()):
+        elif name in json_schema.get("required", ()):
             params[name] = Param(description=description, **field)
         else:
-            default = _default(model, name) if declared is None else declared
+            default = _default(model, name) if declared_default is None else declared_default
             params[name] = Param(default, description=description, **field)
     return params
 
@@ -146,10 +151,10 @@ def inlined(schema: Mapping[str, Any], definitions: Mapping[str, Any]) -> dict[s
 
 def _without_union(field: dict[str, Any], choices: list[dict[str, Any]]) -> dict[str, Any]:
     """Rewrite an optional type as one schema that also allows null. Other unions are unchanged."""
-    some = [choice for choice in choices if choice.get("type") != "null"]
-    if len(some) != 1 or len(choices) != 2 or "type" not in some[0]:
+    non_null = [choice for choice in choices if choice.get("type") != "null"]
+    if len(non_null) != 1 or len(choices) != 2 or "type" not in non_null[0]:
         return {**field, "anyOf": choices}
-    return nullable(some[0]) | {key: value for key, value in field.items() if key != "anyOf"}
+    return nullable(non_null[0]) | {key: value for key, value in field.items() if key != "anyOf"}
 
 
 def nullable(schema: Mapping[str, Any]) -> dict[str, Any]:
@@ -158,7 +163,9 @@ def nullable(schema: Mapping[str, Any]) -> dict[str, Any]:
     merged = {**schema, "type": [*sorted(json_types(schema), reverse=True), "null"]}
     if "const" in merged:
         merged["enum"] = [merged.pop("const")]
-    return {**merged, "enum": [*merged["enum"], None]} if "enum" in merged else merged
+    if "enum" in merged:
+        merged["enum"] = [*merged["enum"], None]
+    return merged
 
 
 def validated(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> Any:
@@ -183,7 +190,9 @@ def describe_errors(error: ValidationError, path: tuple[str | int, ...] = ()) ->
 def _sentence(path: tuple[str | int, ...], message: str) -> str:
     """Word an error for approvers. A validator's own message needs no prefix."""
     message = re.sub(r"\A(Value error|Assertion failed), ", "", message).rstrip(".")
-    return f"field {'.'.join(map(str, path))!r}: {message}." if path else f"{message}."
+    if not path:
+        return f"{message}."
+    return f"field {'.'.join(map(str, path))!r}: {message}."
 
 
 def register_model(model: type) -> None:
@@ -209,7 +218,7 @@ def register_rows(annotation: Any) -> None:
         register_rows(inner)
 
 
-def to_json_value(value: Any, what: str = "the result") -> Any:
+def to_json_value(value: Any, label: str = "the result") -> Any:
     """Convert a value to JSON types, without computed fields.
 
     :raises InvalidQuestion: If that is not possible.
@@ -218,7 +227,7 @@ def to_json_value(value: Any, what: str = "the result") -> Any:
         return to_jsonable_python(value, by_alias=True, round_trip=True, fallback=_convert_numpy_scalar)
     except ValueError as error:
         raise InvalidQuestion(
-            f"{what} cannot be edited because it is not JSON serializable: {error}"
+            f"{label} cannot be edited because it is not JSON serializable: {error}"
         ) from None
 
 

@@ -21,12 +21,16 @@ _SAMPLE_ROWS = 20
 
 def form_values(model: BaseModel) -> dict[str, Any]:
     """Return the JSON value of each field by key, even if a serializer omits it."""
-    written = to_json_value(model)
-    written = written if isinstance(written, dict) else {}
-    return {
-        key: written[key] if key in written else to_json_value(getattr(model, name))
-        for key, name in keys.attributes(type(model)).items()
-    }
+    serialized = to_json_value(model)
+    if not isinstance(serialized, dict):
+        serialized = {}
+    values = {}
+    for key, name in keys.attributes(type(model)).items():
+        if key in serialized:
+            values[key] = serialized[key]
+        else:
+            values[key] = to_json_value(getattr(model, name))
+    return values
 
 
 def correction_params(model: BaseModel) -> dict[str, Param]:
@@ -41,9 +45,8 @@ def correction_params(model: BaseModel) -> dict[str, Param]:
 def input_schemas(rows: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
     """Return the JSON Schema for a correction of each column that is not calculated."""
     params = correction_params(rows[0])
-    return {key: dict(param.schema) for key, param in params.items()} | _serialized_schemas(
-        rows[:_SAMPLE_ROWS]
-    )
+    schemas = {key: dict(param.schema) for key, param in params.items()}
+    return schemas | _serialized_schemas(rows[:_SAMPLE_ROWS])
 
 
 def _serialized_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
@@ -52,27 +55,30 @@ def _serialized_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str, Any]
     Approvers see and correct the written value, so the annotation of such a field does not apply to it.
     """
     cls = type(models[0])
-    written = [form_values(model) for model in models if type(model) is cls]
+    rows = [form_values(model) for model in models if type(model) is cls]
     schemas = {}
     for key, name in keys.attributes(cls).items():
-        cells = [row[key] for row in written]
+        cells = [row[key] for row in rows]
         if any(isinstance(cell, dict | list) for cell in cells):
             continue
         pairs = zip((model for model in models if type(model) is cls), cells, strict=True)
         if any(_is_rewritten(model, name, cell) for model, cell in pairs):
             schema = display.column_schema(cells)
-            schemas[key] = modelform.nullable(schema) if None in cells and schema else schema
+            if schema and None in cells:
+                schema = modelform.nullable(schema)
+            schemas[key] = schema
     return schemas
 
 
-def _is_rewritten(model: BaseModel, name: str, written: Any) -> bool:
-    def differs(value: Any) -> bool:
-        return not type_of(display.column_schema([value])).same(to_json(value), written)
+def _is_rewritten(model: BaseModel, name: str, serialized: Any) -> bool:
+    def differs_from_serialized(value: object) -> bool:
+        return not type_of(display.column_schema([value])).same(to_json(value), serialized)
 
-    if not differs(getattr(model, name)):
+    if not differs_from_serialized(getattr(model, name)):
         return False
     with suppress(ValueError):  # A serializer that only rounds writes the same value once it is read back.
-        return differs(getattr(modelform.validated(type(model), _written_input(model)), name))
+        rebuilt_model = modelform.validated(type(model), _written_input(model))
+        return differs_from_serialized(getattr(rebuilt_model, name))
     return False
 
 
@@ -89,21 +95,22 @@ def corrected(
     if not edited and not rows:
         return model
     cls = type(model)
-    kept = {keys.input_key(cls, name): value for name, value in model}
+    arguments = {keys.input_key(cls, name): value for name, value in model}
     # Untouched fields bypass JSON if they can, because it loses secrets and the types of untyped values.
-    if not _rebuilds(model, kept):
-        kept = _written_input(model)
+    if not _rebuilds(model, arguments):
+        arguments = _written_input(model)
         rows = to_json_value(rows)
-    return modelform.validated(cls, kept | keys.as_input(cls, {**edited, **(rows or {})}), path)
+    return modelform.validated(cls, arguments | keys.as_input(cls, {**edited, **(rows or {})}), path)
 
 
 def _without_unchanged(model: BaseModel, changes: Mapping[str, Any]) -> dict[str, Any]:
-    shown = form_values(model)
-    complete = to_json(model)  # The forms of 0.2 included nested computed fields.
+    current_values = form_values(model)
+    with_computed = to_json(model)  # The forms of 0.2 included nested computed fields.
     return {
         key: value
         for key, value in changes.items()
-        if key not in shown or value not in (shown[key], complete.get(key, shown[key]))
+        if key not in current_values
+        or value not in (current_values[key], with_computed.get(key, current_values[key]))
     }
 
 

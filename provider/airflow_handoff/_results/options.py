@@ -34,9 +34,9 @@ class ResultOptions:
         if self.allow_exclude and self.row_key is None:
             raise InvalidQuestion('"allow_exclude" requires "row_key", the column that identifies each row.')
         for argument in ("not_secret", "sum_columns"):
-            given = getattr(self, argument)
-            if given is not None and not _is_names(given):
-                raise InvalidQuestion(f'"{argument}" must be a list of column names, got {given!r}.')
+            names = getattr(self, argument)
+            if names is not None and not _is_names(names):
+                raise InvalidQuestion(f'"{argument}" must be a list of column names, got {names!r}.')
         if self.sum_by is not None and not isinstance(self.sum_by, str):
             raise InvalidQuestion(f'"sum_by" must be the name of one column, got {self.sum_by!r}.')
 
@@ -45,9 +45,11 @@ def listed(names: bool | Names | None) -> list[str]:
     """Return the names in an argument, which may be a single one. A flag has none."""
     if isinstance(names, str):
         return [names] if names else []
-    return [] if isinstance(names, bool) or names is None else list(names)
+    if isinstance(names, bool) or names is None:
+        return []
+    return list(names)
 
 
-def _is_names(value: Any) -> bool:
+def _is_names(value: object) -> bool:
     names = [value] if isinstance(value, str) else value
     return isinstance(names, Sequence) and all(isinstance(name, str) and name for name in names)

@@ -35,11 +35,11 @@ def extract_large_fields(
         return None
     fields = keys.fields_of(result)
     types = {key: display.schema([fields.get(key)]) for key in values}
-    stored = {"values": masking.masked(values, not_secret), "types": types}
-    content = json.dumps(stored, ensure_ascii=False, indent=0).encode(errors="backslashreplace")
+    document = {"values": masking.masked(values, not_secret), "types": types}
+    content = json.dumps(document, ensure_ascii=False, indent=0).encode(errors="backslashreplace")
     return Overflow(content, {key: _build_placeholder(value) for key, value in values.items()})
 
 
-def _build_placeholder(value: Any) -> str:
-    what = f"{len(value):,} more rows" if isinstance(value, list) else "a long value"
-    return f"Also released: {what}. See the attached file {FILE_NAME}."
+def _build_placeholder(value: object) -> str:
+    description = f"{len(value):,} more rows" if isinstance(value, list) else "a long value"
+    return f"Also released: {description}. See the attached file {FILE_NAME}."

@@ -9,7 +9,7 @@ from typing import Any
 from airflow_handoff._results import corrections, display, transport
 from airflow_handoff._results.table import Table
 from airflow_handoff._results.table_release import PatchedTable
-from airflow_handoff._results.values import is_frame
+from airflow_handoff._results.values import build_diff, is_frame
 from airflow_handoff.hitl.fields import field_type
 from airflow_handoff.hitl.question import FormField, field_name
 from airflow_handoff.hitl.tables.review import Patch, Review, Row
@@ -47,6 +47,10 @@ class PendingResult:
     table: Table | None = None
     review: Review | None = None
 
+    @property
+    def _table_field(self) -> str | None:
+        return self.table.field if self.table else None
+
     def release(self, form: Mapping[str, FormField], values: Mapping[str, Any]) -> Release:
         """Apply form values, and check that a downstream task would read the outcome.
 
@@ -54,28 +58,31 @@ class PendingResult:
         """
         if not self.fields and self.table is None:
             return Release(self.result, {}, None, {})
-        patched = self._patched(values)
+        patched_table = self._patched(values)
         old_fields = self._by_field(self.result)
         old_values = self._form_values(self.result)
-        final, rows = self._corrected(values, patched)
-        read = final if final is self.result else _read_back(final, rows, patched)
+        corrected_result, rows = self._corrected(values, patched_table)
+        received_result = corrected_result
+        if corrected_result is not self.result:
+            received_result = _read_back(corrected_result, rows, patched_table)
 
-        new_values = self._form_values(read)
+        new_values = self._form_values(received_result)
         for key, value in corrections.entered(self.result, values, self.fields).items():
-            kind = field_type(form[field_name(key)])
+            value_type = field_type(form[field_name(key)])
             if corrections.is_rounded(value, new_values.get(key)):
                 raise ValueError(f"field {key!r} cannot hold {value!r} exactly.")
-            if corrections.is_lost(kind, old_values.get(key), value, new_values.get(key)):
+            if corrections.is_lost(value_type, old_values.get(key), value, new_values.get(key)):
                 raise ValueError(
                     f"field {key!r}: the correction would be lost, because the old value is put back."
                 )
-        diff = _differences(old_fields, self._by_field(read))
-        if patched is None:
-            return Release(final, diff, None, {})
-        released = patched.verified(rows, final, read)
-        return Release(
-            final, _with_rows(diff, patched.cell_changes(released), patched.table), patched, released
-        )
+        new_fields = self._by_field(received_result)
+        changed_keys = [key for key in old_fields | new_fields if old_fields.get(key) != new_fields.get(key)]
+        diff = build_diff(old_fields, new_fields, changed_keys)
+        if patched_table is None:
+            return Release(corrected_result, diff, None, {})
+        released_rows = patched_table.verified(rows, corrected_result, received_result)
+        diff = _with_rows(diff, patched_table.cell_changes(released_rows), patched_table.table)
+        return Release(corrected_result, diff, patched_table, released_rows)
 
     def _patched(self, values: Mapping[str, Any]) -> PatchedTable | None:
         if self.table is None or self.review is None:
@@ -86,17 +93,17 @@ class PendingResult:
         self.table.rows.json  # noqa: B018  # Read the old values before a validator can change them.
         return PatchedTable(self.table, self.review, patch)
 
-    def _corrected(self, values: Mapping[str, Any], patched: PatchedTable | None) -> tuple[Any, Any]:
+    def _corrected(self, values: Mapping[str, Any], patched_table: PatchedTable | None) -> tuple[Any, Any]:
         """Return the corrected result and the rows of its table."""
         try:
-            if patched is None:
+            if patched_table is None:
                 return corrections.corrected(self.result, values, self.fields, self.hint), None
-            is_patched = patched.patch != Patch()
-            rows = patched.rows() if is_patched else patched.table.rows.value
-            if patched.table.field is None:
+            is_patched = patched_table.patch != Patch()
+            rows = patched_table.rows() if is_patched else patched_table.table.rows.value
+            if patched_table.table.field is None:
                 return rows, rows
-            replaced = {patched.table.field: rows} if is_patched else None
-            return corrections.corrected(self.result, values, self.fields, self.hint, replaced), rows
+            rows_by_field = {patched_table.table.field: rows} if is_patched else None
+            return corrections.corrected(self.result, values, self.fields, self.hint, rows_by_field), rows
         except ValueError:
             raise
         except Exception as error:  # Pydantic does not convert other exceptions of a validator.
@@ -108,31 +115,32 @@ class PendingResult:
         """Return the JSON value of each field, apart from the table."""
         if self.table is not None and self.table.field is None:
             return {}
-        plain = display.json_without(result, self.table.field if self.table else None)
-        return plain if isinstance(plain, dict) else {display.VALUE_FIELD: plain}
+        json_result = display.json_without(result, self._table_field)
+        if isinstance(json_result, dict):
+            return json_result
+        return {display.VALUE_FIELD: json_result}
 
     def _form_values(self, result: Any) -> dict[str, Any]:
         if not self.fields:
             return {}
-        return corrections.form_values(result, self.fields, self.table.field if self.table else None)
+        return corrections.form_values(result, self.fields, self._table_field)
 
 
-def _read_back(final: Any, rows: Any, patched: PatchedTable | None) -> Any:
+def _read_back(corrected_result: Any, rows: Any, patched_table: PatchedTable | None) -> Any:
     """Return a corrected result as a task reads it. Airflow's serializer is too slow to pass every row."""
-    what = "the corrected result"
-    if patched is None or is_frame(rows):
-        return transport.check_round_trip(final, what)
-    field = patched.table.field
+    label = "the corrected result"
+    if patched_table is None or is_frame(rows):
+        return transport.check_round_trip(corrected_result, label)
+    field = patched_table.table.field
     if field is None:
-        return patched.read_back(rows)
-    if isinstance(final, Mapping):
-        return {**transport.check_round_trip({**final, field: []}, what), field: patched.read_back(rows)}
-    return transport.check_round_trip(final, what)  # A model or a dataclass can change any of its rows.
-
-
-def _differences(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
-    changed = (key for key in {**old, **new} if old.get(key) != new.get(key))
-    return {key: {"before": old.get(key), "after": new.get(key)} for key in changed}
+        return patched_table.read_back(rows)
+    if isinstance(corrected_result, Mapping):
+        return {
+            **transport.check_round_trip({**corrected_result, field: []}, label),
+            field: patched_table.read_back(rows),
+        }
+    # A model or a dataclass can change any of its rows.
+    return transport.check_round_trip(corrected_result, label)
 
 
 def _with_rows(fields: Mapping[str, Any], rows: Mapping[str, Any], table: Table) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from typing import Any
 from airflow.sdk import Param
 
 from airflow_handoff._results import corrections, display, keys, masking, overflow, queries, table, transport
-from airflow_handoff._results.options import ResultOptions, listed
+from airflow_handoff._results.options import Names, ResultOptions, listed
 from airflow_handoff._results.table import BEFORE, RESULT, Table
 from airflow_handoff._results.table_proposal import TableProposal
 from airflow_handoff._results.values import is_frame
@@ -29,7 +29,7 @@ class Proposal:
     :param result: The function's result, with the rows of a query as dictionaries.
     :param fields: The form fields that correct it, apart from the patch of its table.
     :param read_only: The fields that ``edit`` names, but that an answer cannot hold.
-    :param shown: It is ``None`` if the result is.
+    :param shown_result: What approvers see, or ``None`` if the result is ``None``.
     :param attached_content: The file of the fields that are too large to be shown.
     """
 
@@ -65,7 +65,9 @@ class Proposal:
         if self.shown is None:
             return []
         names = masking.hidden_names(json.loads(self.shown.value or "null"), self.shown.not_secret)
-        return [*names, *(self.shown.table.hidden if self.shown.table else ())]
+        if self.shown.table:
+            names += self.shown.table.hidden
+        return names
 
     def text_difference(self) -> str | None:
         """Return a unified diff with secrets masked, if the result and ``before`` are texts."""
@@ -73,11 +75,12 @@ class Proposal:
             return None
         old = masking.masked(self.before).splitlines(keepends=True)
         new = masking.masked(self.result).splitlines(keepends=True)
-        lines = difflib.unified_diff(old, new, "before", "after")
-        marked = (
-            line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines
-        )
-        return "".join(marked) or "No differences.\n"
+        lines = []
+        for line in difflib.unified_diff(old, new, "before", "after"):
+            lines.append(line)
+            if not line.endswith("\n"):
+                lines.append("\n\\ No newline at end of file\n")
+        return "".join(lines) or "No differences.\n"
 
 
 @dataclass(frozen=True)
@@ -86,87 +89,96 @@ class _Builder:
     options: ResultOptions
 
     def proposal(self, result: Any, before: Any) -> Proposal:
-        named = table.named_table(result, before, self.options)
+        named_table = table.named_table(result, before, self.options)
         is_compared = self.options.row_key is not None or (
             isinstance(result, str) and isinstance(before, str)
         )
         if before is not None and not is_compared:
             raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
-        if named is not None:
-            return self._with_table(named)
-        largest = table.largest_table(result, self.options.hint)
-        if largest is None:
+        if named_table is not None:
+            return self._with_table(named_table)
+        largest_table = table.largest_table(result, self.options.hint)
+        if largest_table is None:
             return self._without_table(result, before)
-        if not self._is_better_as_table(largest):
-            plain = self._without_table(result, before)
-            if _is_shown(plain):
-                return plain
+        if not self._is_better_as_table(largest_table):
+            plain_proposal = self._without_table(result, before)
+            if _is_shown(plain_proposal):
+                return plain_proposal
         try:
-            return self._with_table(largest)
+            return self._with_table(largest_table)
         except InvalidQuestion:
             # The Dag has not asked for a table, so its limits must not stop a result that can do without.
-            if is_frame(largest.rows.value) and self.options.edit:
+            if is_frame(largest_table.rows.value) and self.options.edit:
                 raise
-            plain = self._without_table(result, before)
-            if self.body is None and not _is_shown(plain):
+            plain_proposal = self._without_table(result, before)
+            if self.body is None and not _is_shown(plain_proposal):
                 raise
-            return plain
+            return plain_proposal
 
-    def _is_better_as_table(self, found: Table) -> bool:
+    def _is_better_as_table(self, result_table: Table) -> bool:
         options = self.options
-        if is_frame(found.rows.value) or options.sum_columns or options.sum_by:
+        if is_frame(result_table.rows.value) or options.sum_columns or options.sum_by:
             return True
-        return bool(options.edit) and _size(found.rows.json) > MAX_INPUT_BYTES
+        return bool(options.edit) and _size(result_table.rows.json) > MAX_INPUT_BYTES
 
-    def _with_table(self, found: Table) -> Proposal:
+    def _with_table(self, result_table: Table) -> Proposal:
         names = listed(self.options.not_secret)
-        not_secret = {*self._not_secret(found.result), *map(found.column, names)}
-        proposed = TableProposal.of(found, self.options, not_secret)
-        fields, read_only = self._form(found.result, proposed.other_fields)
-        show = functools.partial(
+        not_secret = {*self._not_secret(result_table.result), *map(result_table.column, names)}
+        table_proposal = TableProposal.of(result_table, self.options, not_secret)
+        fields, read_only = self._form(result_table.result, table_proposal.other_fields)
+        build_display = functools.partial(
             display.shown,
-            found.result,
+            result_table.result,
             list(fields),
             is_private=self.body is not None,
             markdown=self.options.markdown,
-            table=proposed.shown,
+            table=table_proposal.shown,
             not_secret=sorted(not_secret),
         )
-        shown = show()
+        shown_result = build_display()
         content = None
-        if shown.value is None and (
-            large := overflow.extract_large_fields(found.result, found.field, fields, not_secret)
+        if shown_result.value is None and (
+            large_fields := overflow.extract_large_fields(
+                result_table.result, result_table.field, fields, not_secret
+            )
         ):
-            content = large.content
+            content = large_fields.content
             file = File.of(overflow.FILE_NAME, content)
-            shown = show(attached=AttachedFields(file=file, placeholders=large.placeholders))
-        return Proposal(found.result, found.before, proposed, fields, read_only, shown, content)
+            shown_result = build_display(
+                attached=AttachedFields(file=file, placeholders=large_fields.placeholders)
+            )
+        return Proposal(
+            result_table.result, result_table.before, table_proposal, fields, read_only, shown_result, content
+        )
 
     def _without_table(self, result: Any, before: Any) -> Proposal:
         fields, read_only = self._form(result, self.options.edit)
         if result is None:
             return Proposal(None, None, None, fields, read_only, None)
         is_the_body = isinstance(result, str) and self.body == result
-        shown = display.shown(
+        shown_result = display.shown(
             result,
             list(fields),
             is_private=self.body is not None and not is_the_body,
             markdown=self.options.markdown,
             not_secret=sorted(self._not_secret(result)),
         )
-        return Proposal(result, before, None, fields, read_only, shown)
+        return Proposal(result, before, None, fields, read_only, shown_result)
 
     def _not_secret(self, result: Any) -> set[str]:
-        return {keys.key_of(result, table.split(name, result)[1]) for name in listed(self.options.not_secret)}
+        name_parts = [table.split(name, result) for name in listed(self.options.not_secret)]
+        return {keys.key_of(result, column) for _, column in name_parts}
 
-    def _form(self, result: Any, edit: Any) -> tuple[dict[str, Param], tuple[str, ...]]:
+    def _form(self, result: Any, edit: bool | Names) -> tuple[dict[str, Param], tuple[str, ...]]:
         """Return the editable fields, and those that an answer could not hold."""
         read_only = []
         if edit and (opaque := corrections.list_opaque_keys(result)):
             names = corrections.editable_keys(result) if edit is True else listed(edit)
             read_only = [name for name in names if name in opaque]
             edit = [name for name in names if name not in opaque]
-        fields = corrections.correction_params(result, edit, self.options.hint) if edit else {}
+        if not edit:
+            return {}, tuple(read_only)
+        fields = corrections.correction_params(result, edit, self.options.hint)
         values = {name: param.value for name, param in fields.items()}
         while _size(values) > MAX_INPUT_BYTES:
             largest = max(values, key=lambda name: _size(values[name]))
@@ -179,5 +191,5 @@ def _is_shown(proposal: Proposal) -> bool:
     return proposal.shown is None or proposal.shown.value is not None
 
 
-def _size(value: Any) -> int:
+def _size(value: object) -> int:
     return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))

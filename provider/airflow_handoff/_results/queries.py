@@ -11,62 +11,61 @@ from airflow_handoff.compat import comms, envelopes
 from airflow_handoff.exceptions import InvalidQuestion
 
 
-def with_plain_rows(result: Any, what: str) -> Any:
+def with_plain_rows(result: Any, label: str) -> Any:
     """Convert the rows that Airflow cannot store, in *result* or in its fields. Other values stay."""
-    result = _plain(result, what)
+    result = _plain(result, label)
     if not isinstance(result, dict):
         return result
-    fields = {key: _plain(value, what) for key, value in result.items()}
-    return result if all(fields[key] is value for key, value in result.items()) else fields
+    fields = {key: _plain(value, label) for key, value in result.items()}
+    is_unchanged = all(fields[key] is value for key, value in result.items())
+    return result if is_unchanged else fields
 
 
-def _plain(value: Any, what: str) -> Any:
+def _plain(value: Any, label: str) -> Any:
     if isinstance(value, Iterator):
-        value = _consumed(value, what)
+        value = _consumed(value, label)
     if is_frame(value) and len(value.columns) == 0:
         return comms.as_pulled(envelopes.for_frame(value))  # Parquet may drop rows that have no cells.
     if _is_driver_row(value):
-        return _as_dict(value, what)
+        return _as_dict(value, label)
     if isinstance(value, list | tuple) and any(map(_is_driver_row, value)):
-        return [_as_dict(row, what) if _is_driver_row(row) else row for row in value]
+        return [_as_dict(row, label) if _is_driver_row(row) else row for row in value]
     return value
 
 
-def _consumed(rows: Iterator[Any], what: str) -> list[Any]:
+def _consumed(rows: Iterator[Any], label: str) -> list[Any]:
     try:
         return list(rows)
     except Exception as error:
         raise InvalidQuestion(
-            f"{what} is a {type(rows).__name__} that could not be read: {error}. Call list() on it while its "
-            "file or connection is open."
+            f"{label} is a {type(rows).__name__} that could not be read: {error}. Call list() on it while "
+            "its file or connection is open."
         ) from error
 
 
-def _is_driver_row(value: Any) -> bool:
+def _is_driver_row(value: object) -> bool:
     if isinstance(value, dict | list | tuple | str):
         return False
     return isinstance(value, Mapping | sqlite3.Row) or hasattr(type(value), "_mapping")
 
 
-def with_column_names(rows: Any, what: str) -> Any:
+def with_column_names(rows: Any, label: str) -> Any:
     """Convert namedtuples and similar rows of a table. Airflow would store them without their names."""
     if not isinstance(rows, list | tuple) or not any(map(_is_named_sequence, rows)):
         return rows
-    return [_as_dict(row, what) if _is_named_sequence(row) else row for row in rows]
+    return [_as_dict(row, label) if _is_named_sequence(row) else row for row in rows]
 
 
-def _is_named_sequence(value: Any) -> bool:
+def _is_named_sequence(value: object) -> bool:
     return isinstance(value, list | tuple) and (hasattr(value, "_fields") or hasattr(value, "keys"))
 
 
-def _as_dict(row: Any, what: str) -> dict[str, Any]:
+def _as_dict(row: Any, label: str) -> dict[str, Any]:
     names: Sequence[Any] = row._fields if hasattr(row, "_fields") else list(row.keys())
-    repeated = [name for name in names if names.count(name) > 1] if len(set(names)) < len(names) else []
-    if repeated:
-        raise InvalidQuestion(f"{what} has two columns named {repeated[0]!r}. Rename one of them with AS.")
+    if len(set(names)) < len(names):
+        repeated = [name for name in names if names.count(name) > 1]
+        raise InvalidQuestion(f"{label} has two columns named {repeated[0]!r}. Rename one of them with AS.")
     cells = [row[name] for name in names] if isinstance(row, Mapping) else row
-    # SQLAlchemy's names are a subclass of str.
-    return {
-        "".join(name) if isinstance(name, str) else name: cell
-        for name, cell in zip(names, cells, strict=True)
-    }
+    # SQLAlchemy's names are a subclass of str, which join() turns into plain strings.
+    plain_names = ["".join(name) if isinstance(name, str) else name for name in names]
+    return dict(zip(plain_names, cells, strict=True))

@@ -99,12 +99,12 @@ class Records:
     def select(self, selection: Sequence[Selected], old: Records) -> Any:
         """Return the released rows. Those without a correction are the same objects."""
         rows = []
-        for one in selection:
-            if one.old_position is not None:
-                self._check_old_row(old.value[one.old_position], one.key)
-                rows.append(old.value[one.old_position])
-            elif one.position is not None:
-                rows.append(self._corrected(self.value[one.position], one))
+        for selected in selection:
+            if selected.old_position is not None:
+                self._check_old_row(old.value[selected.old_position], selected.key)
+                rows.append(old.value[selected.old_position])
+            elif selected.position is not None:
+                rows.append(self._corrected(self.value[selected.position], selected))
         return tuple(rows) if isinstance(self.value, tuple) else rows
 
     @functools.cached_property
@@ -151,7 +151,7 @@ def _generalize_class(cls: type) -> type:
     return float if column.python_type in (int, Decimal) else column.python_type
 
 
-def _class_of(row: Any) -> type:
+def _class_of(row: object) -> type:
     return dict if isinstance(row, Mapping) else type(row)
 
 

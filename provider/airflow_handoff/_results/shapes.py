@@ -52,7 +52,9 @@ class Shape:
         hint = self.hint
         while get_origin(hint) in (Union, UnionType, Annotated):
             inner = [arg for arg in get_args(hint) if arg is not type(None)]
-            hint = inner[0] if len(inner) == 1 or get_origin(hint) is Annotated else None
+            if len(inner) != 1 and get_origin(hint) is not Annotated:
+                return None
+            hint = inner[0]
         return hint
 
     @functools.cached_property
@@ -75,24 +77,25 @@ class Shape:
         rows = [members_of(value) for value in self.present]
         if not all(rows):
             return {}
-        declared = (
-            type(self.present[0]) if rows and dataclasses.is_dataclass(self.present[0]) else self.bare_hint
-        )
+        declared = self.bare_hint
+        if rows and dataclasses.is_dataclass(self.present[0]):
+            declared = type(self.present[0])
         hints = _member_hints(declared)
-        shared = (
-            get_args(declared)[-1] if get_origin(declared) in (dict, Mapping) and get_args(declared) else None
-        )
+        value_hint = None
+        if get_origin(declared) in (dict, Mapping) and get_args(declared):
+            value_hint = get_args(declared)[-1]
         names = dict.fromkeys(name for row in rows or [hints] for name in row)
         return {
-            name: Shape([row[name] for row in rows if name in row], hints.get(name, shared)) for name in names
+            name: Shape([row[name] for row in rows if name in row], hints.get(name, value_hint))
+            for name in names
         }
 
     @functools.cached_property
     def item(self) -> Shape | None:
         is_declared = get_origin(self.bare_hint) in (*_COLLECTIONS, Sequence)
-        if not all(isinstance(value, _COLLECTIONS) for value in self.present) or not (
-            self.present or is_declared
-        ):
+        if not self.present and not is_declared:
+            return None
+        if not all(isinstance(value, _COLLECTIONS) for value in self.present):
             return None
         hints = [arg for arg in get_args(self.bare_hint) if arg is not ...]
         hint = hints[0] if hints and hints.count(hints[0]) == len(hints) else None
@@ -105,7 +108,9 @@ class Shape:
         parents = (*parents, self.hint)
         schema = self._schema_of_present(definitions, parents)
         is_optional = len(self.present) < len(self.values) or type(None) in get_args(self.hint)
-        return modelform.nullable(schema) if is_optional and "type" in schema else schema
+        if is_optional and "type" in schema:
+            return modelform.nullable(schema)
+        return schema
 
     def _schema_of_present(self, definitions: dict[str, Any], parents: tuple[Any, ...]) -> dict[str, Any]:
         if self.leaf is not None:
@@ -120,7 +125,9 @@ class Shape:
             }
         if item := self.item:
             return {"type": "array", "items": item.schema(definitions, parents)}
-        return {"type": "object"} if {type(value) for value in self.present} == {dict} else {}
+        if {type(value) for value in self.present} == {dict}:
+            return {"type": "object"}
+        return {}
 
     def _leaf_schema(self, definitions: dict[str, Any]) -> dict[str, Any]:
         schema = modelform.schema_of(self.leaf, by_key=True)
@@ -133,9 +140,11 @@ class Shape:
 
     def restore(self, new: Any, old: Any, path: Path) -> Any:
         """Convert the JSON value *new*, which replaces *old*, to this position's Python type."""
-        before = to_json_value(old)
-        if new is None or (new == before and isinstance(new, bool) == isinstance(before, bool)):
-            return None if new is None else old
+        old_json = to_json_value(old)
+        if new is None:
+            return None
+        if new == old_json and isinstance(new, bool) == isinstance(old_json, bool):
+            return old
         if self.leaf is not None:
             return self._restore_leaf(new, old, path)
         if isinstance(new, Mapping) and self.members:
@@ -143,11 +152,14 @@ class Shape:
         if isinstance(new, list) and (item := self.item):
             return self._restore_items(item, new, old, path)
         if isinstance(new, Mapping) and isinstance(old, Mapping):  # JSON turned its keys into strings.
-            keys = dict(zip(before, old, strict=False))
+            original_keys = dict(zip(old_json, old, strict=False))
             shape = Shape(list(old.values()))
-            return {
-                keys.get(k, k): shape.restore(v, old.get(keys.get(k)), (*path, k)) for k, v in new.items()
-            }
+            restored = {}
+            for json_key, new_value in new.items():
+                old_value = old.get(original_keys.get(json_key))
+                key = original_keys.get(json_key, json_key)
+                restored[key] = shape.restore(new_value, old_value, (*path, json_key))
+            return restored
         if len(self.values) > 1:  # The types are mixed, so follow the value that is replaced.
             with suppress(ValueError):
                 return Shape([old]).restore(new, old, path)
@@ -157,19 +169,19 @@ class Shape:
         if isinstance(old, BaseModel) and isinstance(new, Mapping):
             return models.corrected(old, new, path)
         value = modelform.validated(self.leaf, keys.as_input(self.leaf, new), path)
-        like = old if old is not None else next(iter(self.present), None)
-        if type(like) is int and type(new) is int and self.leaf is float and self.hint is not float:
+        example = old if old is not None else next(iter(self.present), None)
+        if type(example) is int and type(new) is int and self.leaf is float and self.hint is not float:
             return new
         if isinstance(value, datetime) and value.tzinfo:
             # XCom cannot serialize the time zone class that Pydantic uses.
-            value = value.astimezone(getattr(like, "tzinfo", None) or timezone.utc)
+            value = value.astimezone(getattr(example, "tzinfo", None) or timezone.utc)
         return old if value == old else value
 
     def _restore_members(self, new: Mapping[str, Any], old: Any, path: Path) -> Any:
         members = self.members
-        before = members_of(old)
+        old_members = members_of(old)
         restored = {
-            name: members.get(name, Shape([])).restore(new[name], before.get(name), (*path, name))
+            name: members.get(name, Shape([])).restore(new[name], old_members.get(name), (*path, name))
             for name in {**members, **new}
             if name in new
         }
@@ -183,18 +195,18 @@ class Shape:
         except TypeError as error:
             raise ValueError(f"invalid {cls.__name__}: {error}.") from None
 
-    def _restore_items(self, item: Shape, new: list[Any], old: Any, path: Path) -> Any:
-        before = list(old or ())
-        plain = [to_json_value(value) for value in before]
+    def _restore_items(self, item_shape: Shape, new: list[Any], old: Any, path: Path) -> Any:
+        old_items = list(old or ())
+        old_json = [to_json_value(value) for value in old_items]
         # Rows may have moved, so unchanged ones are found by value.
-        unchanged = dict(zip(map(to_json, plain), before, strict=True))
+        unchanged = dict(zip(map(to_json, old_json), old_items, strict=True))
         restored = []
-        for was, now in aligned(plain, new):
-            if now is not None:
-                previous = None if was is None else before[was]
-                if was is None or plain[was] != new[now]:
-                    previous = unchanged.get(to_json(new[now]), previous)
-                restored.append(item.restore(new[now], previous, (*path, now)))
+        for old_index, new_index in aligned(old_json, new):
+            if new_index is not None:
+                previous = None if old_index is None else old_items[old_index]
+                if old_index is None or old_json[old_index] != new[new_index]:
+                    previous = unchanged.get(to_json(new[new_index]), previous)
+                restored.append(item_shape.restore(new[new_index], previous, (*path, new_index)))
         example: Any = next(iter(self.present), [])
         collection = next(cls for cls in _COLLECTIONS if isinstance(example, cls))
         return collection(restored)
@@ -205,15 +217,17 @@ def _leaf_type(cls: Any) -> Any:
         return None
     if issubclass(cls, Enum | BaseModel):
         return cls
-    found = column_type(to_builtin_class(cls))
-    return found.python_type if found else None
+    registered_type = column_type(to_builtin_class(cls))
+    return registered_type.python_type if registered_type else None
 
 
 def members_of(value: Any) -> Mapping[str, Any]:
     """Return the fields of a dataclass or of a mapping with string keys. Other values have none."""
     if not isinstance(value, dict) and dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
-    return value if isinstance(value, (dict, Mapping)) and keys.is_record(value) else {}
+    if isinstance(value, (dict, Mapping)) and keys.is_record(value):
+        return value
+    return {}
 
 
 def _member_hints(cls: Any) -> dict[str, Any]:
@@ -223,4 +237,7 @@ def _member_hints(cls: Any) -> dict[str, Any]:
         hints = get_type_hints(cls, include_extras=True)
     except NameError:  # A name is imported only under TYPE_CHECKING.
         return {}
-    return {n: get_args(h)[0] if get_origin(h) in (Required, NotRequired) else h for n, h in hints.items()}
+    for name, hint in hints.items():
+        if get_origin(hint) in (Required, NotRequired):
+            hints[name] = get_args(hint)[0]
+    return hints

@@ -11,7 +11,7 @@ from pydantic import RootModel
 
 from airflow_handoff._results import corrections, keys, queries, transport
 from airflow_handoff._results.display import VALUE_FIELD
-from airflow_handoff._results.options import ResultOptions, listed
+from airflow_handoff._results.options import Names, ResultOptions, listed
 from airflow_handoff._results.records import Records
 from airflow_handoff._results.rows import Rows, Schemas
 from airflow_handoff._results.shapes import Shape
@@ -83,30 +83,36 @@ class Table:
     def column(self, name: str) -> str:
         """Return the column that a name such as ``amount`` or ``invoices.amount`` refers to."""
         field, column = split(name, self.result)
-        rows = self.rows if len(self.rows) or not self.old_rows else self.old_rows
-        return rows.key_of(column if field == self.field else name)
+        rows = self.rows
+        if len(rows) == 0 and self.old_rows:
+            rows = self.old_rows
+        if field == self.field:
+            return rows.key_of(column)
+        return rows.key_of(name)
 
-    def split_edit(self, edit: Any) -> tuple[list[str], list[str]]:
+    def split_edit(self, edit: bool | Names) -> tuple[list[str], list[str]]:
         """Return the other fields and the columns that *edit* makes editable.
 
         :raises InvalidQuestion: If it names a column that cannot be corrected.
         """
         if edit is True:
-            others = corrections.editable_keys(self.result) if self.field else []
-            return [key for key in others if key != self.field], list(self.input_schemas)
-        others = []
+            other_fields = corrections.editable_keys(self.result) if self.field else []
+            return [key for key in other_fields if key != self.field], list(self.input_schemas)
+        other_fields = []
         columns: set[str] = set()
         for name in listed(edit):
             if self._is_whole_table(name):
                 columns.update(self.input_schemas)
             elif name in keys.names_of(self.result) or split(name, self.result)[0] != self.field:
-                others.append(name)
+                other_fields.append(name)
             elif (column := self.column(name)) in self.input_schemas:
                 columns.add(column)
             elif len(self.rows):
                 available = list(self.input_schemas)
                 raise InvalidQuestion(f'"edit" names {name!r}, but the editable columns are {available!r}.')
-        return others, [name for name in self.input_schemas if name in columns] if columns else []
+        if not columns:
+            return other_fields, []
+        return other_fields, [name for name in self.input_schemas if name in columns]
 
     def _is_whole_table(self, name: str) -> bool:
         if self.field is None:
@@ -130,15 +136,15 @@ def named_table(result: Any, before: Any, options: ResultOptions) -> Table | Non
         field, column = split(name, result)
         if name == VALUE_FIELD or name in keys.names_of(result) or not column:
             continue
-        named = _with_column_names(result, field, RESULT)
-        if _is_rows(_rows_in(named, field)):
-            return Table(named, field, hint=options.hint)
+        converted_result = _with_column_names(result, field, RESULT)
+        if _is_rows(_rows_in(converted_result, field)):
+            return Table(converted_result, field, hint=options.hint)
     return None
 
 
 def _keyed_table(result: Any, before: Any, options: ResultOptions) -> Table:
     names = listed(options.row_key)
-    field = split(names[0], result)[0]
+    field, _ = split(names[0], result)
     result = _with_column_names(result, field, RESULT)
     _check_rows(_rows_in(result, field), RESULT, names[0])
     if before is not None:
@@ -151,12 +157,16 @@ def _keyed_table(result: Any, before: Any, options: ResultOptions) -> Table:
 def largest_table(result: Any, hint: Any) -> Table | None:
     """Return the rows that a result is, or the most that one of its fields has. A DataFrame comes first."""
     if _is_rows(result):
-        return Table(result, None, hint=hint) if is_frame(result) or result else None
+        if not is_frame(result) and not result:
+            return None
+        return Table(result, None, hint=hint)
     fields = keys.fields_of(result) if keys.is_record(result) else {}
     candidates = [key for key in corrections.editable_keys(result) if _is_rows(fields.get(key))]
-    sizes = {key: (is_frame(fields[key]), len(fields[key])) for key in candidates}
-    field = max(sizes, key=sizes.__getitem__, default=None)
-    return None if field is None or not any(sizes[field]) else Table(result, field, hint=hint)
+    candidates = [key for key in candidates if is_frame(fields[key]) or len(fields[key]) > 0]
+    if not candidates:
+        return None
+    field = max(candidates, key=lambda key: (is_frame(fields[key]), len(fields[key])))
+    return Table(result, field, hint=hint)
 
 
 def split(name: str, result: Any) -> tuple[str | None, str]:
@@ -173,17 +183,17 @@ def _rows_in(value: Any, field: str | None) -> Any:
     return keys.fields_of(value).get(keys.key_of(value, field), value)
 
 
-def _with_column_names(value: Any, field: str | None, what: str) -> Any:
+def _with_column_names(value: Any, field: str | None, label: str) -> Any:
     if field is not None and isinstance(value, Mapping) and field in value:
-        return {**value, field: queries.with_column_names(value[field], what)}
-    return queries.with_column_names(value, what)
+        return {**value, field: queries.with_column_names(value[field], label)}
+    return queries.with_column_names(value, label)
 
 
-def _is_rows(value: Any) -> bool:
+def _is_rows(value: object) -> bool:
     return is_frame(value) or (isinstance(value, list | tuple) and all(map(_is_row, value)))
 
 
-def _is_row(value: Any) -> bool:
+def _is_row(value: object) -> bool:
     return keys.is_record(value) and value != {}
 
 
@@ -191,13 +201,13 @@ def _is_nested(column: str, rows: Rows) -> bool:
     return not {dict, list}.isdisjoint({type(row.get(column)) for row in rows.json})
 
 
-def _check_rows(value: Any, what: str, row_key: str) -> None:
+def _check_rows(value: Any, label: str, row_key: str) -> None:
     if _is_rows(value):
         return
     if isinstance(value, list | tuple):
         number, row = next((number, row) for number, row in enumerate(value, 1) if not _is_row(row))
         raise InvalidQuestion(
-            f'{what} cannot be reviewed by "row_key", because row {number} {_not_a_row(row)}'
+            f'{label} cannot be reviewed by "row_key", because row {number} {_not_a_row(row)}'
         )
     if fields := [key for key, item in keys.fields_of(value).items() if _is_rows(item) and len(item)]:
         advice = f'Name the field too, as in "{fields[0]}.{row_key}".'
@@ -205,10 +215,10 @@ def _check_rows(value: Any, what: str, row_key: str) -> None:
         advice = transport.conversion(value)
     else:
         advice = "Return a list of rows, or a pandas DataFrame."
-    raise InvalidQuestion(f'{what} is a {type(value).__name__}, but "row_key" needs rows. {advice}')
+    raise InvalidQuestion(f'{label} is a {type(value).__name__}, but "row_key" needs rows. {advice}')
 
 
-def _not_a_row(row: Any) -> str:
+def _not_a_row(row: object) -> str:
     if isinstance(row, list | tuple):
         return (
             f"is a {type(row).__name__} without column names. Add them, as in "
@@ -219,6 +229,5 @@ def _not_a_row(row: Any) -> str:
     if isinstance(row, Mapping) and row:
         name = next(key for key in row if not isinstance(key, str))
         return f"has the column {name!r}. Column names must be strings."
-    return (
-        f"is {'empty' if row == {} else f'a {type(row).__name__}'}. Use a dictionary, a dataclass or a model."
-    )
+    description = "empty" if row == {} else f"a {type(row).__name__}"
+    return f"is {description}. Use a dictionary, a dataclass or a model."

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from typing import Any
 
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.presentation.result import ENGLISH
@@ -21,7 +20,7 @@ _PREVIEW_CHARS = 16_000
 _LISTED_CHANGES = 10
 
 
-def encoded(value: Any) -> bytes:
+def encoded(value: object) -> bytes:
     """Return the content of a file. The same rows must give the same bytes in every release."""
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
 
@@ -35,7 +34,7 @@ def summarized(review: Review) -> ShownTable:
     summary = {
         "released_rows": len(review.released),
         "change_count": len(changes),
-        "changes": tuple(cut(str(one.shown(ENGLISH)), 300) for one in changes[:_LISTED_CHANGES]),
+        "changes": tuple(cut(str(change.shown(ENGLISH)), 300) for change in changes[:_LISTED_CHANGES]),
         "preview": preview,
         "preview_rows": len(rows),
     }

@@ -44,7 +44,7 @@ _TOO_LARGE = "Show only the rows that differ, or map the approval over batches."
 class TableProposal:
     """A table that is ready to be shown.
 
-    :param files: The content of the files that *shown* refers to, which are not stored yet.
+    :param files: The content of the files that *shown_table* refers to, which are not stored yet.
     :param other_fields: The fields of the result that ``edit`` names apart from the table.
     """
 
@@ -85,10 +85,10 @@ class TableProposal:
         contents[table_files.PROPOSED] = _encoded(proposed, RESULT)
 
         files = {name: File.of(name, content) for name, content in contents.items()}
-        shown = ShownTable(
+        shown_table = ShownTable(
             label=titled(table.field or "rows"),
             field=table.field,
-            key=table.key_columns[0] if len(table.key_columns) == 1 else table.key_columns or None,
+            key=_compact_key_columns(table.key_columns),
             columns=json.dumps(columns),
             editable=tuple(editable),
             allow_exclude=options.allow_exclude,
@@ -100,52 +100,65 @@ class TableProposal:
             sum_columns=_sum_columns(table, options, columns),
             sum_by=options.sum_by and _existing(table, options.sum_by, "sum_by", columns),
         )
-        return cls(table, _with_summary(shown, proposed, before), contents, other_fields)
+        return cls(table, _with_summary(shown_table, proposed, before), contents, other_fields)
 
     def form(self) -> dict[str, Param]:
         """Return the form fields that correct the table."""
-        shown = self.shown
-        row = f"<{KEY_SEPARATOR.join(shown.key_columns) or 'row number'}>"
+        shown_table = self.shown
+        row = f"<{KEY_SEPARATOR.join(shown_table.key_columns) or 'row number'}>"
         descriptions = {}
-        if shown.editable:
-            example = f'{{"{row}": {{"{shown.editable[0]}": <new value>}}}}'
-            columns = ", ".join(shown.editable)
+        if shown_table.editable:
+            example = f'{{"{row}": {{"{shown_table.editable[0]}": <new value>}}}}'
+            columns = ", ".join(shown_table.editable)
             descriptions[CHANGES] = f"All corrections, as {example}. Editable columns: {columns}."
-        if shown.allow_exclude:
+        if shown_table.allow_exclude:
             descriptions[EXCLUDED] = f'All excluded rows, as {{"{row}": "<reason>"}}.'
         return {name: Param({}, description=text, type="object") for name, text in descriptions.items()}
 
 
-def _with_summary(shown: ShownTable, proposed: Sequence[Row], before: Sequence[Row] | None) -> ShownTable:
-    rows = keyed(proposed, shown.key_columns)
-    old = None if before is None else keyed(before, shown.key_columns)
-    review = Review(shown, rows, old, rows, Patch())
+def _compact_key_columns(columns: tuple[str, ...]) -> str | tuple[str, ...] | None:
+    """Store a single column as a string, which earlier releases can read."""
+    if len(columns) == 1:
+        return columns[0]
+    return columns or None
+
+
+def _with_summary(
+    shown_table: ShownTable, proposed: Sequence[Row], before: Sequence[Row] | None
+) -> ShownTable:
+    rows = keyed(proposed, shown_table.key_columns)
+    old = None if before is None else keyed(before, shown_table.key_columns)
+    review = Review(shown_table, rows, old, rows, Patch())
     differences = Counter(filter(None, map(review.difference, review.keys)))
     return table_files.summarized(review).model_copy(update={"differences": dict(differences)})
 
 
-def _check_rows(rows: Rows, what: str) -> None:
+def _check_rows(rows: Rows, label: str) -> None:
     if len(rows) > MAX_ROWS:
-        raise InvalidQuestion(f"{what} has {len(rows):,} rows. The limit is {MAX_ROWS:,}. {_TOO_LARGE}")
+        raise InvalidQuestion(f"{label} has {len(rows):,} rows. The limit is {MAX_ROWS:,}. {_TOO_LARGE}")
     if is_frame(rows.value):
         if (count := len(rows.value.columns)) > MAX_COLUMNS:
-            raise InvalidQuestion(f"{what} has {count} columns. The limit is {MAX_COLUMNS}.")
+            raise InvalidQuestion(f"{label} has {count} columns. The limit is {MAX_COLUMNS}.")
         return  # Unlike JSON, Parquet can hold infinity.
     for name, cells in rows.columns.items():
         for number, cell in enumerate(cells, 1):
             if isinstance(cell, (float, Decimal)) and not _is_finite(cell):
                 raise InvalidQuestion(
-                    f"{what} has NaN or infinity in row {number}, column {name!r}. Replace it with None."
+                    f"{label} has NaN or infinity in row {number}, column {name!r}. Replace it with None."
                 )
 
 
 def _is_finite(number: float | Decimal) -> bool:
-    return number.is_finite() if isinstance(number, Decimal) else math.isfinite(number)
+    if isinstance(number, Decimal):
+        return number.is_finite()
+    return math.isfinite(number)
 
 
 def _display_schemas(table: Table) -> Schemas:
     schemas = table.rows.display_schemas()
-    for name, old in table.old_rows.display_schemas().items() if table.old_rows else ():
+    if not table.old_rows:
+        return schemas
+    for name, old in table.old_rows.display_schemas().items():
         new = schemas.get(name, {})
         if "type" not in new:
             schemas[name] = {**old, **new}
@@ -155,33 +168,37 @@ def _display_schemas(table: Table) -> Schemas:
 
 
 def _is_comparable(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-    kinds = [type_of(new), type_of(old)]
-    return type(kinds[0]) is type(kinds[1]) or all(isinstance(kind, Number) for kind in kinds)
+    new_type = type_of(new)
+    old_type = type_of(old)
+    return type(new_type) is type(old_type) or (isinstance(new_type, Number) and isinstance(old_type, Number))
 
 
-def _hidden_columns(rows: Sequence[Row], shown: Sequence[Row]) -> set[str]:
-    masked = ((row, other) for row, other in zip(rows, shown, strict=True) if row != other)
-    return {name for row, other in masked for name in row if row[name] != other[name]}
+def _hidden_columns(rows: Sequence[Row], shown_rows: Sequence[Row]) -> set[str]:
+    differing_pairs = (
+        (row, shown_row) for row, shown_row in zip(rows, shown_rows, strict=True) if row != shown_row
+    )
+    return {name for row, shown_row in differing_pairs for name in row if row[name] != shown_row[name]}
 
 
-def _check_keys(table: Table, rows: Sequence[Row], shown: Sequence[Row], what: str) -> None:
+def _check_keys(table: Table, rows: Sequence[Row], shown_rows: Sequence[Row], label: str) -> None:
     if not table.key_columns:
         return
-    seen: dict[str, int] = {}
-    for number, (row, masked) in enumerate(zip(rows, shown, strict=True), 1):
-        if problem := _key_problem(table.key_columns, row, masked, number):
-            raise InvalidQuestion(f"{what} has {problem}")
+    number_by_key: dict[str, int] = {}
+    for number, (row, shown_row) in enumerate(zip(rows, shown_rows, strict=True), 1):
+        if problem := _key_problem(table.key_columns, row, shown_row, number):
+            raise InvalidQuestion(f"{label} has {problem}")
         key = key_text([row[column] for column in table.key_columns])
-        if seen.setdefault(key, number) != number:
+        if number_by_key.setdefault(key, number) != number:
+            key_name = KEY_SEPARATOR.join(table.key_columns)
             raise InvalidQuestion(
-                f"{what} has the {KEY_SEPARATOR.join(table.key_columns)} {key!r} in rows {seen[key]} and "
+                f"{label} has the {key_name} {key!r} in rows {number_by_key[key]} and "
                 f'{number}. "row_key" must be unique, and can be a list of several columns.'
             )
-    if problems := json_problems(dict.fromkeys(seen)):
-        raise InvalidQuestion(f'{what} has a key that {problems[0]}. Choose another "row_key".')
+    if problems := json_problems(dict.fromkeys(number_by_key)):
+        raise InvalidQuestion(f'{label} has a key that {problems[0]}. Choose another "row_key".')
 
 
-def _key_problem(columns: Sequence[str], row: Row, shown: Row, number: int) -> str | None:
+def _key_problem(columns: Sequence[str], row: Row, shown_row: Row, number: int) -> str | None:
     for column in columns:
         if f"\ufeff{column}" in row:
             return f'a byte order mark before the column {column!r}. Open the file with encoding="utf-8-sig".'
@@ -189,7 +206,7 @@ def _key_problem(columns: Sequence[str], row: Row, shown: Row, number: int) -> s
             return f'no {column!r} in row {number}, which "row_key" requires. The columns are {list(row)!r}.'
         if isinstance(row[column], dict | list):
             return f'a nested value in row {number}, column {column!r}. Choose another "row_key".'
-        if shown[column] != row[column]:
+        if shown_row[column] != row[column]:
             return (
                 f'a {column!r} in row {number} that is masked as a secret. Choose another "row_key", or '
                 'list the column in "not_secret".'
@@ -206,12 +223,12 @@ def _with_keys_of_proposal(table: Table, old_rows: Rows, before: Sequence[Row]) 
     spellings = {}
     for key, row in zip(_python_keys(table.rows, table), table.rows.json, strict=True):
         spellings[key] = {column: row[column] for column in table.key_columns}
-    taken = set(keyed(before, table.key_columns))
+    used_keys = set(keyed(before, table.key_columns))
     rows: list[Row] = []
     for key, row in zip(_python_keys(old_rows, table), before, strict=True):
         spelling = spellings.get(key)
-        if spelling and (text := key_text(list(spelling.values()))) not in taken:
-            taken.add(text)
+        if spelling and (text := key_text(list(spelling.values()))) not in used_keys:
+            used_keys.add(text)
             row = {**row, **spelling}
         rows.append(row)
     return rows
@@ -238,24 +255,27 @@ def _with_hidden_changes(
 ) -> list[Row]:
     """Mark the masked cells that look like those of ``before`` although their values differ."""
     rows = list(proposed)
+    if not hidden:
+        return rows
     old_positions = {key: position for position, key in enumerate(keyed(before, table.key_columns))}
-    for position, key in enumerate(keyed(proposed, table.key_columns) if hidden else ()):
-        if (old := old_positions.get(key)) is None:
+    for position, key in enumerate(keyed(proposed, table.key_columns)):
+        old_position = old_positions.get(key)
+        if old_position is None:
             continue
         for name in hidden:
             cell = rows[position].get(name)
-            differs = table.rows.json[position].get(name) != old_rows.json[old].get(name)
-            if differs and cell == before[old].get(name):
+            differs = table.rows.json[position].get(name) != old_rows.json[old_position].get(name)
+            if differs and cell == before[old_position].get(name):
                 text = cell if isinstance(cell, str) else masking.MASK
                 rows[position] = {**rows[position], name: text + masking.CHANGED}
     return rows
 
 
-def _encoded(rows: Sequence[Row], what: str) -> bytes:
+def _encoded(rows: Sequence[Row], label: str) -> bytes:
     content = table_files.encoded(rows)
     if len(content) > MAX_TABLE_BYTES:
         raise InvalidQuestion(
-            f"{what} has {len(content) / MB:.1f} MB of rows as JSON. The limit is "
+            f"{label} has {len(content) / MB:.1f} MB of rows as JSON. The limit is "
             f"{MAX_TABLE_BYTES // MB} MB. Leave out some columns. {_TOO_LARGE}"
         )
     return content

@@ -10,6 +10,7 @@ from typing import Any
 from airflow_handoff._results import corrections, masking, table_files, transport
 from airflow_handoff._results.rows import Selected
 from airflow_handoff._results.table import Table
+from airflow_handoff._results.values import build_diff
 from airflow_handoff.hitl.fields.base import to_json
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.state import ShownTable
@@ -55,73 +56,77 @@ class PatchedTable:
 
     def read_back(self, rows: Sequence[Any]) -> list[Any]:
         """Return the value of :meth:`rows` as a task reads it. Unchanged rows were checked before asking."""
-        read = list(rows)
-        for position, one in enumerate(self._selection):
-            if one.cells or one.old_position is not None:
-                read[position] = transport.check_round_trip(rows[position], f"row {one.key!r}")
-        return read
+        received_rows = list(rows)
+        for position, selected in enumerate(self._selection):
+            if selected.cells or selected.old_position is not None:
+                received_rows[position] = transport.check_round_trip(rows[position], f"row {selected.key!r}")
+        return received_rows
 
-    def verified(self, rows: Any, final: Any, read: Any) -> dict[str, Row]:
+    def verified(self, rows: Any, result: Any, received: Any) -> dict[str, Row]:
         """Return the released rows as JSON values, under the keys of the patch.
 
         :param rows: The value of :meth:`rows`.
-        :param final: The whole result with these rows. A downstream task receives it as *read*.
+        :param result: The whole result with these rows. A downstream task receives it as *received*.
         :raises ValueError: If it has other rows or columns, or has lost a correction.
         """
-        released = self.table.find_released_rows(read).json
+        released = self.table.find_released_rows(received).json
         if len(released) != len(self._selection):
             raise ValueError(
                 f"the result's model would change the number of rows from {len(self._selection):,} to "
                 f"{len(released):,}."
             )
         # Only the validators of a model or a dataclass around the rows can have changed them again.
-        if self.table.field is None or isinstance(final, Mapping):
+        if self.table.field is None or isinstance(result, Mapping):
             by_key = self._by_key(released, released)
         elif self.table.key_columns:
             by_key = self._by_key(self.table.rows.wrap_released(rows).json, released)
         else:
-            by_key = self._by_number(rows, self.table.find_released_rows(final).value, released)
-        for one in self._selection:
-            if one.cells:
-                self._check_correction(one, by_key[one.key])
+            by_key = self._by_number(rows, self.table.find_released_rows(result).value, released)
+        for selected in self._selection:
+            if selected.cells:
+                self._check_correction(selected, by_key[selected.key])
         return by_key
 
     def _by_key(self, expected: Sequence[Row], released: Sequence[Row]) -> dict[str, Row]:
         """Match rows by their current key. A model may sort its rows, or compute their key."""
-        keys = [one.key for one in self._selection]
+        keys = [selected.key for selected in self._selection]
         by_new_key = dict(zip(keyed(expected, self.table.key_columns), keys, strict=False))
         if len(by_new_key) < len(keys):
             raise ValueError("the corrections would give two rows the same key.")
-        found = keyed(released, self.table.key_columns)
-        if missing := [key for new_key, key in by_new_key.items() if new_key not in found]:
+        released_by_key = keyed(released, self.table.key_columns)
+        if missing := [key for new_key, key in by_new_key.items() if new_key not in released_by_key]:
             raise ValueError(f"row {missing[0]!r}: the result's model would remove it or change its key.")
-        return {by_new_key[new_key]: row for new_key, row in found.items()}
+        return {by_new_key[new_key]: row for new_key, row in released_by_key.items()}
 
     def _by_number(self, rows: Any, final_rows: Any, released: Sequence[Row]) -> dict[str, Row]:
         """Keep rows at their number, by which later corrections refer to them, even if a model sorts them."""
         if isinstance(rows, list | tuple):
             by_identity = dict(zip(map(id, final_rows), released, strict=True))
             by_content = {to_json(row): row for row in released}
-            found = [
-                by_identity.get(id(row)) or by_content.get(to_json(plain))
-                for row, plain in zip(rows, self.table.rows.wrap_released(rows).json, strict=True)
+            matches = [
+                by_identity.get(id(row)) or by_content.get(to_json(json_row))
+                for row, json_row in zip(rows, self.table.rows.wrap_released(rows).json, strict=True)
             ]
-            if None not in found:
-                released = [row for row in found if row is not None]
+            if None not in matches:
+                released = [row for row in matches if row is not None]
         return keyed(released, ())
 
     def _check_correction(self, selected: Selected, released: Row) -> None:
-        stored = self._stored(selected)
+        stored_row = self._stored(selected)
         for name, value in selected.cells.items():
             if corrections.is_rounded(value, released.get(name)):
                 raise ValueError(f"row {selected.key!r}: column {name!r} cannot hold {value!r} exactly.")
-            if corrections.is_lost(self.review.columns[name], stored.get(name), value, released.get(name)):
+            if corrections.is_lost(
+                self.review.columns[name], stored_row.get(name), value, released.get(name)
+            ):
                 raise ValueError(
                     f"row {selected.key!r}: column {name!r}: the correction would be lost, because the old "
                     "value is put back."
                 )
-        if unseen := [name for name in released if name not in self.review.columns and name not in stored]:
-            raise ValueError(f"row {selected.key!r}: the correction would add the column {unseen[0]!r}.")
+        if new_columns := [
+            name for name in released if name not in self.review.columns and name not in stored_row
+        ]:
+            raise ValueError(f"row {selected.key!r}: the correction would add the column {new_columns[0]!r}.")
 
     def _stored(self, selected: Selected) -> Row:
         if selected.old_position is not None and self.table.old_rows is not None:
@@ -132,7 +137,7 @@ class PatchedTable:
         self, released: Mapping[str, Row], not_secret: Collection[str]
     ) -> tuple[ShownTable, dict[str, bytes]]:
         """Return the table's description with the *released* rows, and the content of its new files."""
-        selection = {one.key: one for one in self._selection}
+        selection = {selected.key: selected for selected in self._selection}
         rows = {key: self._as_shown(selection[key], row, not_secret) for key, row in released.items()}
         contents = {}
         files: dict[str, File | None] = {
@@ -152,53 +157,51 @@ class PatchedTable:
     def _as_shown(self, selected: Selected, released: Row, not_secret: Collection[str]) -> Row:
         """Show unchanged cells as before. This process does not know the secrets that the function read."""
         if selected.old_position is not None and self.review.before is not None:
-            shown = self.review.before[selected.key]
+            shown_row = self.review.before[selected.key]
         else:
-            shown = self.review.proposed[selected.key]
-        if released == shown:
-            return shown
-        stored = self._stored(selected)
+            shown_row = self.review.proposed[selected.key]
+        if released == shown_row:
+            return shown_row
+        stored_row = self._stored(selected)
         row = {}
-        for name, kind in self.review.columns.items():
+        for name, column_type in self.review.columns.items():
             if name not in released:
                 continue
             value = released[name]
-            is_still_masked = masking.is_masked(shown.get(name)) and kind.same(value, stored.get(name))
-            if name in shown and (is_still_masked or kind.same(value, shown[name])):
-                row[name] = shown[name]
+            is_still_masked = masking.is_masked(shown_row.get(name)) and column_type.same(
+                value, stored_row.get(name)
+            )
+            if name in shown_row and (is_still_masked or column_type.same(value, shown_row[name])):
+                row[name] = shown_row[name]
             else:
                 row |= masking.masked({name: value}, not_secret)
         return row
 
     def cell_changes(self, released: Mapping[str, Row]) -> dict[str, Any]:
         """Return the JSON value of each corrected cell before and after, by row key."""
-        changes = {}
-        for one in self._selection:
-            if one.cells:
-                stored = self._stored(one)
-                changes[one.key] = {
-                    name: {"before": stored.get(name), "after": released[one.key].get(name)}
-                    for name in one.cells
-                }
-        return changes
+        return {
+            selected.key: build_diff(self._stored(selected), released[selected.key], selected.cells)
+            for selected in self._selection
+            if selected.cells
+        }
 
     def excluded_rows(self, authors: Mapping[str, str | None]) -> list[dict[str, Any]]:
         """List the excluded rows. A dictionary keeps its Python values, and other rows become JSON values."""
-        found = []
+        exclusions = []
         for key in self.review.keys:
             if key not in self.patch.excluded:
                 continue
             row = self._excluded_row(key)
-            values = [row[name] for name in self.table.key_columns]
-            found.append(
+            key_values = [row[name] for name in self.table.key_columns]
+            exclusions.append(
                 {
-                    "key": values[0] if len(values) == 1 else values,
+                    "key": key_values[0] if len(key_values) == 1 else key_values,
                     "row": row,
                     "reason": self.patch.excluded[key],
                     "by": authors.get(key),
                 }
             )
-        return found
+        return exclusions
 
     def _excluded_row(self, key: str) -> Row:
         rows = self.table.rows

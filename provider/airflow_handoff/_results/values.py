@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from pydantic_core import to_jsonable_python
@@ -11,7 +12,7 @@ from airflow_handoff.compat import comms
 from airflow_handoff.hitl.fields.base import Path
 
 
-def to_json(value: Any, *, round_trip: bool = False) -> Any:
+def to_json(value: object, *, round_trip: bool = False) -> Any:
     """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
     return to_jsonable_python(
         value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_content
@@ -34,13 +35,18 @@ def _content(value: Any) -> Any:
     return encoded.get("__data__", encoded) if isinstance(encoded, dict) else encoded
 
 
-def is_frame(value: Any) -> bool:
+def build_diff(old: Mapping[str, Any], new: Mapping[str, Any], keys: Iterable[str]) -> dict[str, Any]:
+    """Return the entries of the ``diff`` XCom for these fields of a result or cells of a row."""
+    return {key: {"before": old.get(key), "after": new.get(key)} for key in keys}
+
+
+def is_frame(value: object) -> bool:
     """Return whether *value* is a pandas DataFrame, without importing pandas."""
     pandas = sys.modules.get("pandas")
     return pandas is not None and isinstance(value, pandas.DataFrame)
 
 
-def is_numpy_scalar(value: Any) -> bool:
+def is_numpy_scalar(value: object) -> bool:
     """Return whether *value* is a single NumPy value, without importing NumPy."""
     numpy = sys.modules.get("numpy")
     return numpy is not None and isinstance(value, numpy.generic)
@@ -61,8 +67,10 @@ def place(path: Path) -> str:
     for step in path:
         if isinstance(step, int):
             parts.append(f"row {step + 1}")
+        elif is_in_row:
+            parts.append(f"column {step!r}")
         else:
-            parts.append(f"column {step!r}" if is_in_row else f"field {step!r}")
+            parts.append(f"field {step!r}")
         is_in_row = isinstance(step, int)
     return ", ".join(parts)
 
