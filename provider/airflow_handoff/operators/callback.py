@@ -21,7 +21,7 @@ from airflow_handoff._request import arguments
 from airflow_handoff._request.assignees import people
 from airflow_handoff._request.early_callbacks import EarlyCallbacks
 from airflow_handoff._request.outcomes import Decided
-from airflow_handoff._request.runner import RequestRunner, map_index
+from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.compat import (
     comms,
     secrets,
@@ -107,9 +107,9 @@ class ExternalCallbackOperator(HITLOperator):
         manual: bool = False,
         **kwargs: Unpack[CallbackArguments],
     ) -> None:
-        unknown = {"options", "params", "defaults", "multiple", "signed_links"}
-        if unusable := sorted(unknown & self._written(kwargs)):
-            raise InvalidQuestion(f"ExternalCallbackOperator does not accept {', '.join(unusable)}.")
+        unsupported_names = {"options", "params", "defaults", "multiple", "signed_links"}
+        if unsupported := sorted(unsupported_names & self._written(kwargs)):
+            raise InvalidQuestion(f"ExternalCallbackOperator does not accept {', '.join(unsupported)}.")
         if on_fatal not in _ON_FATAL:
             raise InvalidQuestion(f'"on_fatal" must be one of {list(_ON_FATAL)!r}, got {on_fatal!r}.')
         if escalate_to is not None and on_fatal != "hitl_escalate":
@@ -128,9 +128,9 @@ class ExternalCallbackOperator(HITLOperator):
 
     def address(self, context: Context, map_index: int = -1) -> Address:
         """Return this task's callback address, given the context of any task in the same Dag run."""
-        run = context["ti"]
+        ti = context["ti"]
         key = self.approval_key or self.task_id
-        return Address(run.dag_id, run.run_id, key, map_index, comms.common_iteration(run, self))
+        return Address(ti.dag_id, ti.run_id, key, map_index, comms.common_iteration(ti, self))
 
     def callback_url(self, context: Context, map_index: int = -1) -> str:
         """Return the callback URL, for an upstream task to pass to the external system.
@@ -153,9 +153,9 @@ class ExternalCallbackOperator(HITLOperator):
         # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
             setattr(self, name, [*getattr(self, name), self._queue_of(context).discard])
-        run = _CallbackRunner(self._arguments(context), self, context, self._resumed_state, extra_kwargs)
-        run.early = partial(self.early, context)
-        return run
+        runner = _CallbackRunner(self._arguments(context), self, context, self._resumed_state, extra_kwargs)
+        runner.early = partial(self.early, context)
+        return runner
 
     def _queue_of(self, context: Context) -> EarlyCallbacks:
         if self._queue is None or self._queue.ti is not context["ti"]:
@@ -164,117 +164,127 @@ class ExternalCallbackOperator(HITLOperator):
 
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
-        run = self._runner(context)
-        state = self._create_state(run)
-        early = self.early(context, state)
+        runner = self._runner(context)
+        state = self._create_state(runner)
+        early_answer = self.early(context, state)
         try:
-            return (
-                run.ask_unless_answered(state) if early is None else self._handle_callback(run, state, early)
-            )
-        except _CameEarly as came:
-            return self._handle_callback(run, state, came.answer)
+            if early_answer is None:
+                return runner.ask_unless_answered(state)
+            return self._handle_callback(runner, state, early_answer)
+        except _CameEarly as arrival:
+            return self._handle_callback(runner, state, arrival.answer)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Process the callback, or the user's decision on a fatal result."""
         if not comms.is_running(context):
             return super().execute_complete(context, event)
-        run = self._runner(context, **kept)
-        decided = run.resume(event)
+        runner = self._runner(context, **kept)
+        decided = runner.resume(event)
         if decided.state.callback is None:
-            return run.finish(decided)
-        return self._handle_callback(run, decided.state, decided.answer)
+            return runner.finish(decided)
+        return self._handle_callback(runner, decided.state, decided.answer)
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._create_state(run, may_approve=may_approve)
-        wait = arguments.duration(run.arguments.response_timeout)
-        terms = CallbackSettings(
-            schema_=self.payload_schema, manual=self.manual, extends=wait.total_seconds() if wait else None
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._create_state(runner, may_approve=may_approve)
+        timeout = arguments.duration(runner.arguments.response_timeout)
+        settings = CallbackSettings(
+            schema_=self.payload_schema,
+            manual=self.manual,
+            extends=timeout.total_seconds() if timeout else None,
         )
         note = _MANUAL if self.manual else _MACHINE
         body = "\n\n".join(filter(None, (state.question.body, note)))
-        named = state.question.assigned_users if self.manual else ()
-        # An empty list allows any user, so it must stay empty for an unrestricted manual callback.
-        users = () if self.manual and not named else (*named, callback.SYSTEM)
+        users = state.question.assigned_users
+        if not self.manual:
+            users = (callback.SYSTEM,)
+        elif users:  # An empty list allows any user, so it must stay empty.
+            users = (*users, callback.SYSTEM)
         question = state.question.model_copy(
             update={"body": body, "assigned_users": users, "form": callback.form()}
         )
-        return state.asking(question).model_copy(update={"callback": terms})
+        return state.asking(question).model_copy(update={"callback": settings})
 
     def early(self, context: Context, state: RequestState) -> Answer | None:
         """Consume queued callbacks: log the progress updates and return the result, if any."""
-        found = None
+        answer = None
         for post in self._queue_of(context).read_new():
             if post["status"] == "progress":
                 self.log.info("Progress at %s: %s", post["at"], post["message"] or "no message")
-            elif found is None:
-                found = self._usable(state, post)
-        if found is not None:
+            elif answer is None:
+                answer = self._usable(state, post)
+        if answer is not None:
             self.log.info("The callback arrived before the task started waiting.")
-        return found
+        return answer
 
     def _usable(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
         """Validate an early callback, because the API server may not have known the schema yet."""
-        terms = state.callback or CallbackSettings()
-        wrong = terms.payload_reasons(post["payload"]) if post["status"] == "success" else ()
-        if wrong:
-            self.log.warning("Ignoring an early callback that does not match the schema: %s", " ".join(wrong))
+        settings = state.callback or CallbackSettings()
+        if post["status"] == "success" and (errors := settings.payload_reasons(post["payload"])):
+            self.log.warning(
+                "Ignoring an early callback that does not match the schema: %s", " ".join(errors)
+            )
             return None
         return _answer(post)
 
     def own_address(self, context: Context) -> Address:
         """Return the callback address of the running task instance."""
-        return self.address(context, map_index(context["ti"]))
+        return self.address(context, comms.get_map_index(context["ti"]))
 
     # -- Outcome
 
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if state.callback is None:  # A user decided on a fatal result.
-            approved = APPROVE in answer.chosen_options
-            return ("approved", None) if approved else ("rejected", HumanRejected.__name__)
+            if APPROVE in answer.chosen_options:
+                return "approved", None
+            return "rejected", HumanRejected.__name__
         if callback.post_of(answer.params_input).status == "success":
             return "received", None
-        return "fatal", CallbackFailed.__name__ if self.on_fatal == "fail" else None
+        if self.on_fatal == "fail":
+            return "fatal", CallbackFailed.__name__
+        return "fatal", None
 
-    def _handle_callback(self, run: RequestRunner, state: RequestState, answer: Answer) -> Any:
+    def _handle_callback(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Any:
         post = callback.post_of(answer.params_input)
-        run.log_progress(state)
+        runner.log_progress(state)
         if post.status != "success":
             self.log.warning("The callback reported a fatal result.")
-            run.context["ti"].xcom_push(key="fatal", value=post.payload)
+            runner.context["ti"].xcom_push(key="fatal", value=post.payload)
             if self.on_fatal == "hitl_escalate":
-                return self._escalate_to_user(run, self._escalated(run, state, post), post)
-        return run.finish(Decided(state, answer))
+                return self._escalate_to_user(runner, self._escalated(runner, state, post), post)
+        return runner.finish(Decided(state, answer))
 
-    def _escalate_to_user(self, run: RequestRunner, state: RequestState, post: Post) -> Any:
+    def _escalate_to_user(self, runner: RequestRunner, state: RequestState, post: Post) -> Any:
         """Escalate a fatal result, unless a user answered before the task was rescheduled."""
-        if not any(one.stands and one.is_about(state) for one in run.earlier()):
-            self._queue_of(run.context).keep_fatal(post)
-        return run.ask_unless_answered(state)
+        if not any(recovered.stands and recovered.is_about(state) for recovered in runner.earlier()):
+            self._queue_of(runner.context).keep_fatal(post)
+        return runner.ask_unless_answered(state)
 
     def _release_value(
-        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         """Return the payload."""
         if state.callback is not None:
             return callback.post_of(answer.params_input).payload
         if state.fatal is not None:
             return json.loads(state.fatal)
-        ti = run.context["ti"]
-        return ti.xcom_pull(key="fatal", task_ids=self.task_id, map_indexes=map_index(ti))  # State from 0.1.0
+        ti = runner.context["ti"]
+        # The state of a request from 0.1.0 does not have the payload.
+        return ti.xcom_pull(key="fatal", task_ids=self.task_id, map_indexes=comms.get_map_index(ti))
 
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         outcome, _ = self._outcome(state, answer)
         if outcome == "rejected":
-            raise HumanRejected(state.approval_key, answer.respondent.name if answer.respondent else None)
+            respondent_name = answer.respondent.name if answer.respondent else None
+            raise HumanRejected(state.approval_key, respondent_name)
         if outcome == "fatal" and self.on_fatal == "skip":
             raise AirflowSkipException(f"The callback {state.approval_key!r} reported a fatal result.")
         if outcome == "fatal":
             raise CallbackFailed(state.approval_key, value)
 
-    def _escalated(self, run: RequestRunner, state: RequestState, post: Post) -> RequestState:
+    def _escalated(self, runner: RequestRunner, state: RequestState, post: Post) -> RequestState:
         """Return the approval request for a fatal result. Its body is part of stored digests."""
-        shown = rendering.of_value(post.payload, CANONICAL)
-        body = f"{callback.FATAL_PREFIX}\n\n{shown}\n\nGo on all the same?"
+        payload_text = rendering.of_value(post.payload, CANONICAL)
+        body = f"{callback.FATAL_PREFIX}\n\n{payload_text}\n\nGo on all the same?"
         question = Question(
             subject=state.question.subject,
             body=body,
@@ -289,7 +299,7 @@ class ExternalCallbackOperator(HITLOperator):
                 "round": state.round + 1,
                 "progress": (),
                 "channel": None,
-                "deadline": run.arguments.deadline(),
+                "deadline": runner.arguments.deadline(),
             }
         )
 
@@ -300,12 +310,11 @@ class _CallbackRunner(RequestRunner):
     early: Callable[[RequestState], Answer | None]
 
     def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
-        written = super()._write_row(state, params)
+        row_result = super()._write_row(state, params)
         # A callback may have been queued between the first check and the creation of the row.
-        early = self.early(state) if state.callback is not None else None
-        if early is not None:
-            raise _CameEarly(early)
-        return written
+        if state.callback is not None and (early_answer := self.early(state)):
+            raise _CameEarly(early_answer)
+        return row_result
 
 
 class _CameEarly(Exception):
@@ -333,21 +342,21 @@ def _answer(post: Mapping[str, Any]) -> Answer:
     )
 
 
-def _schema(given: Any) -> dict[str, Any]:
+def _schema(schema: Any) -> dict[str, Any]:
     """Convert ``payload_schema`` to a JSON Schema.
 
     :raises InvalidQuestion: If it is neither a valid schema nor a Pydantic model.
     """
-    if given is None:
+    if schema is None:
         return {}
-    if isinstance(given, type) and hasattr(given, "model_json_schema"):
-        return dict(given.model_json_schema())
-    if not isinstance(given, Mapping):
-        raise InvalidQuestion(f'"payload_schema" must be a JSON schema or a pydantic model, got {given!r}.')
+    if isinstance(schema, type) and hasattr(schema, "model_json_schema"):
+        return dict(schema.model_json_schema())
+    if not isinstance(schema, Mapping):
+        raise InvalidQuestion(f'"payload_schema" must be a JSON schema or a pydantic model, got {schema!r}.')
     import jsonschema
 
     try:
-        jsonschema.validators.validator_for(given).check_schema(dict(given))
+        jsonschema.validators.validator_for(schema).check_schema(dict(schema))
     except jsonschema.SchemaError as error:
         raise InvalidQuestion(f'"payload_schema" is not a valid JSON Schema: {error.message}.') from None
-    return dict(given)
+    return dict(schema)

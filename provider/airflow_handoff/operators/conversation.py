@@ -83,9 +83,9 @@ class Conversation:
     """The state of one replay of the function.
 
     :param answered: The questions answered in earlier replays, in order.
-    :param known: Recovered answers from before the task was rescheduled. Each is used at most once.
+    :param recovered_answers: Answers from before the task was rescheduled. Each is used at most once.
     :param finish_latest: Finishes the latest request, after its answer has passed validation.
-    :param done: The results of :func:`once`, by name.
+    :param once_results: The results of :func:`once`, by name.
     """
 
     operator: AskingFunctionOperator
@@ -102,8 +102,7 @@ class Conversation:
         """Return the recorded answer, or suspend the task."""
         self.position += 1
         params = modelform.params_of(question.form)
-        model: object = type(question.form) if modelform.is_model(type(question.form)) else question.form
-        self.model = model if modelform.is_model(model) else None
+        self.model = _find_form_model(question.form)
         identity = {
             "name": name or question.subject,
             "options": list(question.options),
@@ -117,7 +116,7 @@ class Conversation:
                 raise QuestionsChanged(self.position, f"its {key} was {entry[key]!r} and is {value!r}.")
         if entry["answer"] is None:
             raise HumanTimeout(self.operator.task_id, entry["reason"])
-        latest = self.position == len(self.answered)
+        is_latest = self.position == len(self.answered)
         answer = Answer.model_validate(entry["answer"])
         form: Any = dict(answer.params_input)
         if self.model is not None:
@@ -126,49 +125,49 @@ class Conversation:
             except ValueError as error:
                 if answer.respondent is None:  # The defaults applied on timeout are invalid.
                     raise HumanTimeout(self.operator.task_id, str(error)) from None
-                if not latest:
+                if not is_latest:
                     raise
                 self._ask_again(identity, answer, str(error))
-        if latest:
+        if is_latest:
             self.announce()
         return AskedAnswer(**{**dict(answer), "form": form})
 
     def _ask_now(self, identity: Mapping[str, Any], question: Question) -> None:
         """Suspend the task with the next question, unless its answer was recovered."""
-        run = self.run
+        runner = self.run
         state = self.operator.state_of(self.run, question)
         answer = self._known_answer(state)
         if answer is None:
             self._keep(identity)
-            run.ask(state)
+            runner.ask(state)
         self.answered.append({**identity, "answer": answer.model_dump(mode="json"), "reason": None})
 
     def _known_answer(self, state: RequestState) -> Answer | None:
-        for found in self.known:
-            decided = self.run.evaluate_recovered(state, found)
-            if isinstance(decided, Accepted):
-                self.known.remove(found)
-                if found.stands:
+        for recovered in self.known:
+            decision = self.run.evaluate_recovered(state, recovered)
+            if isinstance(decision, Accepted):
+                self.known.remove(recovered)
+                if recovered.stands:
                     # The earlier answers were already recorded and notified.
-                    self.run.finish(Decided(state, decided.answer))
-                return decided.answer
+                    self.run.finish(Decided(state, decision.answer))
+                return decision.answer
         return None
 
     def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
-        suspended = self.run.resumed
-        assert suspended is not None  # noqa: S101 - recovered answers were already validated by the model
+        resumed_state = self.run.resumed
+        assert resumed_state is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
         self.finish_latest = None
         self._keep(identity)
-        self.run.discard_answer(suspended, Refused((reason,), answer=answer))
+        self.run.discard_answer(resumed_state, Refused((reason,), answer=answer))
 
     def _keep(self, identity: Mapping[str, Any]) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
         self.suspended = True
         self.run.extra_kwargs = {"answered": self.answered, "asked": identity}
         if self.known:  # Omitted if empty, because older workers do not accept this argument.
-            self.run.extra_kwargs["known"] = [one.serialize() for one in self.known]
+            self.run.extra_kwargs["known"] = [recovered.serialize() for recovered in self.known]
         if self.done:
             self.run.extra_kwargs["done"] = self.done
 
@@ -194,6 +193,12 @@ class Conversation:
         if self.position < len(self.answered):
             missing = self.answered[self.position]["name"]
             raise QuestionsChanged(self.position + 1, f"{missing!r} is no longer asked.")
+
+
+def _find_form_model(form: object) -> type[BaseModel] | None:
+    if isinstance(form, BaseModel):
+        return type(form)
+    return form if modelform.is_model(form) else None
 
 
 _CURRENT: contextvars.ContextVar[Conversation | None] = contextvars.ContextVar(
@@ -258,12 +263,14 @@ def once(name: str, do: Callable[[], Any]) -> Any:
     :raises NotAsking: If called outside a ``@task.asking`` function.
     """
     conversation = _current("once")
-    done = conversation.done
+    once_results = conversation.done
     task = conversation.operator
-    if name not in done:
+    if name not in once_results:
         context = conversation.run.context
-        done[name] = run_once(context, task.retries, name, lambda: to_jsonable_python(do(), fallback=str))
-    return done[name]
+        once_results[name] = run_once(
+            context, task.retries, name, lambda: to_jsonable_python(do(), fallback=str)
+        )
+    return once_results[name]
 
 
 def _current(name: str) -> Conversation:
@@ -289,14 +296,15 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     shallow_copy_attrs: Sequence[str] = ("python_callable",)
 
     def __init__(self, *, python_callable: Callable[..., Any], **kwargs: Any) -> None:
-        written = self._written(kwargs)
+        passed_names = self._written(kwargs)
         for name in ("options", "form", "params", "multiple", "defaults", "body"):
-            if name in written:
+            if name in passed_names:
                 raise InvalidQuestion(f'"{name}" is an argument of ask(), not of @task.asking.')
         kwargs.setdefault("subject", headline(python_callable))
         policy = kwargs.get("policy")
-        given = {**(policy.written() if isinstance(policy, ApprovalPolicy) else {}), **kwargs}
-        if given.get("approve_if") is not None or given.get("on_timeout") == "default":
+        policy_fields = policy.written() if isinstance(policy, ApprovalPolicy) else {}
+        settings = {**policy_fields, **kwargs}
+        if settings.get("approve_if") is not None or settings.get("on_timeout") == "default":
             raise InvalidQuestion(
                 '@task.asking does not support "approve_if" or on_timeout="default". Give ask() defaults.'
             )
@@ -304,8 +312,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
 
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
-        run = self._runner(context)
-        return self._converse(Conversation(self, run, [], list(run.earlier())))
+        runner = self._runner(context)
+        return self._converse(Conversation(self, runner, [], list(runner.earlier())))
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer and replay the function.
@@ -315,20 +323,22 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         """
         if not comms.is_running(context):
             return super().execute_complete(context, event)
-        run = self._runner(context, **kept)
+        runner = self._runner(context, **kept)
         finish_latest = None
         try:
-            decided = run.resume(event)
+            decided = runner.resume(event)
         except HumanTimeout as error:
             entry: dict[str, Any] = {"answer": None, "reason": error.reason}
         else:
-            finish_latest = partial(run.finish, decided)
+            finish_latest = partial(runner.finish, decided)
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*kept.get("answered", ()), {**kept.get("asked", {}), **entry}]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
-        known = list(map(read, kept.get("known", ())))
-        done = dict(kept.get("done", {}))
-        return self._converse(Conversation(self, run, answered, known, finish_latest, done))
+        recovered_answers = list(map(read, kept.get("known", ())))
+        once_results = dict(kept.get("done", {}))
+        return self._converse(
+            Conversation(self, runner, answered, recovered_answers, finish_latest, once_results)
+        )
 
     def _converse(self, conversation: Conversation) -> Any:
         token = _CURRENT.set(conversation)
@@ -343,17 +353,17 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         conversation.check_ended()
         return value
 
-    def state_of(self, run: RequestRunner, question: Question) -> RequestState:
+    def state_of(self, runner: RequestRunner, question: Question) -> RequestState:
         """Build the request state for one question."""
         overrides = question.said()
         for name in ("assigned_users", "response_timeout"):
             if overrides[name] is None:
                 del overrides[name]
-        return run.state_for(with_overrides(self, run.arguments, overrides))
+        return runner.state_for(with_overrides(self, runner.arguments, overrides))
 
-    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
-        reasons = super()._answer_errors(run, state, answer)
-        current = _CURRENT.get()
-        if reasons or current is None or current.model is None:
+    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+        reasons = super()._answer_errors(runner, state, answer)
+        conversation = _CURRENT.get()
+        if reasons or conversation is None or conversation.model is None:
             return reasons
-        return arguments.errors_from(modelform.validated, current.model, answer.params_input)
+        return arguments.errors_from(modelform.validated, conversation.model, answer.params_input)

@@ -71,15 +71,16 @@ def complete(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
         verdict = validate_answer(state, answer)
         if isinstance(verdict, Refused):
             raise ValueError(" ".join(verdict.reasons))
-    given = {
+    result = {
         "chosen_options": list(answer.chosen_options),
         "params_input": answer.params_input,
         "responded_at": event.get("responded_at"),
         "responded_by_user": event.get("responded_by_user"),
-        **({"timedout": event["timedout"]} if "timedout" in event else {}),
     }
-    at = answer.responded_at
-    task.hitl_summary_extra.update(given, responded_at=at.isoformat() if at else None)
+    if "timedout" in event:
+        result["timedout"] = event["timedout"]
+    responded_at = answer.responded_at.isoformat() if answer.responded_at else None
+    task.hitl_summary_extra.update(result, responded_at=responded_at)
     task._store_values(answer.params_input)
-    task._follow(context, state, answer, given)
-    return given
+    task._follow(context, state, answer, result)
+    return result

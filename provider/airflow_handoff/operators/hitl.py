@@ -64,7 +64,7 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
-    from airflow_handoff.compat.structure import MappedOperator, RuntimeTaskInstanceProtocol
+    from airflow_handoff.compat.structure import MappedOperator, Operator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import Kind, RequestState
@@ -197,8 +197,8 @@ class HITLOperator(BaseOperator):
         """
         standard.register_virtual_subclasses(load=False)
         self: Self = super().__new__(cls)
-        given = () if kwargs.get("_airflow_from_mapped") else kwargs.get("params") or ()
-        object.__setattr__(self, "_given_params", frozenset(given))
+        task_params = None if kwargs.get("_airflow_from_mapped") else kwargs.get("params")
+        object.__setattr__(self, "_given_params", frozenset(task_params or ()))
         return self
 
     def __init__(
@@ -252,7 +252,9 @@ class HITLOperator(BaseOperator):
         self.subject = cast("str", subject)
         self.body = cast("str | None", body)
         self.options = cast("Sequence[str]", options)
-        self.defaults = [defaults] if isinstance(defaults, str) else cast("Sequence[str] | None", defaults)
+        if isinstance(defaults, str):
+            defaults = [defaults]
+        self.defaults = cast("Sequence[str] | None", defaults)
         self.approval_key = cast("str | None", approval_key)
         self.multiple = multiple
         self._set_attachments(attachments, kwargs.get("default_args") or {})
@@ -274,39 +276,46 @@ class HITLOperator(BaseOperator):
         self.validate_params()
         self.validate_defaults()
         # A subclass may have replaced the checks of the options and defaults.
-        others = {name: value for name, value in vars(self).items() if name != "options"}
-        arguments.check_literals(self.kind, others, self.form, self._policy)
+        other_args = {name: value for name, value in vars(self).items() if name != "options"}
+        arguments.check_literals(self.kind, other_args, self.form, self._policy)
 
     def _set_attachments(
         self, attachments: types.Attachments | None, default_args: Mapping[str, Any]
     ) -> None:
-        shared = default_args.get("attachments")
+        default_attachments = default_args.get("attachments")
         # A list in default_args is meant for another operator, such as Slack's.
-        is_for_another = isinstance(shared, list) and shared == cast("Any", attachments)
+        is_for_another = isinstance(default_attachments, list) and default_attachments == cast(
+            "Any", attachments
+        )
         if attachments is not None and not is_for_another:
             self.attachments = attachments
             self._has_attachments = True
 
     def _set_policy(
-        self, policy: ApprovalPolicy | None, given: Mapping[str, Any], comment: bool | CommentMode | None
+        self,
+        policy: ApprovalPolicy | None,
+        policy_arguments: Mapping[str, Any],
+        comment: bool | CommentMode | None,
     ) -> None:
         #: The unresolved policy. If ``None``, the first answer decides.
-        self._policy = policies.written(policy, given) if policy is not None or given else None
+        self._policy = policies.written(policy, policy_arguments)
         #: The templated fields of the policy.
         self.policy = self._policy.fields if self._policy else {}
-        mode = policy.comment if comment is None and policy is not None else comment
+        mode = comment
+        if mode is None and policy is not None:
+            mode = policy.comment
         #: Whether the Airflow UI shows a comment field.
         self.comment = bool(mode)
         #: When a comment is required.
         self.comment_mode = mode if isinstance(mode, str) else None
 
-    def _withhold_templated_params(self, own: frozenset[str]) -> None:
+    def _withhold_templated_params(self, task_param_names: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
         self._templated = [
             field.name
             for field in self.form.values()
             if isinstance(field.value, arguments.PartialTemplate)
-            or (field.name in own and arguments.is_template(field.value))
+            or (field.name in task_param_names and arguments.is_template(field.value))
         ]
         for name in self._templated:
             # The template may refer to the Dag run's param of the same name.
@@ -314,10 +323,10 @@ class HITLOperator(BaseOperator):
 
     # -- Parse-time validation
 
-    def _written(self, given: Collection[str]) -> set[str]:
-        """Return the explicitly passed arguments in *given*, ignoring params inherited from the Dag."""
-        own: frozenset[str] = self._given_params  # type: ignore[attr-defined]
-        return {name for name in given if name != "params" or own}
+    def _written(self, names: Collection[str]) -> set[str]:
+        """Return the explicitly passed arguments in *names*, ignoring params inherited from the Dag."""
+        task_param_names: frozenset[str] = self._given_params  # type: ignore[attr-defined]
+        return {name for name in names if name != "params" or task_param_names}
 
     @classmethod
     def partial(cls, **kwargs: Any) -> Any:
@@ -325,41 +334,43 @@ class HITLOperator(BaseOperator):
         cls._check_arguments(kwargs)
         if isinstance(kwargs.get("params"), Mapping):
             kwargs["params"] = arguments.marked(kwargs["params"])
-        begun = super().partial(**kwargs)
+        partial_operator = super().partial(**kwargs)
 
-        def checker(mapped: Any, final: bool) -> Callable[[MappedOperator], None]:
-            known = [cls._completed(one) for one in known_instances(kwargs, mapped, _MAPPED, final=final)]
-            for given in known:
-                cls._check_arguments(given)
-            return lambda task: cls._check_mapped_in_dag(task, known)
+        def check_instances(mapped: Any, final: bool) -> Callable[[MappedOperator], None]:
+            instances = [
+                cls._completed(instance) for instance in known_instances(kwargs, mapped, _MAPPED, final=final)
+            ]
+            for operator_args in instances:
+                cls._check_arguments(operator_args)
+            return lambda task: cls._check_mapped_in_dag(task, instances)
 
-        return checked_partial(begun, checker)
+        return checked_partial(partial_operator, check_instances)
 
     @classmethod
-    def _check_arguments(cls, given: Mapping[str, Any]) -> None:
+    def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
         """Validate the literal arguments of a mapped task that are known so far."""
-        params = given.get("params")
-        form = arguments.form_fields(params if isinstance(params, Mapping) else {})
-        policy = given.get("policy")
-        policy_arguments = {name: given[name] for name in FIELDS if name in given}
-        unknown = policy is UNKNOWN or UNKNOWN in policy_arguments.values()
-        written = None if unknown else policies.written(policy, policy_arguments)
-        arguments.check_literals(cls.kind, given, form, written, final=not unknown)
+        params = operator_args.get("params")
+        form = arguments.form_fields(params) if isinstance(params, Mapping) else {}
+        policy = operator_args.get("policy")
+        policy_arguments = {name: operator_args[name] for name in FIELDS if name in operator_args}
+        is_policy_unknown = policy is UNKNOWN or UNKNOWN in policy_arguments.values()
+        merged_policy = None if is_policy_unknown else policies.written(policy, policy_arguments)
+        arguments.check_literals(cls.kind, operator_args, form, merged_policy, final=not is_policy_unknown)
 
     @classmethod
-    def _completed(cls, given: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _completed(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
         """Add defaults for arguments passed to neither ``partial`` nor ``expand``."""
-        return given
+        return operator_args
 
     @classmethod
-    def _check_mapped_in_dag(cls, task: MappedOperator, known: Sequence[Mapping[str, Any]]) -> None:
+    def _check_mapped_in_dag(cls, task: MappedOperator, instances: Sequence[Mapping[str, Any]]) -> None:
         """Run the checks on a mapped task that need the complete Dag.
 
-        :param known: The known arguments of each instance.
+        :param instances: The known arguments of each instance.
         """
-        for given in known:
-            if given.get("approval_key") is not None:
-                dagchecks.check_key(task, HITLOperator, given["approval_key"])
+        for operator_args in instances:
+            if operator_args.get("approval_key") is not None:
+                dagchecks.check_key(task, HITLOperator, operator_args["approval_key"])
         if cls.kind in ("approval", "branch"):
             dagchecks.warn_about_rejections(task, task.partial_kwargs)
 
@@ -398,17 +409,20 @@ class HITLOperator(BaseOperator):
     def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
         """Keep literal options and assignees as they are. Native rendering would make ``"None"`` a null."""
         # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
-        attached = self.attachments.values() if isinstance(self.attachments, Mapping) else ()
-        if type(content) is type(Path()) and any(content is one for one in attached):
+        if type(content) is type(Path()) and self._is_attachment_source(content):
             return content
-        if any(content is getattr(self, name, None) for name in _UNRENDERED) and arguments.is_literal(
-            content
-        ):
+        is_extra_field = any(content is getattr(self, name, None) for name in _UNRENDERED)
+        if is_extra_field and arguments.is_literal(content):
             environment = self.get_template_env()
             marks = (environment.variable_start_string, environment.block_start_string)
             if not any(mark in text for mark in marks for text in map(str, arguments.texts(content))):
                 return content
         return super().render_template(content, context, *args, **kwargs)
+
+    def _is_attachment_source(self, value: object) -> bool:
+        if not isinstance(self.attachments, Mapping):
+            return False
+        return any(value is source for source in self.attachments.values())
 
     # -- Execution, delegated to the request runner
 
@@ -430,18 +444,22 @@ class HITLOperator(BaseOperator):
                 '"assigned_users" rendered as None. Use an empty list to let any user answer.'
             )
         groups = mapping_of(self).groups if "distinct_from" in self.policy else ()
-        earlier = {name: self.dag.get_task(name) for name in self._earlier_approvals()}
+        earlier_tasks = {name: self.dag.get_task(name) for name in self._earlier_approvals()}
+        rendered_policy = None
+        notifiers = tuple(self.notifiers)
+        if self._policy is not None:
+            rendered_policy = replace(self._policy, fields=dict(self.policy))
+            notifiers = policies.with_event_notifiers(notifiers, self._policy.called)
         return RequestArguments(
             **{name: getattr(self, name) for name in _COPIED},
-            policy=self._policy and replace(self._policy, fields=dict(self.policy)),
+            policy=rendered_policy,
             distinct_from={
-                name: bool(groups) and mapping_of(task).groups == groups for name, task in earlier.items()
+                name: bool(groups) and mapping_of(task).groups == groups
+                for name, task in earlier_tasks.items()
             },
             attachments=self.attachments if self._has_attachments else None,
             fail_on_reject=getattr(self, "fail_on_reject", False),
-            notifiers=policies.with_event_notifiers(
-                self.notifiers, self._policy.called if self._policy else {}
-            ),
+            notifiers=notifiers,
         )
 
     def _complete_form(self, context: Context) -> None:
@@ -461,14 +479,14 @@ class HITLOperator(BaseOperator):
 
     def _show(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the attributes that notifiers, callbacks and listeners read."""
-        asked = state.question
+        question = state.question
         self.current_request = state
-        self.subject = asked.subject
-        self.body = asked.body
-        self.options = list(asked.options)
-        self.form = asked.form
+        self.subject = question.subject
+        self.body = question.body
+        self.options = list(question.options)
+        self.form = question.form
         self.defaults = None if state.defaults is None else list(state.defaults)
-        self.assigned_users = [user.model_dump() for user in asked.assigned_users] or None
+        self.assigned_users = [user.model_dump() for user in question.assigned_users] or None
         self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
         return self._row_fields()
 
@@ -476,13 +494,15 @@ class HITLOperator(BaseOperator):
         self._has_outcome = True
         self._follow(context, state, answer, value)
 
-    def _replay(self, run: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
+    def _replay(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         self._resumed_state = state
-        self._replayed = run.arguments
-        return self.execute_complete(run.context, event, **run.extra_kwargs)
+        self._replayed = runner.arguments
+        return self.execute_complete(runner.context, event, **runner.extra_kwargs)
 
-    def _set_form(self, params: Mapping[str, Any] | None, given: Collection[str] | None = None) -> None:
-        self.form = arguments.form_fields(params, given=given, dag=self.get_dag())
+    def _set_form(
+        self, params: Mapping[str, Any] | None, task_param_names: Collection[str] | None = None
+    ) -> None:
+        self.form = arguments.form_fields(params, task_param_names=task_param_names, dag=self.get_dag())
         self.params = arguments.default_params(self.form)
 
     def execute(self, context: Context) -> Any:
@@ -522,15 +542,15 @@ class HITLOperator(BaseOperator):
             from airflow_handoff.operators import direct
 
             return direct.complete(self, context, event)
-        run = self._runner(context, **kept)
-        decided = run.resume(event)
+        runner = self._runner(context, **kept)
+        decided = runner.resume(event)
         self._store_values(decided.answer.params_input)
-        return run.finish(decided)
+        return runner.finish(decided)
 
     def _store_values(self, values: Mapping[str, Any]) -> None:
         """Store the answer in ``params`` for subclasses and callbacks, as the standard operators do."""
-        known = {name: self.params.get_param(name) for name in self.params}
-        self.params = ParamsDict(known | {name: Param(value) for name, value in values.items()})
+        current_params = {name: self.params.get_param(name) for name in self.params}
+        self.params = ParamsDict(current_params | {name: Param(value) for name, value in values.items()})
 
     def post_execute(self, context: Any, result: Any = None) -> None:
         """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
@@ -540,32 +560,31 @@ class HITLOperator(BaseOperator):
 
     # -- Hooks for the different request kinds
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         """Build the request state from the rendered arguments.
 
         :raises InvalidQuestion: If the arguments are invalid.
         """
-        return run.state_for(run.arguments, may_approve=may_approve)
+        return runner.state_for(runner.arguments, may_approve=may_approve)
 
-    def _apply_revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+    def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
         """Return *state* with the question of the next round, and its result if it has one."""
         from airflow_handoff._request.runner import revised_question
 
-        return state.asking(revised_question(state, returned))
+        return state.asking(revised_question(state, revision))
 
     def _apply_corrections(
-        self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
+        self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
         """Return *state* with the result that these form values would release, if it has one."""
         return state
 
-    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run a subclass's validation on an otherwise valid answer and return the errors."""
-        mine = type(self)
         try:
-            if mine.validate_chosen_options is not HITLOperator.validate_chosen_options:
+            if self._overrides("validate_chosen_options", HITLOperator):
                 self.validate_chosen_options(list(answer.chosen_options))
-            if mine.validate_params_input is not HITLOperator.validate_params_input:
+            if self._overrides("validate_params_input", HITLOperator):
                 self.validate_params_input(answer.params_input)
         except ValueError as error:
             return (str(error)[:1000] or type(error).__name__,)
@@ -576,13 +595,13 @@ class HITLOperator(BaseOperator):
         return "answered", None
 
     def _release_value(
-        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         """Compute the task's return value.
 
-        :param returned: The standard operators' result, plus the keys added by a policy.
+        :param standard_result: The standard operators' result, plus the keys added by a policy.
         """
-        return returned
+        return standard_result
 
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         """Act on the answer. An override must push *value* before it raises."""
@@ -625,14 +644,14 @@ class HITLOperator(BaseOperator):
         :raises ValueError: If the answer is invalid. The request is reopened.
         :raises ParamValidationError: If a value does not match its field's schema.
         """
-        given = {name: value for name, value in params_input.items() if name != COMMENT or name in self.form}
+        values = {name: value for name, value in params_input.items() if name != COMMENT or name in self.form}
         undeclared = set(inherited_names(self.get_dag())) - set(self.form)
-        if self.form and given and set(given) - undeclared != set(self.form):
-            shown = {name: field.value for name, field in self.form.items()}
-            raise ValueError(f"params_input {given} does not match params {shown}")
-        for name in given.keys() & self.form.keys():
-            for reason in value_reasons(self.form[name], given[name]):
-                raise_invalid_value(name, self.form[name].schema, given[name], reason)
+        if self.form and values and set(values) - undeclared != set(self.form):
+            defaults = {name: field.value for name, field in self.form.items()}
+            raise ValueError(f"params_input {values} does not match params {defaults}")
+        for name in values.keys() & self.form.keys():
+            for reason in value_reasons(self.form[name], values[name]):
+                raise_invalid_value(name, self.form[name].schema, values[name], reason)
 
     def process_trigger_event_error(self, event: dict[str, Any]) -> None:
         """Raise the exception for an error event. Override this to raise a different one.
@@ -647,7 +666,7 @@ class HITLOperator(BaseOperator):
 
     def _call_error_hook(self, event: Mapping[str, Any]) -> None:
         """Call :meth:`process_trigger_event_error` if a subclass overrides it."""
-        if type(self).process_trigger_event_error is not HITLOperator.process_trigger_event_error:
+        if self._overrides("process_trigger_event_error", HITLOperator):
             self.process_trigger_event_error(dict(event))
 
     # -- for notifiers and listeners
@@ -780,16 +799,16 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         self.hitl_summary_extra["fail_on_reject"] = fail_on_reject
 
     @classmethod
-    def _check_arguments(cls, given: Mapping[str, Any]) -> None:
-        cls._check_fixed(given)
-        super()._check_arguments({**given, "options": [cls.APPROVE, cls.REJECT]})
+    def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
+        cls._check_fixed(operator_args)
+        super()._check_arguments({**operator_args, "options": [cls.APPROVE, cls.REJECT]})
 
     @classmethod
-    def _check_fixed(cls, given: Mapping[str, Any]) -> None:
+    def _check_fixed(cls, operator_args: Mapping[str, Any]) -> None:
         for name in cls.FIXED_ARGS:
-            if name in given:
+            if name in operator_args:
                 raise ValueError(f"Passing {name} to ApprovalOperator is not allowed.")
-        policy = given.get("reject_policy", "any")
+        policy = operator_args.get("reject_policy", "any")
         if policy not in ("any", "majority", "all"):
             raise InvalidQuestion(f'"reject_policy" must be "any", "majority" or "all", got {policy!r}.')
 
@@ -798,13 +817,13 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         self._routing = True
         return super().execute_complete(context=context, event=event, **kept)
 
-    def _left_to_decide(self, targets: Sequence[Any]) -> list[Any]:
+    def _left_to_decide(self, targets: Sequence[Operator]) -> list[Operator]:
         """Exclude approval summaries and their downstream tasks, which the summary decides on."""
         summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
-        decided = {task.task_id for task in summaries}
+        summarized_ids = {task.task_id for task in summaries}
         for task in summaries:
-            decided |= task.get_flat_relative_ids(upstream=False)
-        return [task for task in targets if task.task_id not in decided]
+            summarized_ids |= task.get_flat_relative_ids(upstream=False)
+        return [task for task in targets if task.task_id not in summarized_ids]
 
     @property
     def _fails_on_reject(self) -> bool:
@@ -818,7 +837,9 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if self.APPROVE in answer.chosen_options:
             return "approved", None
-        return "rejected", HumanRejected.__name__ if self._fails_on_reject else None
+        if self._fails_on_reject:
+            return "rejected", HumanRejected.__name__
+        return "rejected", None
 
     def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         approved = self.APPROVE in answer.chosen_options
@@ -826,9 +847,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         if self._continues:
             skipping.exclude(self, context, value, [], later_tasks=False)
             return
-        branch = (
-            dagchecks.branch_on_reject(self, self.policy["on_reject"]) if "on_reject" in self.policy else []
-        )
+        branch = dagchecks.branch_on_reject(self, self.policy.get("on_reject"))
         if approved:
             if branch:
                 skipping.exclude(self, context, value, skipping.next_tasks(self, branch), later_tasks=False)
@@ -836,7 +855,8 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         if self._fails_on_reject:
             if comms.is_running(context):
                 comms.push_result(context["ti"], value, self.log)
-            raise HumanRejected(state.approval_key, answer.respondent.name if answer.respondent else None)
+            respondent_name = answer.respondent.name if answer.respondent else None
+            raise HumanRejected(state.approval_key, respondent_name)
         all_levels = self.ignore_downstream_trigger_rules and not branch
         if branch:
             self.log.info("Following %s.", branch)
@@ -876,18 +896,18 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         _check_options_mapping(self.options, self.options_mapping)
 
     @classmethod
-    def _check_arguments(cls, given: Mapping[str, Any]) -> None:
-        super()._check_arguments(given)
-        _check_options_mapping(given.get("options"), given.get("options_mapping") or {})
+    def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
+        super()._check_arguments(operator_args)
+        _check_options_mapping(operator_args.get("options"), operator_args.get("options_mapping") or {})
 
     @classmethod
-    def _check_mapped_in_dag(cls, task: MappedOperator, known: Sequence[Mapping[str, Any]]) -> None:
-        super()._check_mapped_in_dag(task, known)
-        for given in known:
-            options = given.get("options")
-            renamed = given.get("options_mapping") or {}
-            if options is not None and arguments.is_literal(options) and isinstance(renamed, Mapping):
-                dagchecks.branch_targets(task, [renamed.get(name, name) for name in options])
+    def _check_mapped_in_dag(cls, task: MappedOperator, instances: Sequence[Mapping[str, Any]]) -> None:
+        super()._check_mapped_in_dag(task, instances)
+        for operator_args in instances:
+            options = operator_args.get("options")
+            options_mapping = operator_args.get("options_mapping") or {}
+            if options is not None and arguments.is_literal(options) and isinstance(options_mapping, Mapping):
+                dagchecks.branch_targets(task, [options_mapping.get(name, name) for name in options])
 
     def resolve_template_files(self) -> None:
         """Also check that each option matches a downstream task."""
@@ -895,8 +915,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         if arguments.is_literal(self.options):
             self._targets(self.options)
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._create_state(run, may_approve=may_approve)
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._create_state(runner, may_approve=may_approve)
         self._targets(state.question.options)
         return state
 
@@ -920,21 +940,25 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         if self._bypassed or has_own_branching:
             skipping.exclude(self, context, value, [], later_tasks=False)
             if not self._bypassed:
-                self.do_branch(context, [self.options_mapping.get(one, one) for one in answer.chosen_options])
+                self.do_branch(
+                    context, [self.options_mapping.get(option, option) for option in answer.chosen_options]
+                )
             return
         self.log.info("Following %s.", chosen)
         skipping.exclude(self, context, value, skipping.alternatives(self, chosen))
 
 
-def _check_options_mapping(options: Any, renamed: Any) -> None:
-    if not isinstance(renamed, Mapping):
+def _check_options_mapping(options: Any, options_mapping: Any) -> None:
+    if not isinstance(options_mapping, Mapping):
         return
-    known = options is not None and arguments.is_literal(options)
-    if known and (unknown := sorted(set(renamed) - set(options))):
+    are_options_known = options is not None and arguments.is_literal(options)
+    if are_options_known and (unknown := sorted(set(options_mapping) - set(options))):
         raise InvalidQuestion(f"`options_mapping` contains keys that are not in `options`: {unknown}")
-    if wrong := {key: value for key, value in renamed.items() if not isinstance(value, str)}:
+    if invalid_entries := {
+        key: value for key, value in options_mapping.items() if not isinstance(value, str)
+    }:
         raise InvalidQuestion(
-            f"`options_mapping` values must be strings (task_ids).\nInvalid entries: {wrong}"
+            f"`options_mapping` values must be strings (task_ids).\nInvalid entries: {invalid_entries}"
         )
 
 
@@ -954,8 +978,8 @@ class HITLEntryOperator(HITLOperator):
         super().__init__(**kwargs)
 
     @classmethod
-    def _completed(cls, given: Mapping[str, Any]) -> Mapping[str, Any]:
-        return given if "options" in given else {"options": [cls.OK], **given}
+    def _completed(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
+        return {"options": [cls.OK], **operator_args}
 
 
 standard.REPLACEMENTS.update(

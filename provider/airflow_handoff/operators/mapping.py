@@ -12,21 +12,25 @@ MOST = 10_000
 
 
 def known_instances(
-    given: Mapping[str, Any], mapped: Any, names: Collection[str], *, final: bool = True
+    partial_kwargs: Mapping[str, Any], mapped: Any, names: Collection[str], *, final: bool = True
 ) -> Iterator[dict[str, Any]]:
     """Yield the arguments of each mapped instance, with ``UNKNOWN`` for run-time values.
 
-    :param given: The arguments of ``partial``.
+    :param partial_kwargs: The arguments of ``partial``.
     :param mapped: The arguments of ``expand`` by name, or the argument of ``expand_kwargs``.
     :param names: The relevant arguments. Instances that differ only in other arguments are yielded once.
-    :param final: Whether mapped arguments are unable to override *given*.
+    :param final: Whether mapped arguments are unable to override *partial_kwargs*.
     """
     if isinstance(mapped, Mapping):
-        rest = {**given, **dict.fromkeys(mapped, UNKNOWN)}
-        lists = {n: v for n, v in mapped.items() if n in names and isinstance(v, (list, tuple))}
+        common_kwargs = {**partial_kwargs, **dict.fromkeys(mapped, UNKNOWN)}
+        lists = {
+            name: value
+            for name, value in mapped.items()
+            if name in names and isinstance(value, (list, tuple))
+        }
         for values in islice(product(*lists.values()), MOST):
-            yield {**rest, **dict(zip(lists, values, strict=True))}
+            yield {**common_kwargs, **dict(zip(lists, values, strict=True))}
     elif isinstance(mapped, (list, tuple)):
-        yield from ({**given, **item} for item in mapped[:MOST] if isinstance(item, Mapping))
+        yield from ({**partial_kwargs, **item} for item in mapped[:MOST] if isinstance(item, Mapping))
     elif final:
-        yield dict(given)
+        yield dict(partial_kwargs)

@@ -38,13 +38,13 @@ class Operator(Protocol):
 def from_params(task: Operator, context: Context, templated: Collection[str]) -> dict[str, FormField]:
     """Return the form with the changes that Dag code has made to ``params`` since the constructor ran."""
     conf = getattr(context.get("dag_run"), "conf", None) or {}
-    current = arguments.form_fields(task.params, given=task.form, dag=task.get_dag())
+    current_form = arguments.form_fields(task.params, task_param_names=task.form, dag=task.get_dag())
     form = {
         name: field
         for name, field in task.form.items()
-        if name in current or name in templated or not field.has_default
+        if name in current_form or name in templated or not field.has_default
     }
-    for name, field in current.items():
+    for name, field in current_form.items():
         if name not in form or field.schema or field.description:
             form[name] = field
         # Airflow writes the run's conf to the params. The requester must not set the defaults of a form.
@@ -56,9 +56,12 @@ def from_params(task: Operator, context: Context, templated: Collection[str]) ->
 def from_serialized_params(task: Operator) -> dict[str, FormField]:
     """Return the form that ``serialized_params`` describes, while ``params`` has the complete fields."""
     defaults = task.params
-    known = task.form
+    declared_form = task.form
     task.params = ParamsDict(
-        {name: Param(one.value, one.description, schema=one.schema) for name, one in known.items()}
+        {
+            name: Param(form_field.value, form_field.description, schema=form_field.schema)
+            for name, form_field in declared_form.items()
+        }
     )
     try:
         row: Mapping[str, Any] = task.serialized_params
@@ -66,11 +69,14 @@ def from_serialized_params(task: Operator) -> dict[str, FormField]:
         task.params = defaults
     form = {}
     for name, entry in row.items():
-        if name == COMMENT and task.comment and name not in known:
+        if name == COMMENT and task.comment and name not in declared_form:
             continue
         # Up to Airflow 3.1.2, an entry is only the value.
-        field = entry if isinstance(entry, Mapping) and "value" in entry else {"value": entry}
-        is_required = name in known and not known[name].has_default and field["value"] is None
+        is_described = isinstance(entry, Mapping) and "value" in entry
+        field = entry if is_described else {"value": entry}
+        is_required = name in declared_form and not declared_form[name].has_default and field["value"] is None
         schema = dict(field.get("schema") or {})
-        form[name] = FormField(name, schema, field.get("description"), not is_required, field["value"])
+        form[name] = FormField(
+            name, schema, field.get("description"), has_default=not is_required, value=field["value"]
+        )
     return form

@@ -151,23 +151,23 @@ class ExternalRuntimeOperator(BaseOperator):
         from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
-        airflow = _ResultCapture(TaskBridge(), context)
+        capture = _ResultCapture(TaskBridge(), context)
         try:
             with Run(final=False) as run:
                 self.__dict__["_running"] = run
-                ended = self._serve(run, airflow, context, resumed)
+                outcome = self._serve(run, capture, context, resumed)
         except LaunchError as error:
             raise ProgramFailed(str(error)) from error
         finally:
             self.__dict__.pop("_running", None)
-        if ended.report is None or ended.report.state != "success":
-            airflow.push_result()
-        return self._conclude(ended, airflow)
+        if outcome.report is None or outcome.report.state != "success":
+            capture.push_result()
+        return self._conclude(outcome, capture)
 
     def _serve(
         self,
         run: Run,
-        airflow: _ResultCapture,
+        capture: _ResultCapture,
         context: Context,
         resumed: tuple[str, Mapping[str, Any]] | None,
     ) -> Ended:
@@ -188,22 +188,24 @@ class ExternalRuntimeOperator(BaseOperator):
                 lambda: runtime.prepare(ti, bundle_info=bundle, arguments=tuple(arguments))
             )
             run.launch(runtime.settings, prepared, telemetry.launching)
-            ended = run.serve(
-                AirflowSupervisor(airflow, telemetry),
+            outcome = run.serve(
+                AirflowSupervisor(capture, telemetry),
                 lambda: startup_details(ti, resumed=resumed, bindings=bindings),
             )
-            ended = run.failing_if_removed(ended, ti.task_id)
-            state = state if ended.report is None else ended.report.state
+            outcome = run.failing_if_removed(outcome, ti.task_id)
+            if outcome.report is not None:
+                state = outcome.report.state
         finally:
             telemetry.ended(run.host.exit_code, state)
-        return ended
+        return outcome
 
     def _warn_about_ignored_pod_options(self) -> None:
         """Warn if the runtime names an image or pod template, and this task does not select its own."""
         in_default_pod = os.environ.get("AIRFLOW_IS_K8S_EXECUTOR_POD") and not self.executor_config
-        extra = (
-            _spec(self.runtime)[0].get("extra") if in_default_pod and isinstance(self.runtime, str) else None
-        )
+        if not in_default_pod or not isinstance(self.runtime, str):
+            return
+        spec, _ = _spec(self.runtime)
+        extra = spec.get("extra")
         if isinstance(extra, Mapping) and (ignored := [name for name in _POD_OPTIONS if name in extra]):
             self.log.warning(
                 "This task runs in the default worker pod. Airflow applies the extra of runtime %r (%s) only "
@@ -212,59 +214,63 @@ class ExternalRuntimeOperator(BaseOperator):
                 ", ".join(ignored),
             )
 
-    def _conclude(self, ended: Ended, airflow: _ResultCapture) -> Any:
+    def _conclude(self, outcome: Ended, capture: _ResultCapture) -> Any:
         """Convert the program's outcome into the equivalent return value or Airflow exception."""
         from airflow_handoff._airflow.supervisor.bridge import ending
 
-        report = ended.report
-        body = ended.body or {}
+        report = outcome.report
+        body = outcome.body or {}
         if report is None:
-            raise ProgramFailed(ended.failure or "The program ended without a result.")
-        kind = type(report).__name__
+            raise ProgramFailed(outcome.failure or "The program ended without a result.")
+        message_type = type(report).__name__
         ending(body)
-        if kind == "SucceedTask":
-            return airflow.return_value()
-        if kind == "RetryTask":
+        if message_type == "SucceedTask":
+            return capture.return_value()
+        if message_type == "RetryTask":
             raise ProgramFailed(
                 f"The task will be retried: {body.get('retry_reason') or 'the program gave no reason'}"
             )
-        if kind == "RescheduleTask":
-            soonest = datetime.now(timezone.utc) + resume_delay(rescheduled=True)
-            raise AirflowRescheduleException(max(_as_datetime(body["reschedule_date"]), soonest))  # type: ignore[no-untyped-call]
-        if kind in ("DeferTask", "AwaitInputTask"):
-            self._suspend(kind, report, body, airflow.bridge)
+        if message_type == "RescheduleTask":
+            earliest_date = datetime.now(timezone.utc) + resume_delay(rescheduled=True)
+            raise AirflowRescheduleException(max(_as_datetime(body["reschedule_date"]), earliest_date))  # type: ignore[no-untyped-call]
+        if message_type in ("DeferTask", "AwaitInputTask"):
+            self._suspend(message_type, report, body, capture.bridge)
         if body.get("state") == "failed":
             raise ProgramReportedFailure("The program reported that it failed.")
         raise AirflowSkipException(f"The program reported {body.get('state')}.")
 
-    def _suspend(self, kind: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
+    def _suspend(self, message_type: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
         from airflow_handoff._airflow.supervisor.bridge import revived
 
         method = str(report.next_method)
-        if kind == "DeferTask":
-            given = revived(body.get("trigger_kwargs")) or {}
-            wait_for(report.classpath, given, method_name=method, timeout=report.trigger_timeout)
+        if message_type == "DeferTask":
+            trigger_kwargs = revived(body.get("trigger_kwargs")) or {}
+            wait_for(report.classpath, trigger_kwargs, method_name=method, timeout=report.trigger_timeout)
 
-        def trigger() -> Any:
+        def build_trigger() -> Any:
             from airflow_handoff.triggers.hitl import HITLTrigger
 
-            asked = bridge.asked
-            limit = None if report.timeout is None else datetime.now(timezone.utc) + report.timeout
+            request = bridge.asked
+            deadline = None
+            if report.timeout is not None:
+                deadline = datetime.now(timezone.utc) + report.timeout
             return HITLTrigger(
-                ti_id=asked["ti_id"],
-                options=asked.get("options") or (),
-                params=asked.get("params") or {},
-                defaults=asked.get("defaults"),
-                multiple=bool(asked.get("multiple")),
-                timeout_datetime=limit,
+                ti_id=request["ti_id"],
+                options=request.get("options") or (),
+                params=request.get("params") or {},
+                defaults=request.get("defaults"),
+                multiple=bool(request.get("multiple")),
+                timeout_datetime=deadline,
             )
 
         timeout: timedelta | None = report.timeout
-        suspend_task(self, trigger=trigger, method_name=method, kwargs={}, timeout=timeout)
+        suspend_task(self, trigger=build_trigger, method_name=method, kwargs={}, timeout=timeout)
 
 
-def _as_datetime(value: Any) -> datetime:
-    return value if isinstance(value, datetime) else datetime.fromisoformat(str(value).replace("Z", "+00:00"))
+def _as_datetime(value: object) -> datetime:
+    if isinstance(value, datetime):
+        return value
+    return datetime.fromisoformat(str(value).replace("Z", "+00:00"))
 
 
 class _ResultCapture:
@@ -286,19 +292,19 @@ class _ResultCapture:
 
     def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
-        kind = type(model).__name__
-        if kind == "GetXCom" and model.key == Call.PARAMS:
+        message_type = type(model).__name__
+        if message_type == "GetXCom" and model.key == Call.PARAMS:
             from airflow_handoff._airflow.supervisor.bridge import encoded
 
             value = {"params": encoded(self._context["params"])}
             return Reply({"type": "XComResult", "key": model.key, "value": value})
-        if kind in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
+        if message_type in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
             is_captured = self._is_expanded_over or not self._task.do_xcom_push
-            if kind == "SetXCom" and (is_captured or _returnable(model.value)):
+            if message_type == "SetXCom" and (is_captured or _returnable(model.value)):
                 self.result = model.value
                 return Reply()
             self.push_result(request_id)
-            if kind == "SetXCom" and (error := self._push_outputs(model.value, request_id)):
+            if message_type == "SetXCom" and (error := self._push_outputs(model.value, request_id)):
                 return error
         return self.bridge.answer(model, request_id, carrier)
 
@@ -306,7 +312,7 @@ class _ResultCapture:
         """Apply ``multiple_outputs`` to a result that the operator cannot return, and return any error."""
         if not self._task.multiple_outputs:
             return None
-        if not isinstance(result, dict) or any(mark in result for mark in _MARKED):
+        if not isinstance(result, dict) or any(reserved_key in result for reserved_key in _MARKED):
             return failure("a task with multiple_outputs must return a map", 422)
         replies = (self._push(key, value, request_id) for key, value in result.items())
         return next((reply for reply in replies if reply.error), None)
@@ -317,8 +323,8 @@ class _ResultCapture:
 
     def _is_result(self, model: Any) -> bool:
         index = -1 if model.map_index is None else model.map_index
-        where = {**{name: getattr(model, name) for name in self._where}, "map_index": index}
-        return model.key == "return_value" and where == self._where
+        instance_key = {**{name: getattr(model, name) for name in self._where}, "map_index": index}
+        return model.key == "return_value" and instance_key == self._where
 
     def return_value(self) -> Any:
         """Return the captured value in a form that Airflow can serialize."""
@@ -336,13 +342,13 @@ class _ResultCapture:
             self._push("return_value", result, request_id)
 
 
-def _returnable(value: Any) -> bool:
+def _returnable(value: object) -> bool:
     """Return whether a Python task can return the value unchanged."""
     stack = [value]
     while stack:
         item = stack.pop()
         if isinstance(item, dict):
-            if any(mark in item for mark in _MARKED):
+            if any(reserved_key in item for reserved_key in _MARKED):
                 return False
             stack.extend(item.values())
         elif isinstance(item, (list, tuple)):
@@ -393,7 +399,7 @@ def check_function(function: Callable[..., Any]) -> None:
             )
     check_names(list(parameters))
     code = getattr(function, "__code__", None)
-    if code is not None and any(_does_something(one) for one in dis.get_instructions(code)):
+    if code is not None and any(_does_something(instruction) for instruction in dis.get_instructions(code)):
         raise InvalidArguments(
             f"{function.__name__} has a body, which would never run because the program implements the "
             "task. Replace the body with `...`."
@@ -424,34 +430,34 @@ def resolve_runtime(runtime: Any, kwargs: Mapping[str, Any]) -> Any:
     """
     if not isinstance(runtime, str):
         return runtime
-    spec, where = _spec(runtime)
-    cls = _load(str(spec.get("classpath", "")), where)
-    given = {**dict(spec.get("kwargs") or {}), **kwargs}
+    spec, origin = _spec(runtime)
+    cls = _load(str(spec.get("classpath", "")), origin)
+    coordinator_kwargs = {**dict(spec.get("kwargs") or {}), **kwargs}
     try:
-        made = cls(**given)
+        coordinator = cls(**coordinator_kwargs)
     except TypeError as error:
-        raise CoordinatorMisconfigured(f"{where}, but its kwargs are invalid: {error}") from error
-    if not hasattr(made, "prepare"):
+        raise CoordinatorMisconfigured(f"{origin}, but its kwargs are invalid: {error}") from error
+    if not hasattr(coordinator, "prepare"):
         raise CoordinatorMisconfigured(
-            f"{where}, which cannot run in a Python task because it is not a subclass of "
+            f"{origin}, which cannot run in a Python task because it is not a subclass of "
             "airflow_handoff.coordinators.base.SubprocessCoordinator"
         )
-    return made
+    return coordinator
 
 
 def _spec(name: str) -> tuple[Mapping[str, Any], str]:
     names: list[str] = []
     for section, option in PLACES:
-        found = configured(section, option)
-        if not isinstance(found, Mapping):
+        spec_by_name = configured(section, option)
+        if not isinstance(spec_by_name, Mapping):
             raise CoordinatorMisconfigured(f"[{section}] {option} must be a mapping of names")
-        if name in found:
-            spec = found[name]
-            where = f"[{section}] {option} names {name!r}"
+        if name in spec_by_name:
+            spec = spec_by_name[name]
+            origin = f"[{section}] {option} names {name!r}"
             if not isinstance(spec, Mapping) or not spec.get("classpath"):
-                raise CoordinatorMisconfigured(f"{where} without a classpath")
+                raise CoordinatorMisconfigured(f"{origin} without a classpath")
             return spec, f"[{section}] {option} names {spec['classpath']!r} for {name!r}"
-        names += found
+        names += spec_by_name
     if "." in name:
         return {"classpath": name}, f"the runtime is {name!r}"
     hint = did_you_mean(name, names, or_list=True) or "; both are empty"
@@ -460,16 +466,16 @@ def _spec(name: str) -> tuple[Mapping[str, Any], str]:
     )
 
 
-def _load(classpath: str, where: str) -> Any:
+def _load(classpath: str, origin: str) -> Any:
     module, _, name = classpath.rpartition(".")
     try:
         cls = getattr(importlib.import_module(module), name)
     except (ImportError, ValueError) as error:
         raise CoordinatorMisconfigured(
-            f"{where}, which cannot be imported ({error}){did_you_mean(classpath, _BUILT_IN)}"
+            f"{origin}, which cannot be imported ({error}){did_you_mean(classpath, _BUILT_IN)}"
         ) from error
     except AttributeError as error:
         raise CoordinatorMisconfigured(
-            f"{where}, but the module has no {name!r}{did_you_mean(classpath, _BUILT_IN)}"
+            f"{origin}, but the module has no {name!r}{did_you_mean(classpath, _BUILT_IN)}"
         ) from error
     return cls

@@ -74,24 +74,26 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         """
         ti = context["ti"]
         skipping.record_items(context)
-        names = [dagchecks.upstream_task(self, name) for name in self.of] or sorted(self.upstream_task_ids)
-        found = [
+        task_ids = [dagchecks.upstream_task(self, name) for name in self.of] or sorted(self.upstream_task_ids)
+        outcomes = [
             record.get("outcome")
-            for name in names
+            for name in task_ids
             for record in comms.pull_of_all_indexes(ti, keys.XCom.OUTCOME, name)
         ]
-        total = max(comms.count_instances(ti, names) if names else 0, len(found))
-        approved = sum(1 for outcome in found if outcome in APPROVED)
-        rejected = sum(1 for outcome in found if outcome == "rejected")
+        instance_count = comms.count_instances(ti, task_ids) if task_ids else 0
+        total = max(instance_count, len(outcomes))
+        approved = sum(1 for outcome in outcomes if outcome in APPROVED)
+        rejected = sum(1 for outcome in outcomes if outcome == "rejected")
+        is_approved = total > 0 and approved >= self._needed(total)
         result = {
             "approved": approved,
             "rejected": rejected,
             "undecided": total - approved - rejected,
             "total": total,
-            "outcome": "approved" if total and approved >= self._needed(total) else "rejected",
+            "outcome": "approved" if is_approved else "rejected",
         }
         self.log.info("%d of %d approved, %d rejected: %s.", approved, total, rejected, result["outcome"])
-        if result["outcome"] == "approved":
+        if is_approved:
             return result
         if self.on_reject == "fail":
             comms.push_result(ti, result, self.log)

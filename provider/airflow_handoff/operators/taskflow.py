@@ -24,11 +24,11 @@ from airflow_handoff._schema import keys
 from airflow_handoff.compat.structure import MappedOperator, checking_mapped
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import digest
+from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.presentation.result import ENGLISH, editing_fields, rendered
-from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField
+from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Refused
@@ -106,8 +106,8 @@ class Question:
 
     def said(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""
-        given = {field.name: getattr(self, field.name) for field in fields(self)}
-        return {name: value for name, value in given.items() if value is not _KEEP}
+        values = {field.name: getattr(self, field.name) for field in fields(self)}
+        return {name: value for name, value in values.items() if value is not _KEEP}
 
     def changing(self, asked: AskedQuestion) -> AskedQuestion:
         """Apply this result of ``revise`` to *asked*.
@@ -116,9 +116,9 @@ class Question:
         """
         overrides = self.said()
         overrides.pop("attachments", None)  # The runner stores them.
-        if unfit := overrides.keys() - {"subject", "body", "options", "form", "multiple"}:
+        if unsupported := overrides.keys() - {"subject", "body", "options", "form", "multiple"}:
             raise InvalidQuestion(
-                f'"revise" can change only the content of a request, not {", ".join(sorted(unfit))}.'
+                f'"revise" can change only the content of a request, not {", ".join(sorted(unsupported))}.'
             )
         if "form" in overrides:
             overrides["form"] = arguments.form_fields(modelform.params_of(overrides["form"]))
@@ -156,29 +156,29 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         super().__init__(python_callable=python_callable, **kwargs)
 
     @classmethod
-    def _register_models(cls, function: Callable[..., Any], given: Mapping[str, Any]) -> None:
+    def _register_models(cls, function: Callable[..., Any], operator_args: Mapping[str, Any]) -> None:
         """Allow downstream tasks to deserialize the models that a task with these arguments returns."""
-        if modelform.is_model(form := given.get("form")):
+        if modelform.is_model(form := operator_args.get("form")):
             modelform.register_model(form)
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        return self._state_of(run, self._question_of(run, call(self, run.context)), may_approve)
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        return self._state_of(runner, self._question_of(runner, call(self, runner.context)), may_approve)
 
-    def _state_of(self, run: RequestRunner, question: Question, may_approve: bool) -> RequestState:
+    def _state_of(self, runner: RequestRunner, question: Question, may_approve: bool) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
         overrides = {name: value for name, value in question.said().items() if name != "result"}
         if overrides.pop("before", None) is not None:
             raise InvalidQuestion('"before" is supported only by @task.approval.')
         if "form" in overrides:
             self._check_form(overrides["form"])
-        given = with_overrides(self, run.arguments, overrides)
-        if isinstance(given.options, Computed):
+        request_args = with_overrides(self, runner.arguments, overrides)
+        if isinstance(request_args.options, Computed):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
-        return run.state_for(given, may_approve=may_approve)
+        return runner.state_for(request_args, may_approve=may_approve)
 
-    def _question_of(self, run: RequestRunner, value: Any) -> Question:
+    def _question_of(self, runner: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
 
         :raises InvalidQuestion: If it is neither a string nor a question.
@@ -212,18 +212,18 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
                 "with initial values."
             )
 
-    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
-        reasons = super()._answer_errors(run, state, answer)
+    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+        reasons = super()._answer_errors(runner, state, answer)
         if reasons or self.form_model is None:
             return reasons
         return arguments.errors_from(modelform.validated, self.form_model, answer.params_input)
 
     def _release_value(
-        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         if self.form_model is None:
-            return returned
-        return {**returned, "params_input": modelform.validated(self.form_model, answer.params_input)}
+            return standard_result
+        return {**standard_result, "params_input": modelform.validated(self.form_model, answer.params_input)}
 
 
 class HITLFunctionOperator(FunctionOperator, HITLOperator):
@@ -239,8 +239,8 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
     custom_operator_name: str = "@task.hitl_branch"
     needs_options = True
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._create_state(run, may_approve=may_approve)
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+        state = super()._create_state(runner, may_approve=may_approve)
         self._targets(state.question.options)
         return state
 
@@ -251,11 +251,12 @@ class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
     custom_operator_name: str = "@task.hitl_entry"
 
     def _release_value(
-        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
-        value = super()._release_value(run, state, answer, returned)
-        only_ok = list(state.question.options) == [self.OK]
-        return value["params_input"] if self.form_model is not None and only_ok else value
+        value = super()._release_value(runner, state, answer, standard_result)
+        if self.form_model is not None and list(state.question.options) == [self.OK]:
+            return value["params_input"]
+        return value
 
 
 class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
@@ -307,8 +308,8 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         self.result_model = hint if modelform.is_model(hint) else None
 
     @classmethod
-    def _register_models(cls, function: Callable[..., Any], given: Mapping[str, Any]) -> None:
-        super()._register_models(function, given)
+    def _register_models(cls, function: Callable[..., Any], operator_args: Mapping[str, Any]) -> None:
+        super()._register_models(function, operator_args)
         if modelform.is_model(hint := return_annotation(function)):
             modelform.register_model(hint)
         modelform.register_rows(hint)
@@ -329,95 +330,106 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             sum_by=self.sum_by,
         )
 
-    def _held_result(self, run: RequestRunner) -> HeldResult:
-        if run.held_result is None:
+    def _held_result(self, runner: RequestRunner) -> HeldResult:
+        if not isinstance(runner.held_result, HeldResult):
             options = self._result_options(self.python_callable)
-            run.held_result = HeldResult(options, run, has_multiple_outputs=bool(self.multiple_outputs))
-        found: HeldResult = run.held_result
-        return found
+            runner.held_result = HeldResult(options, runner, has_multiple_outputs=bool(self.multiple_outputs))
+        return runner.held_result
 
-    def _create_state(self, run: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
-        value = call(self, run.context)
-        is_question = isinstance(value, (Question, AskedQuestion))
-        given = self._question_of(run, value).said() if is_question else {"result": value}
-        if "result" not in given:  # The body is the result.
-            given["result"] = given.get("body")
-            given |= {"body": None} if "body" in given else {}
-        question, stored = self._store_proposal(run, given)
-        return stored.bound(self._state_of(run, question, may_approve))
+        value = call(self, runner.context)
+        if isinstance(value, (Question, AskedQuestion)):
+            question_fields = self._question_of(runner, value).said()
+        else:
+            question_fields = {"result": value}
+        if "result" not in question_fields:  # The body is the result.
+            question_fields["result"] = question_fields.get("body")
+            if "body" in question_fields:
+                question_fields["body"] = None
+        question, stored_proposal = self._store_proposal(runner, question_fields)
+        return stored_proposal.bound(self._state_of(runner, question, may_approve))
 
     def _store_proposal(
-        self, run: RequestRunner, given: Mapping[str, Any]
+        self, runner: RequestRunner, question_fields: Mapping[str, Any]
     ) -> tuple[Question, StoredProposal]:
         """Store a result, and return the question that asks for its approval.
 
-        :param given: The fields of a :class:`Question`, including the result.
+        :param question_fields: The fields of a :class:`Question`, including the result.
         """
-        result = given["result"]
+        result = question_fields["result"]
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
                 f"{self.python_callable.__qualname__} returns a {type(result).__qualname__}. Annotate "
                 f"it with `-> {type(result).__qualname__}`, or `-> {type(result).__qualname__} | Question`, "
                 "so that downstream tasks can deserialize the result."
             )
-        body = given.get("body", run.arguments.body)
-        stored = self._held_result(run).store(result, given.get("before"), body)
-        overrides = {name: value for name, value in given.items() if name != "before"}
-        if self.edit or stored.proposal.table:
-            overrides["form"] = _form_for(run, given, stored)
-        shown = stored.shown
+        body = question_fields.get("body", runner.arguments.body)
+        stored_proposal = self._held_result(runner).store(result, question_fields.get("before"), body)
+        overrides = {name: value for name, value in question_fields.items() if name != "before"}
+        if self.edit or stored_proposal.proposal.table:
+            overrides["form"] = _form_for(runner, question_fields, stored_proposal)
+        shown_result = stored_proposal.shown
         is_text = isinstance(result, str)
-        if shown is None or shown.is_private or shown.table or (self.edit is True and not is_text):
-            return Question(**overrides), stored
-        if shown.value is None and given.keys() == {"result"}:
+        if (
+            shown_result is None
+            or shown_result.is_private
+            or shown_result.table
+            or (self.edit is True and not is_text)
+        ):
+            return Question(**overrides), stored_proposal
+        if shown_result.value is None and question_fields.keys() == {"result"}:
             raise InvalidQuestion(
                 f"The result has more than {MAX_CHARS:,} characters, which is the most that approvers can be "
                 'shown. Return less, or summarize it in "body".'
             )
-        overrides["body"] = result if is_text else rendered(shown, ENGLISH)
-        return Question(**overrides), stored
+        overrides["body"] = result if is_text else rendered(shown_result, ENGLISH)
+        return Question(**overrides), stored_proposal
 
     def _apply_corrections(
-        self, run: RequestRunner, state: RequestState, values: Mapping[str, Any]
+        self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
-        return self._held_result(run).store_corrections(state, values)
+        return self._held_result(runner).store_corrections(state, values)
 
-    def _answer_errors(self, run: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
             return ()
-        reasons = super()._answer_errors(run, state, answer)
-        return reasons or self._held_result(run).errors(state, answer.params_input)
+        reasons = super()._answer_errors(runner, state, answer)
+        return reasons or self._held_result(runner).errors(state, answer.params_input)
 
-    def _apply_revision(self, run: RequestRunner, state: RequestState, returned: Any) -> RequestState:
+    def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: Any) -> RequestState:
         """Replace the result too, so that the rejected one is never released.
 
-        :raises InvalidQuestion: If *returned* does not provide a new result.
+        :raises InvalidQuestion: If *revision* does not provide a new result.
         """
-        held_result = self._held_result(run)
-        is_partial = isinstance(returned, Question)
-        changes = returned.said() if is_partial else {}
+        held_result = self._held_result(runner)
+        is_partial = isinstance(revision, Question)
+        changes = revision.said() if is_partial else {}
         result = changes.pop("result", _KEEP)
         before = changes.pop("before", _KEEP)
-        asked = super()._apply_revision(run, state, Question(**changes) if is_partial else returned).question
+        if is_partial:
+            revision = Question(**changes)
+        new_question = super()._apply_revision(runner, state, revision).question
         if not is_partial:
-            changes["body"] = asked.body
+            changes["body"] = new_question.body
         if result is _KEEP:
-            rejected = held_result.stored()
-            if rejected is None:
-                return state.asking(asked, held=digest.of_value(None))
-            self._check_body_is_result(state, rejected, changes.get("body"))
-            result = asked.body
+            rejected_result = held_result.stored()
+            if rejected_result is None:
+                return state.asking(new_question, held=digest.of_value(None))
+            self._check_body_is_result(state, rejected_result, changes.get("body"))
+            result = new_question.body
         if "form" not in changes:
-            of_result = {*held_result.fields, *editing_fields(state)}
-            own = {name: field for name, field in asked.form.items() if name not in of_result}
-            changes["form"] = params_of_fields(own)
+            result_fields = {*held_result.fields, *editing_fields(state)}
+            own_fields = {
+                name: field for name, field in new_question.form.items() if name not in result_fields
+            }
+            changes["form"] = params_of_fields(own_fields)
         if before is _KEEP:
             before = held_result.stored(keys.XCom.BEFORE) if state.files else None
-        given = {"body": run.arguments.body, **changes, "result": result, "before": before}
-        final, stored = self._store_proposal(run, given)
-        question = Question(body=final.body, form=final.form).changing(asked)
-        return stored.bound(state.asking(question))
+        question_fields = {"body": runner.arguments.body, **changes, "result": result, "before": before}
+        review_question, stored_proposal = self._store_proposal(runner, question_fields)
+        question = Question(body=review_question.body, form=review_question.form).changing(new_question)
+        return stored_proposal.bound(state.asking(question))
 
     def _check_body_is_result(self, state: RequestState, rejected: Any, new_body: str | None) -> None:
         was_body = isinstance(rejected, str) and (state.question.body or "").endswith(rejected)
@@ -427,54 +439,61 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 "result would be released. Return airflow_handoff.decorators.Question(result=...)."
             )
 
-    def _ask_anew(self, run: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
+    def _ask_anew(self, runner: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was not the one shown."""
-        again = self._create_state(run)
+        new_state = self._create_state(runner)
         notice = f"**{reason}**"
-        body = "\n\n".join(filter(None, (notice, again.question.body)))
-        question = again.question.model_copy(update={"body": body})
-        retained = {
+        body = "\n\n".join(filter(None, (notice, new_state.question.body)))
+        question = new_state.question.model_copy(update={"body": body})
+        retained: dict[str, object] = {
             "refused": state.refused,
             "deadline": state.deadline,
             "round": state.round,
             "result_round": state.round,
-            "result": again.result and again.result.model_copy(update={"notice": notice}),
+            "earlier": (*state.earlier, *state.votes),
         }
-        earlier = (*state.earlier, *state.votes)
-        again = again.model_copy(update={**retained, "earlier": earlier}).asking(question)
-        run.discard_answer(again, Refused((reason,), answer=answer))
+        if new_state.result is not None:
+            retained["result"] = new_state.result.model_copy(update={"notice": notice})
+        new_state = new_state.model_copy(update=retained).asking(question)
+        runner.discard_answer(new_state, Refused((reason,), answer=answer))
 
     def _release_value(
-        self, run: RequestRunner, state: RequestState, answer: Answer, returned: dict[str, Any]
+        self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
-        held_result = self._held_result(run)
+        held_result = self._held_result(runner)
         try:
             release = held_result.approved(state, answer)
         except ResultChanged:
-            self._ask_anew(run, state, answer, _EXCHANGED)
+            self._ask_anew(runner, state, answer, _EXCHANGED)
         if release.result is not None and state.result_round < state.round:
-            self._ask_anew(run, state, answer, _NOT_REVISED)
+            self._ask_anew(runner, state, answer, _NOT_REVISED)
         return held_result.publish(state, answer, release)
 
 
-def _form_for(run: RequestRunner, given: Mapping[str, Any], stored: StoredProposal) -> dict[str, Any]:
+def _form_for(
+    runner: RequestRunner, question_fields: Mapping[str, Any], stored_proposal: StoredProposal
+) -> dict[str, Any]:
     """Return the fields that correct the result, followed by the request's own."""
-    own = modelform.params_of(given["form"]) if "form" in given else params_of_fields(run.arguments.form)
-    editable = stored.proposal.fields
-    table = stored.proposal.table
-    twice = own.keys() & editable.keys()
+    if "form" in question_fields:
+        own_params = modelform.params_of(question_fields["form"])
+    else:
+        own_params = params_of_fields(runner.arguments.form)
+    editable = stored_proposal.proposal.fields
+    table = stored_proposal.proposal.table
+    duplicates = own_params.keys() & editable.keys()
     if table:
-        twice |= {*own, *editable} & set(PATCH_FIELDS)
-    if twice:
+        duplicates |= {*own_params, *editable} & set(PATCH_FIELDS)
+    if duplicates:
         raise InvalidQuestion(
-            f"{sorted(twice)!r} are fields of both the form and the result. Rename the form fields."
+            f"{sorted(duplicates)!r} are fields of both the form and the result. Rename the form fields."
         )
-    return {**editable, **(table.form() if table else {}), **own}
+    patch_params = table.form() if table else {}
+    return {**editable, **patch_params, **own_params}
 
 
-def _check_on_reject(on_reject: Any) -> None:
+def _check_on_reject(on_reject: object) -> None:
     if on_reject == CONTINUE:
         raise InvalidQuestion(
             '@task.approval does not support on_reject="continue", because it never releases a rejected '
@@ -488,20 +507,20 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     :raises InvalidQuestion: If both ``form`` and ``params`` are set. This is checked here because a mapped
         task creates no operator at parse time, and Airflow later merges in the Dag's params.
     """
-    twice = arguments.get("form") is not None and arguments.get("params")
-    if twice and issubclass(operator_class, FunctionOperator):
+    has_form_and_params = arguments.get("form") is not None and arguments.get("params")
+    if has_form_and_params and issubclass(operator_class, FunctionOperator):
         raise InvalidQuestion(_FORM_TWICE)
-    made: Any = task_decorator_factory(
+    task_decorator: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
     if not issubclass(operator_class, FunctionOperator):
-        return made
+        return task_decorator
     # A mapped task creates no operator at parse time.
     if issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
         _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
     if function is None:
-        return lambda later: checking_mapped(made(later), _check_mapped)
-    return checking_mapped(made, _check_mapped)
+        return lambda decorated_function: checking_mapped(task_decorator(decorated_function), _check_mapped)
+    return checking_mapped(task_decorator, _check_mapped)
 
 
 def _check_mapped(task: Any) -> None:
@@ -519,7 +538,7 @@ def _skips_by_index(task: MappedOperator) -> bool:
     then, the scheduler would skip the item that moves to the rejected index.
     """
     matcher = matcher_of(task)
-    names = {one.task_id for one in dagchecks.downstream_of(task, all_levels=False)}
+    names = {child.task_id for child in dagchecks.downstream_of(task, all_levels=False)}
     return any(matcher.mapping_of(name).axes for name in names - matcher.absent(names, has_result=False))
 
 
@@ -527,25 +546,28 @@ def call(operator: Any, context: Context) -> Any:
     """Call the decorated function, passing context values by parameter name as ``@task`` does."""
     parameters = inspect.signature(operator.python_callable).parameters
     takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
-    taken = {*list(parameters)[: len(operator.op_args)], *operator.op_kwargs}
-    wanted = [str(key) for key in context if (takes_all or key in parameters) and key not in taken]
-    values = {key: context[key] for key in wanted}  # type: ignore[literal-required]
+    bound_names = {*list(parameters)[: len(operator.op_args)], *operator.op_kwargs}
+    context_keys = [
+        str(key) for key in context if (takes_all or key in parameters) and key not in bound_names
+    ]
+    values = {key: context[key] for key in context_keys}  # type: ignore[literal-required]
     value = operator.python_callable(*operator.op_args, **operator.op_kwargs, **values)
     return asyncio.run(value) if inspect.iscoroutine(value) else value
 
 
-def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Any]:
+def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Param]:
     """Convert form fields back to params."""
-    return {
-        name: Param(field.value, description=field.description, **field.schema)
-        if field.has_default
-        else Param(description=field.description, **field.schema)
-        for name, field in form.items()
-    }
+    params = {}
+    for name, field in form.items():
+        if field.has_default:
+            params[name] = Param(field.value, description=field.description, **field.schema)
+        else:
+            params[name] = Param(description=field.description, **field.schema)
+    return params
 
 
 def with_overrides(
-    operator: HITLOperator, given: RequestArguments, overrides: Mapping[str, Any]
+    operator: HITLOperator, request_args: RequestArguments, overrides: Mapping[str, Any]
 ) -> RequestArguments:
     """Return the arguments with computed values. ``approve_if`` can read them from the operator."""
     values = dict(overrides)
@@ -556,22 +578,28 @@ def with_overrides(
         operator.params = arguments.default_params(values["form"])
     for name, value in values.items():
         setattr(operator, name, value)
-    return replace(given, **values)
+    return replace(request_args, **values)
 
 
 def headline(function: Callable[..., Any]) -> str:
     """Return the first line of a function's docstring, or a title derived from its name."""
     text = (inspect.getdoc(function) or "").strip()
-    return text.splitlines()[0] if text else function.__name__.replace("_", " ").capitalize()
+    if text:
+        return text.splitlines()[0]
+    return function.__name__.replace("_", " ").capitalize()
 
 
 def return_annotation(function: Callable[..., Any]) -> Any:
     """Return a function's resolved return annotation without ``| Question``, or ``None``."""
     try:
         # The annotations of the parameters are left out, because they may not be resolvable.
-        returned = SimpleNamespace(__annotations__={"return": function.__annotations__["return"]})
-        hint = get_type_hints(returned, getattr(inspect.unwrap(function), "__globals__", {}))["return"]
+        annotation_holder = SimpleNamespace(__annotations__={"return": function.__annotations__["return"]})
+        hint = get_type_hints(annotation_holder, getattr(inspect.unwrap(function), "__globals__", {}))[
+            "return"
+        ]
     except Exception:  # The annotation may be missing, or use a name imported only under TYPE_CHECKING.
         return None
-    others = [one for one in get_args(hint) if one is not Question]
-    return others[0] if len(others) == 1 and Question in get_args(hint) else hint
+    result_types = [member for member in get_args(hint) if member is not Question]
+    if len(result_types) == 1 and Question in get_args(hint):
+        return result_types[0]
+    return hint
