@@ -66,9 +66,9 @@ class _Question:
 
     async def read(self) -> dict[str, Any] | None:
         """Poll for the answer, which takes precedence over the default even after the timeout."""
-        left = self.seconds_left()
+        seconds_left = self.seconds_left()
         try:
-            stored = await channel.read_answer(self.ti_id)
+            answer = await channel.read_answer(self.ti_id)
             self.gone = 0
         except channel.RequestGone as error:
             # A cleared task's trigger is cancelled within seconds; the row can be gone before that.
@@ -76,11 +76,13 @@ class _Question:
             if self.gone < _GONE_LIMIT:
                 raise
             return {"error": str(error), "error_type": "unknown"}
-        if stored is not None:
-            at = stored.responded_at
-            self.not_resumed = at is not None and (_utcnow() - at).total_seconds() > NOT_RESUMED
-            return _answered(stored)
-        if left is None or left > 0:
+        if answer is not None:
+            responded_at = answer.responded_at
+            self.not_resumed = (
+                responded_at is not None and (_utcnow() - responded_at).total_seconds() > NOT_RESUMED
+            )
+            return _answered(answer)
+        if seconds_left is None or seconds_left > 0:
             return None
         return await self._time_out()
 
@@ -91,10 +93,10 @@ class _Question:
                 "error_type": "timeout",
             }
         try:
-            stored = await channel.record_default(self.ti_id, self.defaults, self.params_input)
+            answer = await channel.record_default(self.ti_id, self.defaults, self.params_input)
         except channel.AlreadyAnswered:
-            stored = await channel.read_answer(self.ti_id)
-        return None if stored is None else _answered(stored)
+            answer = await channel.read_answer(self.ti_id)
+        return None if answer is None else _answered(answer)
 
     def read_failed(self, error: Exception, failures: int) -> None:
         """Log the first of consecutive polling errors."""
@@ -110,18 +112,18 @@ class _Question:
         )
 
 
-def _answered(stored: channel.StoredAnswer) -> dict[str, Any]:
-    params: Any = stored.params_input
+def _answered(answer: channel.StoredAnswer) -> dict[str, Any]:
+    params: Any = answer.params_input
     if json_problems(params):
         # Airflow could never serialize this event. Send a string, which the operator reports as invalid.
         params = json.dumps(params)
     return {
-        "chosen_options": stored.chosen_options,
+        "chosen_options": answer.chosen_options,
         "params_input": params,
-        "responded_at": stored.responded_at,
-        "responded_by_user": stored.responded_by_user,
+        "responded_at": answer.responded_at,
+        "responded_by_user": answer.responded_by_user,
         # An answer without a user is a timeout default, possibly recorded before this trigger restarted.
-        "timedout": stored.responded_by_user is None,
+        "timedout": answer.responded_by_user is None,
     }
 
 
@@ -182,28 +184,30 @@ class HITLTrigger(BaseTrigger):
 
     async def run(self) -> AsyncIterator[TriggerEvent]:
         """Wait in the triggerer's shared loop and yield one event."""
-        question = _Question(
+        request = _Question(
             self.ti_id,
             self.defaults,
             {name: _default_of(value) for name, value in self.params.items()},
             self.timeout_datetime,
         )
-        poll = poller(configured_pace)
-        safety_net = SAFETY_NET if self.resumed_by_server and self.poke_interval is None else None
-        event = await poll.wait(question, shortest=self.poke_interval, safety_net=safety_net)
-        if safety_net is not None and question.not_resumed and not poll.distrusts:
+        shared_poller = poller(configured_pace)
+        fallback_seconds = None
+        if self.resumed_by_server and self.poke_interval is None:
+            fallback_seconds = SAFETY_NET
+        event = await shared_poller.wait(request, shortest=self.poke_interval, safety_net=fallback_seconds)
+        if fallback_seconds is not None and request.not_resumed and not shared_poller.distrusts:
             log.warning(
                 "The API server did not resume this task after its answer. "
                 "The triggerer is switching to its normal polling rate."
             )
-            poll.distrust()
+            shared_poller.distrust()
         log.info("%s", _summary(event))
         yield TriggerEvent(event)  # type: ignore[no-untyped-call]
 
 
-def _default_of(field_: Any) -> Any:
-    described = isinstance(field_, dict) and {"value", "description", "schema"} <= field_.keys()
-    return field_["value"] if described else field_
+def _default_of(param: Any) -> Any:
+    is_described = isinstance(param, dict) and {"value", "description", "schema"} <= param.keys()
+    return param["value"] if is_described else param
 
 
 def _summary(event: dict[str, Any]) -> str:

@@ -91,21 +91,23 @@ class _Waiting(Generic[T]):
 
     def __post_init__(self) -> None:
         self.plan(self.since)
-        left = self.request.seconds_left()
-        self.deadline = None if left is None else self.since + left
+        seconds_left = self.request.seconds_left()
+        self.deadline = None if seconds_left is None else self.since + seconds_left
 
     def plan(self, now: float) -> None:
         """Schedule the next poll. An expired deadline gives priority only once."""
         self.interval = max(self.pace.interval(now - self.since, self.failures) * self.spread, 1e-3)
         # Recompute it each time, because the deadline is in wall-clock time.
-        left = self.request.seconds_left()
-        self.deadline = now + left if left is not None and left > 0 else None
+        seconds_left = self.request.seconds_left()
+        self.deadline = None
+        if seconds_left is not None and seconds_left > 0:
+            self.deadline = now + seconds_left
 
-    def due(self, nets_not_before: float) -> float:
-        due = self.last + self.interval
+    def due(self, next_fallback_at: float) -> float:
+        due_at = self.last + self.interval
         if self.net:
-            due = max(due, nets_not_before)
-        return due if self.deadline is None else min(due, self.deadline)
+            due_at = max(due_at, next_fallback_at)
+        return due_at if self.deadline is None else min(due_at, self.deadline)
 
     def urgency(self, now: float) -> float:
         if self.deadline is not None and self.deadline <= now:
@@ -144,10 +146,10 @@ class Poller:
         """
         now = self._clock()
         pace = self._pace if shortest is None else replace(self._pace, shortest=shortest)
-        net = safety_net is not None and not self.distrusts
-        if safety_net is not None and net:
+        is_fallback = safety_net is not None and not self.distrusts
+        if safety_net is not None and is_fallback:
             pace = replace(self._pace, shortest=safety_net, longest=safety_net)
-        waiting: _Waiting[T] = _Waiting(
+        waiter: _Waiting[T] = _Waiting(
             request,
             asyncio.get_running_loop().create_future(),
             copy_context(),
@@ -155,30 +157,30 @@ class Poller:
             since=now,
             # Randomize the first poll to spread the load after a restart.
             last=now - random.uniform(0.2, 1.0) * pace.shortest,  # noqa: S311
-            net=net,
+            net=is_fallback,
         )
-        self._waiting.add(waiting)
+        self._waiting.add(waiter)
         self._changed.set()
         self._ensure_running()
         try:
-            return await waiting.outcome
+            return await waiter.outcome
         finally:
-            self._waiting.discard(waiting)
+            self._waiting.discard(waiter)
             self._changed.set()
 
     def distrust(self) -> None:
         """Switch all requests from fallback polling to normal polling."""
         self.distrusts = True
         now = self._clock()
-        for waiting in self._waiting:
-            self._lift(waiting)
-            waiting.plan(now)
+        for waiter in self._waiting:
+            self._lift(waiter)
+            waiter.plan(now)
         self._changed.set()
 
-    def _lift(self, waiting: _Waiting[Any]) -> None:
+    def _lift(self, waiter: _Waiting[Any]) -> None:
         """Switch one request to normal polling."""
-        waiting.pace = self._pace
-        waiting.net = False
+        waiter.pace = self._pace
+        waiter.net = False
 
     def _ensure_running(self) -> None:
         if self._waiting and (self._task is None or self._task.done()):
@@ -202,16 +204,16 @@ class Poller:
             if now < self._not_before:
                 await asyncio.sleep(self._not_before - now)
                 continue
-            able = [waiting for waiting in self._waiting if not waiting.hangs]
-            if not able or len(self._hanging) >= MOST_HANGING:
+            pollable = [waiter for waiter in self._waiting if not waiter.hangs]
+            if not pollable or len(self._hanging) >= MOST_HANGING:
                 # New polls would get stuck too. A poll that returns sets the event.
                 await self._changed.wait()
                 continue
-            due = [waiting for waiting in able if waiting.due(self._nets_not_before) <= now]
+            due = [waiter for waiter in pollable if waiter.due(self._nets_not_before) <= now]
             if due:
-                await self._read_up_to_two(nlargest(2, due, key=lambda waiting: waiting.urgency(now)))
+                await self._read_up_to_two(nlargest(2, due, key=lambda waiter: waiter.urgency(now)))
             else:
-                await self._sleep(min(waiting.due(self._nets_not_before) for waiting in able) - now)
+                await self._sleep(min(waiter.due(self._nets_not_before) for waiter in pollable) - now)
 
     async def _sleep(self, seconds: float) -> None:
         try:
@@ -219,58 +221,58 @@ class Poller:
         except asyncio.TimeoutError:  # Differs from the builtin on Python 3.10.
             return
 
-    async def _read_up_to_two(self, chosen: list[_Waiting[Any]]) -> None:
+    async def _read_up_to_two(self, waiters: list[_Waiting[Any]]) -> None:
         """Poll up to two requests, then schedule the next pause.
 
         The second poll starts immediately, so its duration includes Airflow's work after the first and
         measures the full cost of a poll.
         """
-        began = before = self._clock()
-        reads = 0
-        for waiting in chosen:
-            if waiting not in self._waiting:
+        batch_started_at = poll_started_at = self._clock()
+        poll_count = 0
+        for waiter in waiters:
+            if waiter not in self._waiting:
                 continue  # cancelled during the first read
-            reads += 1
-            before = self._clock()
-            if waiting.net:
-                self._nets_not_before = began + 1.0 / NETS_PER_SECOND
-            await self._read(waiting)
-            if waiting.net or waiting.hangs:
+            poll_count += 1
+            poll_started_at = self._clock()
+            if waiter.net:
+                self._nets_not_before = batch_started_at + 1.0 / NETS_PER_SECOND
+            await self._read(waiter)
+            if waiter.net or waiter.hangs:
                 break
         pause = 1.0 / self._pace.per_second
         if len(self._waiting) > FULL_RATE_LIMIT:
-            pause = max(pause, min((self._clock() - before) / SHARE, LONGEST_PAUSE))
-        self._not_before = began + reads * pause
+            pause = max(pause, min((self._clock() - poll_started_at) / SHARE, LONGEST_PAUSE))
+        self._not_before = batch_started_at + poll_count * pause
 
-    async def _read(self, waiting: _Waiting[Any]) -> None:
+    async def _read(self, waiter: _Waiting[Any]) -> None:
         """Poll one request, leaving the poll running in the background if it gets stuck."""
-        reading = asyncio.create_task(self._read_once(waiting))
-        self._hanging.add(reading)
-        reading.add_done_callback(self._hanging.discard)
-        await asyncio.wait({reading}, timeout=HANGS_AFTER)
-        if not reading.done():
-            waiting.hangs = True
-            waiting.context.run(waiting.request.read_hangs, HANGS_AFTER)
+        poll_task = asyncio.create_task(self._read_once(waiter))
+        self._hanging.add(poll_task)
+        poll_task.add_done_callback(self._hanging.discard)
+        await asyncio.wait({poll_task}, timeout=HANGS_AFTER)
+        if not poll_task.done():
+            waiter.hangs = True
+            waiter.context.run(waiter.request.read_hangs, HANGS_AFTER)
 
-    async def _read_once(self, waiting: _Waiting[Any]) -> None:
+    async def _read_once(self, waiter: _Waiting[Any]) -> None:
         try:
-            outcome = await waiting.request.read()
+            outcome = await waiter.request.read()
         except Exception as error:
-            waiting.failures += 1
-            waiting.context.run(waiting.request.read_failed, error, waiting.failures)
+            waiter.failures += 1
+            waiter.context.run(waiter.request.read_failed, error, waiter.failures)
         else:
-            waiting.failures = 0
-            if outcome is not None and not waiting.outcome.done():
-                waiting.outcome.set_result(outcome)
-                self._waiting.discard(waiting)
-        waiting.last = self._clock()
-        left = waiting.request.seconds_left()
-        if waiting.net and left is not None and left <= 0:
+            waiter.failures = 0
+            if outcome is not None and not waiter.outcome.done():
+                waiter.outcome.set_result(outcome)
+                self._waiting.discard(waiter)
+        waiter.last = self._clock()
+        seconds_left = waiter.request.seconds_left()
+        if waiter.net and seconds_left is not None and seconds_left <= 0:
             # Only the trigger handles timeouts, so a failed poll must be retried soon.
-            self._lift(waiting)
-        waiting.plan(waiting.last)
-        if waiting.hangs:
-            waiting.hangs = False
+            self._lift(waiter)
+        waiter.plan(waiter.last)
+        if waiter.hangs:
+            waiter.hangs = False
             self._changed.set()
 
 
