@@ -42,9 +42,11 @@ class RequestAppriseMessage(RequestNotifier):
         """Return the services for each tag. Tag lists and catch-all tags count as shared addresses."""
         services = self._services()
         numbers = {id(service): str(number) for number, service in enumerate(services)}
-        found = {tag: services.find(tag, match_always=False) for tag in addresses if _ONE_TAG.fullmatch(tag)}
-        own = {tag: [numbers[id(one)] for one in tagged] or [tag] for tag, tagged in found.items()}
-        return {tag: own.get(tag, ()) for tag in addresses}
+        destinations: dict[str, Collection[str]] = dict.fromkeys(addresses, ())
+        for tag in filter(_ONE_TAG.fullmatch, addresses):
+            tagged_services = services.find(tag, match_always=False)
+            destinations[tag] = [numbers[id(service)] for service in tagged_services] or [tag]
+        return destinations
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Send one message."""
@@ -52,22 +54,27 @@ class RequestAppriseMessage(RequestNotifier):
         from apprise import NotifyFormat, NotifyType, OverflowMode
 
         # Services tagged "always" must not receive a signed link.
-        whom: dict[str, Any] = {"tag": letter.address, "match_always": not letter.signed}
+        service_filter: dict[str, Any] = {"tag": letter.address, "match_always": not letter.signed}
         # Discord, Telegram and others reject long messages, unless `overflow` is set to split them.
-        strict = [one for one in services.find(**whom) if one.overflow_mode == OverflowMode.UPSTREAM]
-        title = cut(subject, min((one.title_maxlen for one in strict if one.title_maxlen > 0), default=250))
-        most = min((one.body_maxlen for one in strict), default=sys.maxsize)
+        limited_services = [
+            service
+            for service in services.find(**service_filter)
+            if service.overflow_mode == OverflowMode.UPSTREAM
+        ]
+        title_limits = [service.title_maxlen for service in limited_services if service.title_maxlen > 0]
+        title = cut(subject, min(title_limits, default=250))
+        max_chars = min((service.body_maxlen for service in limited_services), default=sys.maxsize)
         # The hook's notify() does not report whether delivery succeeded.
-        sent = services.notify(
+        is_sent = services.notify(
             # Services without a title field prepend the title to the body.
-            body=self._fitted(letter, context, most - len(title) - 2),
+            body=self._fitted(letter, context, max_chars - len(title) - 2),
             title=title,
             notify_type=NotifyType.INFO,
             body_format=NotifyFormat.TEXT,
-            **whom,
+            **service_filter,
         )
-        if not sent:
-            raise NotSent(self._reason(services, **whom))
+        if not is_sent:
+            raise NotSent(self._reason(services, **service_filter))
 
     def _services(self) -> Apprise:
         with require_provider("Apprise"):

@@ -116,7 +116,9 @@ def reason(error: BaseException) -> str:
     """
     if isinstance(error, ImportError) and not isinstance(error, EXPLAINED):
         return describe_import_error(error)
-    return (isinstance(error, EXPLAINED) and str(error).rstrip(".")) or type(error).__name__
+    if isinstance(error, EXPLAINED) and (message := str(error).rstrip(".")):
+        return message
+    return type(error).__name__
 
 
 class NotifierArguments(TypedDict, total=False):
@@ -179,51 +181,50 @@ class RequestNotifier(BaseNotifier):
 
         :raises NotSent: If any delivery failed, after all were attempted.
         """
-        found = self._notifications(context)
-        heard: dict[str, str | None] = context.get(HEARD, {})  # type: ignore[assignment]
+        notifications = self._notifications(context)
+        delivery_errors: dict[str, str | None] = context.get(HEARD, {})  # type: ignore[assignment]
         # The service's ID of the first message sent to each address.
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
-        if not found:
+        if not notifications:
             self.log.warning("No notification was sent because no assignee has an address.")
             if readers(context) or not request_of(context).notified:
-                heard.setdefault("", "no assignee has an address")
-        failed: list[str] = []
+                delivery_errors.setdefault("", "no assignee has an address")
+        failures: list[str] = []
         permanent = True
-        signed = [notification for notification in found if notification.signed]
+        signed = [notification for notification in notifications if notification.signed]
         destinations = {*self.addresses.values(), *(notification.address for notification in signed)}
         reached = self.reached(destinations) if signed else {}
-        for notification in (one for one in found if not self._is_repeat(one, request_of(context))):
+        for notification in notifications:
+            if self._is_repeat(notification, request_of(context)):
+                continue
+            recipient_id = notification.person.id if notification.person else notification.address
             try:
                 if notification.signed:
                     self._check_alone(notification, signed, reached)
-                thread = threads.get(notification.address, "")
-                if begun := self.send(
-                    replace(notification, thread=thread), self._subject(notification, context), context
-                ):
-                    threads[notification.address] = begun
+                in_thread = replace(notification, thread=threads.get(notification.address, ""))
+                if thread_id := self.send(in_thread, self._subject(notification, context), context):
+                    threads[notification.address] = thread_id
             except Exception as error:
-                failed.append(self._log_failure(notification, error))
+                failure = self._log_failure(notification, error)
+                failures.append(failure)
                 permanent = permanent and isinstance(error, NotSent) and error.permanent
-                heard.setdefault(
-                    notification.person.id if notification.person else notification.address, failed[-1]
-                )
+                delivery_errors.setdefault(recipient_id, failure)
             else:
-                heard |= dict.fromkeys(
-                    (notification.address, *([notification.person.id] if notification.person else ()))
-                )
-        if failed:
+                delivery_errors[notification.address] = None
+                delivery_errors[recipient_id] = None
+        if failures:
             raise NotSent(
-                f"{len(failed)} of {len(found)} could not be notified: {', '.join(failed)}.",
+                f"{len(failures)} of {len(notifications)} could not be notified: {', '.join(failures)}.",
                 permanent=permanent,
             )
 
     def _log_failure(self, notification: Notification, error: Exception) -> str:
         """Log a failed delivery, and return its recipient and the reason."""
         name = notification.person.name if notification.person else "a shared address"
-        why = reason(error)
+        cause = reason(error)
         trace = None if isinstance(error, EXPLAINED) else error
-        self.log.warning("%s could not be notified: %s", name, why, exc_info=trace)
-        return f"{name} ({why})"
+        self.log.warning("%s could not be notified: %s", name, cause, exc_info=trace)
+        return f"{name} ({cause})"
 
     def update(self, context: Context) -> None:
         """Update the messages that were already sent. Called only if ``updates_messages`` is set."""
@@ -235,12 +236,13 @@ class RequestNotifier(BaseNotifier):
         return gets_every_event and is_retry and state.notified.get(notification.address) == state.digest
 
     def _subject(self, notification: Notification, context: Context) -> str:
-        # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
-        mark = f"[{notification.mark.translate(_ROUND)}] " if notification.mark else ""
-        date = (
-            f" ({notification.logical_date})" if notification.logical_date and self.subject == SUBJECT else ""
-        )
-        return mark + self._rendered(self.subject, notification, context).strip() + date
+        subject = self._rendered(self.subject, notification, context).strip()
+        if notification.mark:
+            # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
+            subject = f"[{notification.mark.translate(_ROUND)}] {subject}"
+        if notification.logical_date and self.subject == SUBJECT:
+            subject += f" ({notification.logical_date})"
+        return subject
 
     def _notifications(self, context: Context) -> list[Notification]:
         return build_notifications(
@@ -274,18 +276,26 @@ class RequestNotifier(BaseNotifier):
         :raises NotSent: If the address reaches other users, who could then answer as this one.
         """
         user = notification.person or Respondent(id="", name="")
-        here = set(reached[notification.address])
-        known = [(one.person.name, one.address) for one in signed if one.person and one.person.id != user.id]
-        known += [one for one in self.addresses.items() if one[0] not in (user.id, user.name)]
-        others = next((name for name, address in known if here & set(reached[address])), None)
-        if not here or notification.address in self.shared:
-            reason = "is not a personal address"
-        elif others is not None:
-            reason = f"also reaches {others}"
+        destinations = set(reached[notification.address])
+        other_users = [
+            (other.person.name, other.address)
+            for other in signed
+            if other.person and other.person.id != user.id
+        ]
+        other_users += [
+            (name, address) for name, address in self.addresses.items() if name not in (user.id, user.name)
+        ]
+        other_name = next(
+            (name for name, address in other_users if destinations & set(reached[address])), None
+        )
+        if not destinations or notification.address in self.shared:
+            problem = "is not a personal address"
+        elif other_name is not None:
+            problem = f"also reaches {other_name}"
         else:
             return
         raise NotSent(
-            f"{notification.address!r} {reason}. Signed links are sent only to personal addresses. Use "
+            f"{notification.address!r} {problem}. Signed links are sent only to personal addresses. Use "
             "`shared` for the others"
         )
 
@@ -303,28 +313,34 @@ class RequestNotifier(BaseNotifier):
         env = env.overlay(autoescape=html, trim_blocks=True, lstrip_blocks=True)
         return str(env.from_string(template).render({**context, "handoff": notification}))
 
-    def _fitted(self, notification: Notification, context: Context, most: int) -> str:
-        """Render the message in at most *most* characters.
+    def _fitted(self, notification: Notification, context: Context, max_chars: int) -> str:
+        """Render the message in at most *max_chars* characters.
 
         Content is dropped in this order: the run configuration, long tables, the form values with the links
         to single options, the end of the body, the links to the run, and finally the signed link.
         """
-        notification = replace(notification.for_chat(most) if self.text == TEXT else notification, conf="")
-        if len(self._rendered(self.text, notification, context)) > most:
+        if self.text == TEXT:
+            notification = notification.for_chat(max_chars)
+        notification = replace(notification, conf="")
+        if len(self._rendered(self.text, notification, context)) > max_chars:
             notification = notification.summarized()
-        if notification.form and len(self._rendered(self.text, notification, context)) > most:
+        if notification.form and len(self._rendered(self.text, notification, context)) > max_chars:
             notification = replace(notification, form="", option_links={}, omission=INCOMPLETE)
-        alone = replace(notification, option_links={}, run_page="")
-        for candidate in (notification, alone, replace(alone, link=notification.page, signed=False)):
+        without_extra_links = replace(notification, option_links={}, run_page="")
+        unsigned = replace(without_extra_links, link=notification.page, signed=False)
+        for candidate in (notification, without_extra_links, unsigned):
             text = self._rendered(self.text, candidate, context)
-            if len(text) > most:
+            if len(text) > max_chars:
                 shorter = replace(candidate, option_links={}, omission=INCOMPLETE)
-                more = max(0, len(self._rendered(self.text, shorter, context)) - most)
+                excess_chars = max(0, len(self._rendered(self.text, shorter, context)) - max_chars)
                 bodies = {"body": notification.body, "body_text": notification.body_text}
-                retained: Any = {
-                    name: cut(body, len(body) - more) for name, body in bodies.items() if len(body) > more
+                short_bodies: Any = {
+                    name: cut(body, len(body) - excess_chars)
+                    for name, body in bodies.items()
+                    if len(body) > excess_chars
                 }
-                text = self._rendered(self.text, replace(shorter, **retained), context)
-            if len(text) <= most:
+                text = self._rendered(self.text, replace(shorter, **short_bodies), context)
+            if len(text) <= max_chars:
                 return text
-        return f"{cut(notification.subject, max(1, most - len(notification.page) - 1))}\n{notification.page}"
+        subject = cut(notification.subject, max(1, max_chars - len(notification.page) - 1))
+        return f"{subject}\n{notification.page}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
@@ -110,22 +110,23 @@ class Notification:
     def summarized(self, *, keep_tables: bool = False) -> Notification:
         """Return a copy in which each long table is replaced by its number of rows."""
         note = ", listed below" if keep_tables else ""
-        (body, first), (form, second) = (
-            markdown.split_tables(one, MAX_ROWS, note) for one in (self.body, self.form)
-        )
-        if not (first or second):
+        body, body_tables = markdown.split_tables(self.body, MAX_ROWS, note)
+        form, form_tables = markdown.split_tables(self.form, MAX_ROWS, note)
+        if not (body_tables or form_tables):
             return self
-        found = replace(
+        summary = replace(
             self, body=body, form=form, body_text=markdown.as_text(body, None, aligned=self.aligned)
         )
         if keep_tables:
-            return replace(found, tables=f"{first}\n\n{second}")
-        return replace(found, omission=self.omission or content.INCOMPLETE)
+            return replace(summary, tables=f"{body_tables}\n\n{form_tables}")
+        return replace(summary, omission=self.omission or content.INCOMPLETE)
 
     def for_chat(self, most: int) -> Notification:
         """Return a copy for a proportional font, without long tables if a text has over *most* characters."""
-        found = replace(self, aligned=False, body_text=markdown.as_text(self.body, None, aligned=False))
-        return found if max(len(found.body_text), len(found.form_text)) <= most else found.summarized()
+        unaligned = replace(self, aligned=False, body_text=markdown.as_text(self.body, None, aligned=False))
+        if max(len(unaligned.body_text), len(unaligned.form_text)) > most:
+            return unaligned.summarized()
+        return unaligned
 
     @property
     def tables_html(self) -> str:
@@ -182,7 +183,8 @@ def request_of(context: Context) -> RequestState:
     :raises NothingAsked: If the task has none.
     """
     task: Any = context["task"]
-    if isinstance(state := getattr(task, "current_request", None), RequestState):
+    state = getattr(task, "current_request", None)
+    if isinstance(state, RequestState):
         return state
     if not isinstance(getattr(task, "subject", None), str):
         raise NothingAsked(
@@ -191,13 +193,15 @@ def request_of(context: Context) -> RequestState:
         )
     # The attributes of the standard provider's operators, or else of common-ai's.
     assignees = getattr(task, "assigned_users", None) or getattr(task, "approval_assigned_users", None) or ()
+    if isinstance(assignees, Mapping):
+        assignees = [assignees]
     timeout = getattr(task, "response_timeout", None) or getattr(task, "approval_timeout", None)
     question = Question(
         subject=task.subject,
         body=getattr(task, "body", None),
         options=getattr(task, "options", None) or (APPROVE, REJECT),
         multiple=getattr(task, "multiple", False),
-        assigned_users=[assignees] if isinstance(assignees, Mapping) else assignees,
+        assigned_users=assignees,
     )
     return RequestState(
         approval_key=task.task_id,
@@ -211,8 +215,8 @@ def request_of(context: Context) -> RequestState:
 
 def happened(context: Context) -> Mapping[str, Any]:
     """Return the ``event`` that a notifier was called for, with its details."""
-    found = context.get("handoff")
-    return found if isinstance(found, Mapping) else {"event": "asked"}
+    event = context.get("handoff")
+    return event if isinstance(event, Mapping) else {"event": "asked"}
 
 
 def readers(context: Context, now: datetime | None = None) -> dict[Respondent, str]:
@@ -223,26 +227,34 @@ def readers(context: Context, now: datetime | None = None) -> dict[Respondent, s
     """
     state = request_of(context)
     event = happened(context)["event"]
-    able = turns(state, now or datetime.now(timezone.utc))
+    eligible_users = turns(state, now or datetime.now(timezone.utc))
     if event in ENDED:
-        notified = [one for one in open_to(state) if one.id in state.notified] or list(able)
+        notified = [user for user in open_to(state) if user.id in state.notified] or list(eligible_users)
         return {**_starter(context), **dict.fromkeys(_with_overruled(state, notified), "")}
-    due = [one for one, delegator in able.items() if state.vote_of(delegator or one) is None]
-    new = [one for one in _with_overruled(state, due) if state.notified.get(one.id) != state.digest]
-    return dict.fromkeys(due if event == "reminded" or (event == "escalated" and not new) else new, "")
+    without_vote = [
+        user for user, delegator in eligible_users.items() if state.vote_of(delegator or user) is None
+    ]
+    not_notified = [
+        user for user in _with_overruled(state, without_vote) if state.notified.get(user.id) != state.digest
+    ]
+    if event == "reminded" or (event == "escalated" and not not_notified):
+        return dict.fromkeys(without_vote, "")
+    return dict.fromkeys(not_notified, "")
 
 
 def _with_overruled(state: RequestState, users: Sequence[Respondent]) -> list[Respondent]:
     """Add the authors of corrections that another approver has undone."""
-    return [*users, *(one for one in undone.authors(state) if not one.is_one_of(users))]
+    return [*users, *(user for user in undone.authors(state) if not user.is_one_of(users))]
 
 
 def _starter(context: Context) -> dict[Respondent, str]:
     name = getattr(context.get("dag_run"), "triggering_user_name", None)
     if not name:
         return {}
-    found = plugin_calls.requester_contacts(context["ti"])
-    return {Respondent.of(found[0]): found[0]["mail"]} if len(found) == 1 else {Respondent.of(name): ""}
+    contacts = plugin_calls.requester_contacts(context["ti"])
+    if len(contacts) != 1:
+        return {Respondent.of(name): ""}
+    return {Respondent.of(contacts[0]): contacts[0]["mail"]}
 
 
 def build_notifications(
@@ -251,7 +263,7 @@ def build_notifications(
     *,
     shared: Sequence[str] = (),
     people: Iterable[Any] | None = None,
-    address_of: Any = None,
+    address_of: Callable[[Respondent], str | None] | None = None,
     account_emails: bool = False,
     signed: bool = True,
     base_url: str | None = None,
@@ -273,27 +285,34 @@ def build_notifications(
     :raises airflow_handoff.hitl.delivery.token.NoKey: If a link must be signed and no key is configured.
     """
     state = request_of(context)
-    at = now or datetime.now(timezone.utc)
+    now = now or datetime.now(timezone.utc)
     destinations = addresses or {}
-    whom = readers(context, at) if people is None else dict.fromkeys(map(Respondent.of, people), "")
-    builder = _Builder(context, state, base_url, at)
+    if people is None:
+        email_by_recipient = readers(context, now)
+    else:
+        email_by_recipient = dict.fromkeys(map(Respondent.of, people), "")
+    builder = _Builder(context, state, base_url, now)
     keys = _masked_keys() if signed and state.signed_links else None
-    found = [builder.build(None, task_key, None) for task_key in shared]
+    notifications = [builder.build(person=None, address=channel, keys=None) for channel in shared]
     # Explicit recipients of unsigned notifications do not need an account.
-    gone = _left(context, tuple(whom)) if keys or people is None else ()
-    unlisted = [one for one in whom if account_emails and not {one.id, one.name} & set(destinations)]
+    deactivated_ids = _left(context, tuple(email_by_recipient)) if keys or people is None else ()
+    unlisted = [
+        user for user in email_by_recipient if account_emails and not {user.id, user.name} & set(destinations)
+    ]
     emails = _account_emails(context, unlisted)
-    for recipient, mail in whom.items():
-        if recipient.id in gone:
+    for recipient, email in email_by_recipient.items():
+        if recipient.id in deactivated_ids:
             log.warning(
                 "Not notifying %s because there is no active account with this ID or name.", recipient.name
             )
             continue
-        address = _address(recipient, mail, destinations, address_of) or emails.get(recipient.id)
+        address = _address(recipient, email, destinations, address_of) or emails.get(recipient.id)
         # Avoid a duplicate if the requester is also an assignee under another name.
-        if address and (builder.is_open or address not in [notification.address for notification in found]):
-            found.append(builder.build(recipient, address, keys))
-    return found
+        if address and (
+            builder.is_open or address not in [notification.address for notification in notifications]
+        ):
+            notifications.append(builder.build(recipient, address, keys))
+    return notifications
 
 
 def _masked_keys() -> LinkKeys:
@@ -303,11 +322,16 @@ def _masked_keys() -> LinkKeys:
     return keys
 
 
-def _address(recipient: Respondent, mail: str, addresses: Mapping[str, str], address_of: Any) -> str | None:
+def _address(
+    recipient: Respondent,
+    email: str,
+    addresses: Mapping[str, str],
+    address_of: Callable[[Respondent], str | None] | None,
+) -> str | None:
     address = addresses.get(recipient.id) or addresses.get(recipient.name)
-    for one in (recipient, Respondent.of(mail)) if address_of else ():
-        address = address or address_of(one)
-    return address
+    if address or not address_of:
+        return address
+    return address_of(recipient) or address_of(Respondent.of(email))
 
 
 def _account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
@@ -319,8 +343,10 @@ def _account_emails(context: Context, recipients: Sequence[Respondent]) -> Mappi
 
 
 def _left(context: Context, recipients: Sequence[Respondent]) -> Sequence[str]:
+    if not recipients:
+        return ()
     try:
-        return plugin_calls.unavailable_users(context["ti"], recipients) if recipients else ()
+        return plugin_calls.unavailable_users(context["ti"], recipients)
     except Exception as error:
         log.debug("Could not check for deactivated users: %s", error)
         return ()
@@ -338,12 +364,12 @@ class _Builder:
         self._base = base_url or conf.get("api", "base_url", fallback="") or ""
         self._now = now
         self._event = happened(context)
-        kind = getattr(self._run, "run_type", None)
+        run_type = getattr(self._run, "run_type", None)
         name = getattr(self._run, "triggering_user_name", None)
-        self._started_by = text.starter(name, getattr(kind, "value", kind))
-        given = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
-        shown = rendering.of_value(given, CANONICAL) if given else ""
-        self._conf = shown if len(shown) <= MAX_CONF else ""
+        self._started_by = text.starter(name, getattr(run_type, "value", run_type))
+        run_conf = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
+        conf_text = rendering.of_value(run_conf, CANONICAL) if run_conf else ""
+        self._conf = conf_text if len(conf_text) <= MAX_CONF else ""
         self.is_open = self._event["event"] not in ENDED
         self._body = content.body(state, is_open=self.is_open)
         self._body_text = markdown.as_text(self._body, None)
@@ -361,20 +387,27 @@ class _Builder:
             "dag_id": self._ti.dag_id,
             "run_id": self._ti.run_id,
             "task_id": self._ti.task_id,
-            "map_index": -1 if self._ti.map_index is None else self._ti.map_index,
+            "map_index": comms.get_map_index(self._ti),
         }
         task_page = links.below(self._base, links.task_path(**task_key), urlencode(comms.region(self._ti)))
         if (iteration := comms.iteration(self._ti)) is not None:
             task_key["iteration"] = iteration
         page = links.answer_page_url(self._base, **task_key)
         started_at = getattr(self._run, "start_date", None)
-        may = eligibility(state, person, self._now, admitted=True) if person and self.is_open else MayAnswer()
-        delegator = may.on_behalf_of if isinstance(may, MayAnswer) else None
-        is_open = self.is_open and isinstance(may, MayAnswer)
-        link, by_option = self._links(keys, person) if keys is not None and person and is_open else (page, {})
+        status: MayAnswer | MayNot = MayAnswer()
+        if person and self.is_open:
+            status = eligibility(state, person, self._now, admitted=True)
+        delegator = status.on_behalf_of if isinstance(status, MayAnswer) else None
+        is_open = self.is_open and isinstance(status, MayAnswer)
+        link = page
+        option_links: dict[str, str] = {}
+        if keys is not None and person and is_open:
+            link, option_links = self._links(keys, person)
         signed = link != page
-        mark, news = self._news(person, may)
-        omission = content.omission(state, shows_form=person is not None) if self.is_open else ""
+        mark, news = self._news(person, status)
+        omission = ""
+        if self.is_open:
+            omission = content.omission(state, shows_form=person is not None)
         facts = {
             **task_key,
             "try_number": state.try_number,
@@ -382,7 +415,7 @@ class _Builder:
             "kind": state.kind,
             "subject": question.subject,
             "body": self._body if state.table and question.body else question.body,
-            "files": [{"name": one.name, "size": one.size} for one in state.attachments],
+            "files": [{"name": file.name, "size": file.size} for file in state.attachments],
             "omission": omission,
             "options": list(question.options),
             "multiple": question.multiple,
@@ -390,7 +423,7 @@ class _Builder:
             "deadline": self._deadline.isoformat() if self._deadline else None,
             "page": page,
             "link": link,
-            "option_links": by_option,
+            "option_links": option_links,
             "signed": signed,
             "event": event,
             "open": is_open,
@@ -406,7 +439,7 @@ class _Builder:
             options=question.options,
             page=page,
             link=link,
-            option_links=by_option,
+            option_links=option_links,
             signed=signed,
             deadline=self._deadline,
             at_deadline=self._at_deadline if is_open else "",
@@ -431,12 +464,13 @@ class _Builder:
         """Return a signed link to the request, and one for each option."""
         question = self._state.question
         options = () if question.multiple else question.options
-        return self._signed(keys, person, None), {one: self._signed(keys, person, one) for one in options}
+        request_link = self._signed(keys, person, option=None)
+        return request_link, {option: self._signed(keys, person, option) for option in options}
 
-    def _news(self, person: Respondent | None, may: MayAnswer | MayNot) -> content.Description:
+    def _news(self, person: Respondent | None, status: MayAnswer | MayNot) -> content.Description:
         """Describe the event to one recipient."""
         state = self._state
-        delegator = may.on_behalf_of if isinstance(may, MayAnswer) else None
+        delegator = status.on_behalf_of if isinstance(status, MayAnswer) else None
         mark, news = content.describe(state, self._event, delegator or person, self._now)
         if person is not None:
             news = (*undone.sentences(state, person, names_rows=not result.is_withheld(state)), *news)
@@ -444,21 +478,21 @@ class _Builder:
             news = (*news, *content.final_changes(state, self._event))
         if delegator is not None and self._note:
             news = (*news, f"Note: {self._note}")
-        if isinstance(may, MayNot):
-            news = (*news, may.reason)
+        if isinstance(status, MayNot):
+            news = (*news, status.reason)
         return mark, news
 
     def _signed(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:
-        ends = self._now + timedelta(seconds=settings.number("link_lifetime"))
+        expires_at = self._now + timedelta(seconds=settings.number("link_lifetime"))
         if self._state.deadline is not None:
-            ends = min(ends, self._state.deadline)
+            expires_at = min(expires_at, self._state.deadline)
         question = self._state.question
         token = keys.sign(
             LinkClaim(
                 ti_id=str(self._ti.id),
                 digest=self._state.digest or question.digest,
                 person=recipient,
-                expires_at=ends,
+                expires_at=expires_at,
                 option=option,
                 made_at=self._now,
             )

@@ -7,11 +7,12 @@ from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import at_level, listed
 from airflow_handoff.hitl.fields import display, field_type
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.text import cut, escaped
-from airflow_handoff.hitl.question import APPROVED, PATCH_FIELDS, Respondent, without_comment
+from airflow_handoff.hitl.question import APPROVED, Respondent, without_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.votes import current_votes, progress
@@ -30,18 +31,19 @@ Description = tuple[str, tuple[str, ...]]
 def deadline(state: RequestState, context: Context) -> datetime | None:
     """Return the response deadline or the Dag run's timeout, whichever is earlier."""
     timeout = getattr(context.get("dag"), "dagrun_timeout", None)
-    started = getattr(context.get("dag_run"), "start_date", None)
-    return min(
-        filter(None, (state.deadline, started + timeout if started and timeout else None)), default=None
-    )
+    started_at = getattr(context.get("dag_run"), "start_date", None)
+    run_deadline = started_at + timeout if started_at and timeout else None
+    return min(filter(None, (state.deadline, run_deadline)), default=None)
 
 
 def logical_date(run: Any) -> str:
     """Format the logical date that distinguishes a scheduled or backfill run from the others."""
-    at = getattr(run, "logical_date", None)
-    if at is None or getattr(run, "run_type", None) not in ("scheduled", "backfill"):
+    timestamp = getattr(run, "logical_date", None)
+    if timestamp is None or getattr(run, "run_type", None) not in ("scheduled", "backfill"):
         return ""
-    return f"{at:%Y-%m-%d}" if at.time() == time() else f"{at:%Y-%m-%d %H:%M %Z}"
+    if timestamp.time() == time():
+        return f"{timestamp:%Y-%m-%d}"
+    return f"{timestamp:%Y-%m-%d %H:%M %Z}"
 
 
 def body(state: RequestState, *, is_open: bool) -> str:
@@ -57,27 +59,29 @@ def omission(state: RequestState, *, shows_form: bool) -> str:
         return "This message does not show the result. Open the request to review it."
     if state.files:
         parts = {"rows": state.table, "attachments": state.attachments}
-        what = " or ".join(name for name, part in parts.items() if part)
-        return f"This message does not include the {what}. Open the request to review them."
-    return INCOMPLETE if result.only_in_form(state) and not shows_form else ""
+        missing_parts = " or ".join(name for name, part in parts.items() if part)
+        return f"This message does not include the {missing_parts}. Open the request to review them."
+    if result.only_in_form(state) and not shows_form:
+        return INCOMPLETE
+    return ""
 
 
 def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     """Format the submitted values as Markdown, or the current ones if there is no answer yet."""
     form = state.question.form
-    shown = state.result
+    shown_result = state.result
     values = event.get("values") or display.defaults(form)
     is_open = "outcome" not in event and event["event"] != "cancelled"
-    repeats_result = shown is not None and bool(shown.edited) and not result.is_withheld(state)
-    omitted = (
-        () if is_open and repeats_result and result.only_in_form(state) else result.editing_fields(state)
-    )
+    repeats_result = shown_result is not None and bool(shown_result.edited) and not result.is_withheld(state)
+    omitted = result.editing_fields(state)
+    if is_open and repeats_result and result.only_in_form(state):
+        omitted = set()
     values = {name: value for name, value in _without_patch(state, values).items() if name not in omitted}
     if state.callback is not None:
         return ""
     parts = [display.as_markdown(form, secrets.redacted(values), _FORMATS)]
-    if shown and repeats_result and not is_open:
-        parts[:0] = result.rendered(shown, _FORMATS), result.table_and_files(state)
+    if shown_result and repeats_result and not is_open:
+        parts = [result.rendered(shown_result, _FORMATS), result.table_and_files(state), *parts]
     elif repeats_result and omitted:
         parts.append(_correctable(state, omitted))
     if any(parts) and event.get("outcome") in APPROVED:
@@ -108,16 +112,18 @@ def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
 def _without_patch(state: RequestState, values: Mapping[str, Any]) -> dict[str, Any]:
     """Omit the comment and a table's patch, whose changes the table's summary lists."""
     return {
-        name: one
-        for name, one in without_comment(values).items()
+        name: value
+        for name, value in without_comment(values).items()
         if not (state.table and name in PATCH_FIELDS)
     }
 
 
 def _first(changes: Sequence[str]) -> list[str]:
-    more = len(changes) - MAX_CHANGES
-    lines = [cut(one, 500) for one in changes[:MAX_CHANGES]]
-    return [*lines, f"And {more:,} more."] if more > 0 else lines
+    omitted_count = len(changes) - MAX_CHANGES
+    lines = [cut(change, 500) for change in changes[:MAX_CHANGES]]
+    if omitted_count > 0:
+        lines.append(f"And {omitted_count:,} more.")
+    return lines
 
 
 def describe(
@@ -126,49 +132,58 @@ def describe(
     """Describe an event to *user*, who is the recipient or the recipient's delegator."""
     if closing := _closing(state, event):
         return closing
-    votes = progress(state, now)
-    so_far = (votes.sentence,) if votes and state.votes else ()
+    vote_progress = progress(state, now)
+    progress_lines = (vote_progress.sentence,) if vote_progress and state.votes else ()
     if event["event"] == "reminded":
-        return "Reminder", ("This request is still waiting for an answer.", *so_far)
+        return "Reminder", ("This request is still waiting for an answer.", *progress_lines)
     if escalation := _escalation(state, user):
         mark, sentence = escalation
-        return mark, (sentence, *so_far)
+        return mark, (sentence, *progress_lines)
     invalid = state.refused[-1] if state.refused else None
     if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
-        # A validator's message may quote the result.
-        why = "open the request to see why." if result.is_withheld(state) else " ".join(invalid.reasons)
-        return "Still open", (f"Your answer was not accepted: {why}",)
+        if result.is_withheld(state):  # A validator's message may quote the result.
+            return "Still open", ("Your answer was not accepted: open the request to see why.",)
+        return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
     hidden = result.editing_fields(state) if result.is_withheld(state) else ()
-    if (changed := authors.described(state, _FORMATS, secrets.redacted, hidden)) or state.round > 1:
-        return "Changed", (*_first(changed), *_change_request(state), *so_far)
-    return "", so_far
+    changes = authors.described(state, _FORMATS, secrets.redacted, hidden)
+    if changes or state.round > 1:
+        return "Changed", (*_first(changes), *_change_request(state), *progress_lines)
+    return "", progress_lines
 
 
 def _escalation(state: RequestState, user: Respondent | None) -> tuple[str, str] | None:
     """Return the label and the sentence for an escalation, unless *user* was assigned from the start."""
-    eligible = at_level(state.policy, state.level) if state.policy and state.level else ()
-    if not state.policy or not eligible or (user and user.is_one_of(at_level(state.policy, 0))):
+    if state.policy is None or state.level == 0:
+        return None
+    eligible = at_level(state.policy, state.level)
+    if not eligible or (user and user.is_one_of(at_level(state.policy, 0))):
         return None
     if user and user.is_one_of(eligible):
         return "Your turn", "This request was escalated to you."
-    return "Escalated", f"This request was escalated to {listed([one.name for one in eligible])}."
+    names = listed([assignee.name for assignee in eligible])
+    return "Escalated", f"This request was escalated to {names}."
 
 
 def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:
     summary = event.get("said", "")
-    by = event.get("by")
+    respondent_name = event.get("by")
     comment = event.get("comment")
-    quoted = (f"{by or 'The respondent'} commented: {comment}",) if comment else ()
+    comment_lines = []
+    if comment:
+        comment_lines.append(f"{respondent_name or 'The respondent'} commented: {comment}")
     match event["event"]:
         case "answered" if state.kind in ("hitl", "branch"):
-            return f"Answered by {by}" if by else "Answered", (f"Answer: {summary}.", *quoted)
+            label = f"Answered by {respondent_name}" if respondent_name else "Answered"
+            return label, (f"Answer: {summary}.", *comment_lines)
         case "cancelled" if event.get("outcome") == "superseded":
             return "Superseded", ("This request was cancelled because a newer run was approved.",)
         case "answered" | "cancelled" if summary:
             label = f"{summary[:1].upper()}{summary[1:]}"
-            return label, (f"{label}.", *quoted)
+            return label, (f"{label}.", *comment_lines)
+        case "timed_out" if event.get("chosen"):
+            return "Timed out", (f"This request timed out: {summary}.",)
         case "timed_out":
-            return "Timed out", (f"This request timed out{f': {summary}' if event.get('chosen') else ''}.",)
+            return "Timed out", ("This request timed out.",)
         case "cancelled":
             text = "This request is obsolete because its task was cleared or failed."
             return "Cancelled", (f"{text} Any new request is sent separately.",)
@@ -177,12 +192,17 @@ def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | Non
 
 def _change_request(state: RequestState) -> tuple[str, ...]:
     """Quote the comment of the rejection that started this round."""
-    last = state.earlier[-1] if state.round > 1 and state.earlier else None
-    if last is None or not last.comment:
+    if state.round <= 1 or not state.earlier:
         return ()
-    return (f"{last.respondent.name if last.respondent else 'A reviewer'} asked for changes: {last.comment}",)
+    rejection = state.earlier[-1]
+    if not rejection.comment:
+        return ()
+    name = rejection.respondent.name if rejection.respondent else "A reviewer"
+    return (f"{name} asked for changes: {rejection.comment}",)
 
 
 def forwarding_warning(signed: bool) -> list[str]:
     """Return the line that a chat message needs if it has a signed link."""
-    return ["Do not forward this message. Anyone with the link can answer as you."] if signed else []
+    if not signed:
+        return []
+    return ["Do not forward this message. Anyone with the link can answer as you."]

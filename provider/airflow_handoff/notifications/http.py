@@ -29,11 +29,11 @@ _IN_ADDRESSES = "/?&=%+:@,;~"
 
 
 def post(
-    conn: Any, body: bytes, headers: Callable[[], Mapping[str, str]] = dict, query: Collection[str] = ()
+    conn: Any, body: bytes, build_headers: Callable[[], Mapping[str, str]] = dict, query: Collection[str] = ()
 ) -> None:
     """Post *body*. Redirects are not followed, because they could leak signed links.
 
-    :param headers: Returns additional headers for each attempt.
+    :param build_headers: Returns additional headers for each attempt.
     :param query: The extras that belong in the URL. Airflow turns the query of a connection URI into extras.
     :raises NotSent: If the receiver does not accept it. The message omits the URL, which may be a secret.
     """
@@ -50,10 +50,10 @@ def post(
     secrets.mask(str(url))  # httpx logs the URL of every request.
     with httpx.Client(**_client_options(extra, url.scheme)) as client:
         for attempt in range(TRIES):
-            pause = 2.0**attempt
+            pause_seconds = 2.0**attempt
             try:
                 response = client.post(
-                    url, content=body, headers={"Content-Type": "application/json", **headers()}
+                    url, content=body, headers={"Content-Type": "application/json", **build_headers()}
                 )
             except httpx.TransportError as error:
                 problem = f"failed with {type(error).__name__}"
@@ -63,19 +63,23 @@ def post(
                 problem = f"returned {response.status_code}"
                 if response.status_code < 500 and response.status_code != 429:
                     break
-                pause = min(retry_after(response.headers.get("retry-after")) or pause, MAX_PAUSE)
+                pause_seconds = min(
+                    retry_after(response.headers.get("retry-after")) or pause_seconds, MAX_PAUSE
+                )
             if attempt < TRIES - 1:
-                time.sleep(pause)
+                time.sleep(pause_seconds)
     raise NotSent(f"The webhook of connection {conn.conn_id} {problem}.")
 
 
 def _client_options(extra: Mapping[str, Any], scheme: str) -> dict[str, Any]:
     """Translate the extras of Airflow's HTTP hook. In a connection URI, all of them are strings."""
     proxy = extra.get("proxies") or extra.get("proxy")
+    if isinstance(proxy, Mapping):
+        proxy = proxy.get(scheme)
     return {
         "headers": {name: str(value) for name, value in extra.items() if name not in _NO_HEADERS},
         "timeout": float(extra.get("timeout") or TIMEOUT),
-        "proxy": proxy.get(scheme) if isinstance(proxy, Mapping) else proxy,
+        "proxy": proxy,
         "trust_env": str(extra.get("trust_env")).lower() != "false",
         "verify": _tls(extra),
     }
@@ -92,7 +96,8 @@ def _tls(extra: Mapping[str, Any]) -> ssl.SSLContext:
     else:
         context = ssl.create_default_context(cafile=verify)
     if cert := extra.get("cert"):
-        context.load_cert_chain(*([cert] if isinstance(cert, str) else cert))
+        cert_files = [cert] if isinstance(cert, str) else cert
+        context.load_cert_chain(*cert_files)
     return context
 
 
@@ -108,9 +113,13 @@ def _address(conn: Any) -> str:
         path = f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
         scheme = conn.conn_type
     host = conn.host or ""
-    parts = urlsplit(host if "://" in host else f"{scheme}://{host}")
+    if "://" not in host:
+        host = f"{scheme}://{host}"
+    parts = urlsplit(host)
     if parts.scheme not in ("http", "https") or not parts.netloc:
         raise ValueError(f"The host of connection {conn.conn_id} must be a URL such as https://example.org.")
     if conn.port and parts.port is None:
         parts = parts._replace(netloc=f"{parts.netloc}:{conn.port}")
-    return parts._replace(path=parts.path.rstrip("/") + path if path else parts.path).geturl()
+    if path:
+        parts = parts._replace(path=parts.path.rstrip("/") + path)
+    return parts.geturl()

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from airflow_handoff.notifications.builder import (
-    ENDED,
-    NothingAsked,
-    Notification,
-    build_notifications,
-    readers,
-    request_of,
-)
+from airflow_handoff.notifications import builder
+from airflow_handoff.notifications.builder import NothingAsked, Notification
 
+ENDED = builder.ENDED
 Letter = Notification
-letters = build_notifications
+letters = builder.build_notifications
+readers = builder.readers
+request_of = builder.request_of
 
 __all__ = ["ENDED", "Letter", "NothingAsked", "Notification", "letters", "readers", "request_of"]

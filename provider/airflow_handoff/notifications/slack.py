@@ -93,28 +93,31 @@ class RequestSlackMessage(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> str | None:
         """Post one message, in the thread of the first one to this address."""
-        first = self._first_message(letter.thread)
+        first_message = self._first_message(letter.thread)
         # Only the first message is kept up to date, so replies get no answer buttons.
-        message = self._message(letter, subject, context, answerable=not first)
+        message = self._message(letter, subject, context, answerable=not first_message)
         # Prevent Slack from fetching the links for a preview.
         message |= {"channel": letter.address, "unfurl_links": False, "unfurl_media": False}
-        if first:
+        if first_message:
             # Slack notifies users of a reply only if they have posted in the thread.
             message |= {
-                "channel": first["channel"],
-                "thread_ts": first["ts"],
+                "channel": first_message["channel"],
+                "thread_ts": first_message["ts"],
                 "reply_broadcast": letter.is_open,
             }
-        sent = self._call("chat.postMessage", message)
-        begun = f"{self.slack_conn_id}|{sent.get('channel')} {sent['ts']}" if sent.get("ts") else None
-        return letter.thread or begun
+        response = self._call("chat.postMessage", message)
+        if letter.thread:
+            return letter.thread
+        if not response.get("ts"):
+            return None
+        return f"{self.slack_conn_id}|{response.get('channel')} {response['ts']}"
 
     def update(self, context: Context) -> None:
         """Rewrite the first message to each address with the current state of the request."""
         self.addresses = _normalized(self.addresses)
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         users = self.people or open_to(request_of(context))
-        found = build_notifications(
+        notifications = build_notifications(
             context,
             self.addresses,
             shared=self.shared,
@@ -122,10 +125,11 @@ class RequestSlackMessage(RequestNotifier):
             signed=self.signed,
             base_url=self.base_url,
         )
-        signed = [one for one in found if one.signed]
+        signed = [notification for notification in notifications if notification.signed]
         reached = self.reached(list(self.addresses.values()))
-        for notification in found:
-            if not (first := self._first_message(threads.get(notification.address, ""))):
+        for notification in notifications:
+            first_message = self._first_message(threads.get(notification.address, ""))
+            if not first_message:
                 continue
             try:
                 if notification.signed:
@@ -133,17 +137,16 @@ class RequestSlackMessage(RequestNotifier):
                 message = self._message(
                     notification, self._subject(notification, context), context, answerable=True
                 )
-                self._call("chat.update", {"blocks": [], **message, **first})
+                self._call("chat.update", {"blocks": [], **message, **first_message})
             except NotSent as error:
                 self.log.warning("Could not update the message to %s: %s", notification.address, error)
 
     def _first_message(self, thread: str) -> dict[str, str]:
         conn_id, _, message = thread.rpartition("|")
-        return (
-            dict(zip(("channel", "ts"), message.split(), strict=True))
-            if conn_id == self.slack_conn_id
-            else {}
-        )
+        if conn_id != self.slack_conn_id:
+            return {}
+        channel, timestamp = message.split()
+        return {"channel": channel, "ts": timestamp}
 
     def _message(
         self, notification: Notification, subject: str, context: Context, *, answerable: bool
@@ -153,24 +156,30 @@ class RequestSlackMessage(RequestNotifier):
             text = self._fitted(notification, context, MAX_MESSAGE)
             warning = forwarding_warning(is_custom and notification.signed)
             return {"text": escaped("\n".join([text, *warning]))}
-        whole = notification
-        notification = notification if is_custom else notification.for_chat(MAX_TEXT)
-        body = self._rendered(self.text, notification, context) if is_custom else notification.body_text
-        *content, links = blocks(notification, subject)
+        full_body = notification.body
         if is_custom:
-            content = [section(body), *([section(notification.mark)] if notification.mark else ())]
+            body = self._rendered(self.text, notification, context)
+            preview = cut(body, MAX_HEADER)
+        else:
+            notification = notification.for_chat(MAX_TEXT)
+            body = notification.body_text
+            preview = cut(subject, MAX_PREVIEW)
+        *content, actions = blocks(notification, subject)
+        if is_custom:
+            content = [section(body)]
+            if notification.mark:
+                content.append(section(notification.mark))
         state = request_of(context)
         # A truncated request must be read on its page, so that nothing is approved unseen.
         is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
-        is_complete = is_complete and notification.body == whole.body
+        is_complete = is_complete and notification.body == full_body
+        page_button = actions["elements"][-1]
         if self.interactive and is_complete and _can_answer(state, notification, body):
-            links["elements"][:-1] = _answer_buttons(state) if answerable else []
-        if len(json.dumps([*content, links], ensure_ascii=False)) > MAX_BLOCKS:
-            del links["elements"][:-1]
-        return {
-            "text": escaped(cut(body, MAX_HEADER) if is_custom else cut(subject, MAX_PREVIEW)),
-            "blocks": [*content, links],
-        }
+            answer_buttons = _answer_buttons(state) if answerable else []
+            actions["elements"] = [*answer_buttons, page_button]
+        if len(json.dumps([*content, actions], ensure_ascii=False)) > MAX_BLOCKS:
+            actions["elements"] = [page_button]
+        return {"text": escaped(preview), "blocks": [*content, actions]}
 
     def _call(self, method: str, message: dict[str, Any]) -> Any:
         with require_provider("Slack"):
@@ -199,29 +208,39 @@ def _can_answer(state: RequestState, notification: Notification, body: str) -> b
 def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     """Build a message with link buttons. Its text is plain, so that user input is never parsed as markup."""
     texts = ("\n".join(letter.news), letter.body_text, letter.form_text)
-    omission = letter.omission or (INCOMPLETE if max(map(len, texts)) > MAX_TEXT else "")
+    omission = letter.omission
+    if not omission and max(map(len, texts)) > MAX_TEXT:
+        omission = INCOMPLETE
     facts = [f"Requested by {letter.started_by}"]
     if letter.deadline and letter.is_open:
         facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
     facts += forwarding_warning(letter.signed)
-    links = [one for one in letter.option_links.items() if len(one[1]) <= MAX_LINK and not omission]
+    links = [
+        (option, url) for option, url in letter.option_links.items() if len(url) <= MAX_LINK and not omission
+    ]
     del links[MAX_BUTTONS:]
-    links.append(("Review request" if letter.is_open else "View request", letter.link))
+    page_label = "Review request" if letter.is_open else "View request"
+    links.append((page_label, letter.link))
     return [
         {"type": "header", "text": plain(subject, MAX_HEADER)},
         *(section(text) for text in (*texts, omission) if text),
         {"type": "context", "elements": [plain(fact) for fact in facts]},
         {
             "type": "actions",
-            "elements": [_button(label, f"handoff-{n}", url=url) for n, (label, url) in enumerate(links)],
+            "elements": [
+                _button(label, f"handoff-{index}", url=url) for index, (label, url) in enumerate(links)
+            ],
         },
     ]
 
 
 def _normalized(addresses: Mapping[str, str]) -> dict[str, str]:
     """Accept member IDs with surrounding spaces, in lower case, or copied from a mention."""
-    found = {user: _TYPED_MEMBER.fullmatch(address.strip()) for user, address in addresses.items()}
-    return {user: one[1].upper() if one else addresses[user].strip() for user, one in found.items()}
+    member_by_user = {}
+    for user, address in addresses.items():
+        match = _TYPED_MEMBER.fullmatch(address.strip())
+        member_by_user[user] = match[1].upper() if match else address.strip()
+    return member_by_user
 
 
 def _button(label: str, action_id: str, **fields: str) -> dict[str, Any]:
@@ -229,7 +248,7 @@ def _button(label: str, action_id: str, **fields: str) -> dict[str, Any]:
 
 
 def _answer_buttons(state: RequestState) -> list[dict[str, Any]]:
-    def value(option: int | None) -> str:
+    def encode_value(option: int | None) -> str:
         return slack.Button(
             ti_id=state.ti_id, digest=state.digest, round=state.round, option=option
         ).model_dump_json()
@@ -237,5 +256,7 @@ def _answer_buttons(state: RequestState) -> list[dict[str, Any]]:
     buttons = []
     for index, option in enumerate(state.question.options):
         action = slack.OPEN_MODAL if slack.needs_modal(state, option) else slack.ANSWER
-        buttons.append(_button(option, f"{action}-{index}", value=value(index), **_STYLES.get(option, {})))
-    return [*buttons, _button("Answer with comment", slack.OPEN_MODAL, value=value(None))]
+        buttons.append(
+            _button(option, f"{action}-{index}", value=encode_value(index), **_STYLES.get(option, {}))
+        )
+    return [*buttons, _button("Answer with comment", slack.OPEN_MODAL, value=encode_value(None))]

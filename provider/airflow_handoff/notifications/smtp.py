@@ -146,15 +146,20 @@ def _versions(letter: Notification) -> Iterator[Notification]:
     """Yield ever shorter versions of an email. Each has the summary and the buttons before any long table."""
     if len(letter.body) + len(letter.form) < MAX_BYTES:
         yield letter.summarized(keep_tables=True) if letter.is_open else letter
-    yield (short := letter.summarized())
-    for most in (MAX_BODY // 2, MAX_BODY // 20):
-        body, form = (_start(one, most) for one in (short.body, short.form))
+    short = letter.summarized()
+    yield short
+    for max_chars in (MAX_BODY // 2, MAX_BODY // 20):
+        body = _start(short.body, max_chars)
+        form = _start(short.form, max_chars)
         yield replace(short, body=body, body_text=as_text(body), form=form, conf="", omission=INCOMPLETE)
 
 
-def _start(text: str, most: int) -> str:
+def _start(text: str, max_chars: int) -> str:
     """End with a whole line, because part of a number would look like a smaller one."""
-    return text if len(text) <= most else f"{text[:most].rpartition(chr(10))[0] or cut(text, most)}\n\n…"
+    if len(text) <= max_chars:
+        return text
+    whole_lines, _, _ = text[:max_chars].rpartition("\n")
+    return f"{whole_lines or cut(text, max_chars)}\n\n…"
 
 
 class _Subject(UniqueUnstructuredHeader):
@@ -177,7 +182,8 @@ class _MessageIds(UniqueUnstructuredHeader):
 
     def fold(self, *, policy: Policy) -> str:
         """Put each ID on its own line."""
-        return f"{self.name}: {f'{policy.linesep} '.join(str(self).split())}{policy.linesep}"
+        folded_ids = f"{policy.linesep} ".join(str(self).split())
+        return f"{self.name}: {folded_ids}{policy.linesep}"
 
 
 _HEADERS = HeaderRegistry()
@@ -219,16 +225,22 @@ class RequestMail(RequestNotifier):
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
         """Return the inbox of each address. A list of addresses counts as shared."""
-        found = {text: [inbox.casefold() for _, inbox in getaddresses([text])] for text in addresses}
-        return {text: inboxes if len(inboxes) == 1 and inboxes[0] else () for text, inboxes in found.items()}
+        destinations: dict[str, Collection[str]] = dict.fromkeys(addresses, ())
+        for address in addresses:
+            inboxes = [inbox.casefold() for _, inbox in getaddresses([address])]
+            if len(inboxes) == 1 and inboxes[0]:
+                destinations[address] = inboxes
+        return destinations
 
     def _notifications(self, context: Context) -> list[Notification]:
-        """Add the earlier requests of the run for those who are asked."""
-        found = super()._notifications(context)
-        for index, one in enumerate(found):
-            if one.person and one.is_open:
-                found[index] = replace(one, earlier=tuple(plugin_calls.earlier(context["ti"], one.person)))
-        return found
+        """Add the earlier requests of the run for the recipients who can answer."""
+        notifications = super()._notifications(context)
+        for index, notification in enumerate(notifications):
+            if notification.person and notification.is_open:
+                notifications[index] = replace(
+                    notification, earlier=tuple(plugin_calls.earlier(context["ti"], notification.person))
+                )
+        return notifications
 
     def send(self, letter: Notification, subject: str, context: Context) -> str:
         """Send one multipart email."""
@@ -250,9 +262,12 @@ class RequestMail(RequestNotifier):
         for version in _versions(letter):
             message.clear_content()
             # A custom template has no place for moved tables.
-            text, html = (version if one in (TEXT, HTML) else letter for one in (self.text, self.html))
-            message.set_content(self._rendered(self.text, text, context))
-            message.add_alternative(self._rendered(self.html, html, context, html=True), subtype="html")
+            text_version = version if self.text in (TEXT, HTML) else letter
+            html_version = version if self.html in (TEXT, HTML) else letter
+            message.set_content(self._rendered(self.text, text_version, context))
+            message.add_alternative(
+                self._rendered(self.html, html_version, context, html=True), subtype="html"
+            )
             if len(message.as_bytes()) <= MAX_BYTES:
                 break
         mail.send(self.smtp_conn_id, message, self.from_email)

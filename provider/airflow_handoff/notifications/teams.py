@@ -54,18 +54,20 @@ class RequestTeamsMessage(RequestNotifier):
             facts = []
         facts += forwarding_warning(letter.signed)
         text = "\n\n".join(filter(None, texts))
-        limit = MAX_CHARS
+        max_text_chars = MAX_CHARS
         has_options = len(letter.option_links) <= MAX_OPTIONS and not letter.omission
         links = list(letter.option_links.items()) if has_options else []
-        links.append(("Review request" if letter.is_open else "View request", letter.link))
+        page_label = "Review request" if letter.is_open else "View request"
+        links.append((page_label, letter.link))
 
-        def card() -> str:
-            truncated = "This text is truncated. Open the request to read all of it."
-            notice = [truncated] if len(text) > limit else []
-            return _card(subject, "\n".join([cut(text, limit), *notice, *facts]), links)
-
-        while len(body := card()) > MAX_CHARS and limit > 1:
-            limit = limit * 3 // 4
+        while True:
+            lines = [cut(text, max_text_chars)]
+            if len(text) > max_text_chars:
+                lines.append("This text is truncated. Open the request to read all of it.")
+            body = _card(subject, "\n".join([*lines, *facts]), links)
+            if len(body) <= MAX_CHARS or max_text_chars <= 1:
+                break
+            max_text_chars = max_text_chars * 3 // 4
             links = links[-1:]
         http.post(BaseHook.get_connection(letter.address), body.encode(), query=_URL_PARAMETERS)
 

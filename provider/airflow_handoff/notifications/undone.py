@@ -1,12 +1,13 @@
-"""Find the corrections that a later approver has undone, so that their authors can be told."""
+"""Find the corrections that a later approver has undone, so that their authors can be notified."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.presentation.text import cut, visible
-from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent, Vote
+from airflow_handoff.hitl.question import Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import correction
 from airflow_handoff.hitl.votes import current_votes
@@ -20,7 +21,7 @@ class Undone(NamedTuple):
     """A correction that no longer applies.
 
     :param author: The vote that made the correction.
-    :param by: The vote that reverted or replaced it.
+    :param undone_by: The vote that reverted or replaced it.
     """
 
     place: Place
@@ -30,56 +31,71 @@ class Undone(NamedTuple):
 
 def in_request(state: RequestState) -> list[Undone]:
     """Return the undone corrections of this round, unless their authors have voted since."""
-    standing: dict[Place, tuple[Vote, Any]] = {}
-    found: list[Undone] = []
+    last_change_by_place: dict[Place, tuple[Vote, Any]] = {}
+    undone_corrections: list[Undone] = []
     for vote in current_votes(state):
-        found = [one for one in found if not one.author.counts_for.is_same_as(vote.counts_for)]
+        undone_corrections = [
+            undone
+            for undone in undone_corrections
+            if not undone.author.counts_for.is_same_as(vote.counts_for)
+        ]
         for place, before, after in _steps(state, vote):
-            author, original = standing.get(place, (vote, before))
+            author, original = last_change_by_place.get(place, (vote, before))
             # Two approvers can correct different parts of one field, so only its old value undoes that.
-            is_undone = place[0] is not None or after == original
+            row_key, _ = place
+            is_undone = row_key is not None or after == original
             if is_undone and not author.counts_for.is_same_as(vote.counts_for):
-                found.append(Undone(place, author, vote))
-            standing[place] = (vote, before)
-    return found
+                undone_corrections.append(Undone(place, author, vote))
+            last_change_by_place[place] = (vote, before)
+    return undone_corrections
 
 
 def _steps(state: RequestState, vote: Vote) -> Iterator[tuple[Place, Any, Any]]:
     for name, (before, after) in vote.changed.items():
         if not (state.table and name in PATCH_FIELDS):
             yield (None, name), before, after
-    for one in correction.in_patch(vote) if state.table else ():
-        is_new_reason = one.action == "excluded" and one.before is not None
+    if not state.table:
+        return
+    for change in correction.in_patch(vote):
+        is_new_reason = change.action == "excluded" and change.before is not None
         if not is_new_reason:
-            yield (one.key, one.column), one.before, one.after
+            yield (change.key, change.column), change.before, change.after
 
 
 def authors(state: RequestState) -> list[Respondent]:
     """Return the users whose corrections were undone."""
-    return list(dict.fromkeys(one.author.respondent for one in in_request(state) if one.author.respondent))
+    return list(
+        dict.fromkeys(undone.author.respondent for undone in in_request(state) if undone.author.respondent)
+    )
 
 
 def sentences(state: RequestState, user: Respondent, *, names_rows: bool) -> list[str]:
     """Describe which corrections of a user were undone, and by whom."""
-    places: dict[str, list[str]] = {}
-    for one in in_request(state):
-        voters = [voter for voter in (one.author.respondent, one.author.on_behalf_of) if voter]
+    names_by_approver: dict[str, list[str]] = {}
+    for undone in in_request(state):
+        voters = [voter for voter in (undone.author.respondent, undone.author.on_behalf_of) if voter]
         if any(user.is_one_of([voter]) or voter.is_one_of([user]) for voter in voters):
-            places.setdefault((one.by.respondent or one.by.counts_for).name, []).append(_name(one))
+            approver = (undone.by.respondent or undone.by.counts_for).name
+            names_by_approver.setdefault(approver, []).append(_name(undone))
     if not names_rows:
-        return [f"{by} undid or replaced a change of yours." for by in places]
-    found = []
-    for by, names in places.items():
-        more = f" and {len(names) - _MAX_NAMED:,} more" if len(names) > _MAX_NAMED else ""
-        found.append(f"{by} undid or replaced your {', '.join(names[:_MAX_NAMED])}{more}.")
-    return found
+        return [f"{approver} undid or replaced a change of yours." for approver in names_by_approver]
+    lines = []
+    for approver, names in names_by_approver.items():
+        suffix = f" and {len(names) - _MAX_NAMED:,} more" if len(names) > _MAX_NAMED else ""
+        lines.append(f"{approver} undid or replaced your {', '.join(names[:_MAX_NAMED])}{suffix}.")
+    return lines
 
 
 def _name(undone: Undone) -> str:
-    key, column = (None if part is None else visible(cut(part, 60)) for part in undone.place)
-    if key is None:
-        return f"correction of {column}"
+    row_key, column = undone.place
+    column_label = visible(cut(column or "", 60))
+    if row_key is None:
+        return f"correction of {column_label}"
+    row_label = visible(cut(row_key, 60))
     if column is not None:
-        return f"correction of {key} ({column})"
-    _, excluded = undone.author.changed[PATCH_FIELDS[1]]
-    return f"exclusion of {key}" if undone.place[0] in excluded else f"inclusion of {key}"
+        return f"correction of {row_label} ({column_label})"
+    _, exclusions_field = PATCH_FIELDS
+    _, excluded_keys = undone.author.changed[exclusions_field]
+    if row_key in excluded_keys:
+        return f"exclusion of {row_label}"
+    return f"inclusion of {row_label}"

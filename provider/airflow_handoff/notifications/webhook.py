@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from uuid import UUID, uuid4, uuid5
 
 from airflow.sdk import BaseHook
 
+from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
 from airflow_handoff.hitl.state import THREADS
 from airflow_handoff.notifications import http
@@ -47,14 +48,16 @@ class RequestWebhook(RequestNotifier):
         super().__init__(**rest)
         self.webhook_conn_id = webhook_conn_id
 
-    def address_of(self, person: Any) -> str | None:
+    def address_of(self, person: Respondent) -> str | None:
         """Return the user's ID, because all users are reached through the same URL."""
         return str(person.id)
 
     def _notifications(self, context: Context) -> list[Notification]:
         """Fall back to one shared notification if there are no recipients."""
-        found = super()._notifications(context)
-        return found or build_notifications(context, shared=[self.webhook_conn_id], base_url=self.base_url)
+        notifications = super()._notifications(context)
+        return notifications or build_notifications(
+            context, shared=[self.webhook_conn_id], base_url=self.base_url
+        )
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Post one message."""
@@ -63,15 +66,15 @@ class RequestWebhook(RequestNotifier):
             raise ValueError(
                 f"Connection {self.webhook_conn_id} needs a password, which is used as the signing secret."
             )
-        key = self._message_id(letter, context)
+        message_id = self._message_id(letter, context)
         text = self._rendered(self.text, letter, context)
-        body = json.dumps({"id": key, **letter.facts, "title": subject, "message": text}).encode()
+        body = json.dumps({"id": message_id, **letter.facts, "title": subject, "message": text}).encode()
 
-        def headers() -> dict[str, str]:
+        def build_headers() -> dict[str, str]:
             now = int(time.time())
-            return {"Idempotency-Key": key, TIMESTAMP: str(now), SIGNATURE: sign(secret, now, body)}
+            return {"Idempotency-Key": message_id, TIMESTAMP: str(now), SIGNATURE: sign(secret, now, body)}
 
-        http.post(conn, body, headers)
+        http.post(conn, body, build_headers)
 
     def _message_id(self, notification: Notification, context: Context) -> str:
         """Return an ID that stays the same when a later process retries the message."""
