@@ -153,7 +153,7 @@ class Details(_Model):
 
 
 class Unreadable(Details):
-    """Stands for an entry that is damaged, or that a later release wrote."""
+    """A placeholder for an entry that is damaged, or that a later release wrote."""
 
     problem: str
     is_too_new: bool = False
@@ -420,33 +420,37 @@ class Ticket(Details):
     released: bool = False
 
 
-def _subclasses(kind: type[Details]) -> Iterable[type[Details]]:
-    for subclass in kind.__subclasses__():
+def _subclasses(model: type[Details]) -> Iterable[type[Details]]:
+    for subclass in model.__subclasses__():
         yield subclass
         yield from _subclasses(subclass)
 
 
 #: The model of each event.
-KINDS = {kind.event: kind for kind in _subclasses(Details) if kind.event}
+KINDS = {model.event: model for model in _subclasses(Details) if model.event}
 
 
 def parse(event: str, text: str | None) -> Details:
     """Read the column ``extra`` of an entry, as any release wrote it. Never raises."""
     try:
-        stored = load_json(text or "")
+        fields = load_json(text or "")
     except (ValueError, RecursionError):
-        found = _ATTEMPT.search(text or "")
-        return Unreadable(ti_id=found[1] if found else None, problem="Its details are not valid JSON.")
-    if not isinstance(stored, dict):
+        match = _ATTEMPT.search(text or "")
+        ti_id = match[1] if match else None
+        return Unreadable(ti_id=ti_id, problem="Its details are not valid JSON.")
+    if not isinstance(fields, dict):
         return Unreadable(problem="Its details are not a JSON object.")
-    ti_id = stored.get("ti_id") if isinstance(stored.get("ti_id"), str) else None
+    ti_id = fields.get("ti_id")
+    if not isinstance(ti_id, str):
+        ti_id = None
     try:
-        AUDIT_ENTRY.check(stored)
-        return KINDS[event].model_validate(stored)
+        AUDIT_ENTRY.check(fields)
+        return KINDS[event].model_validate(fields)
     except FormatTooNew as error:
         return Unreadable(ti_id=ti_id, problem=str(error), is_too_new=True)
     except ValidationError as error:
-        names = ", ".join(dict.fromkeys(str(one["loc"][0]) for one in error.errors() if one["loc"]))
+        invalid_fields = [str(problem["loc"][0]) for problem in error.errors() if problem["loc"]]
+        names = ", ".join(dict.fromkeys(invalid_fields))
         return Unreadable(ti_id=ti_id, problem=f"It has an invalid value for {names}.")
 
 
@@ -467,18 +471,18 @@ def encode(details: Details, max_bytes: int | None = None) -> str:
 
     :param max_bytes: The size of the column, if it is limited.
     """
-    stored = {"version": AUDIT_ENTRY.version, **details.model_dump(by_alias=True, exclude_unset=True)}
-    # The history searches the text from the question to the time of the answer.
+    fields = {"version": AUDIT_ENTRY.version, **details.model_dump(by_alias=True, exclude_unset=True)}
+    # Move these two to the end: the history's search reads the text between them.
     for name in ("question", "responded_at"):
-        if name in stored:
-            stored[name] = stored.pop(name)
+        if name in fields:
+            fields[name] = fields.pop(name)
     if max_bytes is None:
-        return json.dumps(stored, default=datetime.isoformat)
+        return json.dumps(fields, default=datetime.isoformat)
     for name in _OPTIONAL:
-        if name in stored and len(_as_unicode(stored).encode()) > max_bytes:
-            del stored[name]
-            stored["omitted"] = [*stored.get("omitted", ()), name]
-    return _as_unicode(stored)
+        if name in fields and len(_as_unicode(fields).encode()) > max_bytes:
+            del fields[name]
+            fields["omitted"] = [*fields.get("omitted", ()), name]
+    return _as_unicode(fields)
 
 
 def _as_unicode(stored: dict[str, Any]) -> str:

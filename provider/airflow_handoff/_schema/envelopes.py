@@ -1,4 +1,7 @@
-"""Read values from the envelopes of Airflow's two serializers, without importing Airflow."""
+"""Read serialized values without importing Airflow.
+
+Airflow's two serializers wrap a value in an *envelope*, such as ``{"__type": ..., "__var": ...}``.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +24,15 @@ def unwrapped(value: Any) -> Any:
         return [unwrapped(item) for item in value]
     if not isinstance(value, Mapping):
         return value
-    for kind, content in (("__type", "__var"), ("__classname__", "__data__")):
-        if kind in value and content in value:
-            inner = unwrapped(value[content])
+    for type_key, data_key in (("__type", "__var"), ("__classname__", "__data__")):
+        if type_key in value and data_key in value:
+            inner = unwrapped(value[data_key])
             seconds = inner.get("timestamp") if isinstance(inner, Mapping) else inner
-            if str(value[kind]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
+            if str(value[type_key]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
                 return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
-            return _number(inner) if value[kind] == "decimal.Decimal" and isinstance(inner, str) else inner
+            if value[type_key] == "decimal.Decimal" and isinstance(inner, str):
+                return _number(inner)
+            return inner
     return {key: unwrapped(item) for key, item in value.items()}
 
 
@@ -35,7 +40,8 @@ def _number(digits: str) -> int | float | str:
     with suppress(ArithmeticError, ValueError):
         if digits.removeprefix("-").isdecimal():
             return int(digits)
-        if math.isfinite(number := float(digits)) and Decimal(repr(number)) == Decimal(digits):
+        number = float(digits)
+        if math.isfinite(number) and Decimal(repr(number)) == Decimal(digits):
             return number
     return digits
 
@@ -52,6 +58,6 @@ def content(value: Any) -> dict[str, Any]:
     return value
 
 
-def tasks_of(serialized: Mapping[str, Any]) -> list[dict[str, Any]]:
+def tasks_of(serialized_dag: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return the tasks of a serialized Dag."""
-    return [content(task) for task in serialized.get("tasks") or ()]
+    return [content(task) for task in serialized_dag.get("tasks") or ()]

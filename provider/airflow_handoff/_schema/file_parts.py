@@ -8,19 +8,22 @@ from typing import Any
 from airflow_handoff._schema import formats
 
 
-def joined(read: Callable[[int], Any]) -> str:
+def joined(read_part: Callable[[int], Any]) -> str:
     """Return a file, compressed and in Base64, or an empty string if a part is missing.
 
-    :param read: Returns the XCom of the part with this number, or ``None``.
+    :param read_part: Returns the XCom of the part with this number, or ``None``.
     """
-    first = read(0)
-    formats.FILE.check(first)
-    if not isinstance(first, Mapping) or not isinstance(count := first.get("parts", 1), int):
+    first_part = read_part(0)
+    formats.FILE.check(first_part)
+    if not isinstance(first_part, Mapping):
         return ""
-    texts = [str(first.get("data"))]
-    for number in range(1, count):
-        part = read(number)
+    part_count = first_part.get("parts", 1)
+    if not isinstance(part_count, int):
+        return ""
+    chunks = [str(first_part.get("data"))]
+    for number in range(1, part_count):
+        part = read_part(number)
         if not isinstance(part, Mapping):
             return ""
-        texts.append(str(part.get("data")))
-    return "".join(texts)
+        chunks.append(str(part.get("data")))
+    return "".join(chunks)

@@ -18,13 +18,15 @@ class Format(NamedTuple):
     name: str
     version: int
 
-    def check(self, stored: object) -> None:
-        """Raise :class:`FormatTooNew` if *stored* is a mapping with a later ``version``."""
-        found = stored.get("version") if isinstance(stored, Mapping) else None
-        if isinstance(found, int) and found > self.version:
+    def check(self, stored_value: object) -> None:
+        """Raise :class:`FormatTooNew` if *stored_value* is a mapping with a later ``version``."""
+        if not isinstance(stored_value, Mapping):
+            return
+        stored_version = stored_value.get("version")
+        if isinstance(stored_version, int) and stored_version > self.version:
             raise FormatTooNew(
-                f"The {self.name} has format version {found}, but this release of Handoff supports up to "
-                f"version {self.version}. Upgrade airflow-provider-handoff on all Airflow components."
+                f"The {self.name} has format version {stored_version}, but this release of Handoff supports "
+                f"up to version {self.version}. Upgrade airflow-provider-handoff on all Airflow components."
             )
 
 

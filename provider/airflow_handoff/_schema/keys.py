@@ -110,7 +110,8 @@ _THROUGH_BACKEND = (
     XCom.INVALID_ANSWERS,
     XCom.SKIP_VOTES,
 )
-_DIRECT = {*CALLS, *(key for name, key in vars(XCom).items() if name.isupper())} - {*_THROUGH_BACKEND}
+_ALL_XCOM_KEYS = {key for name, key in vars(XCom).items() if name.isupper()}
+_DIRECT = _ALL_XCOM_KEYS.union(CALLS).difference(_THROUGH_BACKEND)
 
 
 def bypasses_xcom_backend(key: str) -> bool:
@@ -120,10 +121,13 @@ def bypasses_xcom_backend(key: str) -> bool:
 
 def file_part(sha256: str, number: int) -> str:
     """Return the key of the XCom that has one part of a file. They are numbered from 0."""
-    return f"{XCom.FILE}{sha256}_{number}" if number else f"{XCom.FILE}{sha256}"
+    if number == 0:
+        return f"{XCom.FILE}{sha256}"
+    return f"{XCom.FILE}{sha256}_{number}"
 
 
-def created_at(ids: Iterable[object]) -> datetime:
+def created_at(attempt_ids: Iterable[object]) -> datetime:
     """Return when the first of these attempts was created. Their IDs are UUIDv7, which contain the time."""
-    found = [uuid.int >> 80 for one in ids if (uuid := UUID(str(one))).version == 7]
-    return datetime.fromtimestamp(min(found, default=0) / 1000, timezone.utc)
+    uuids = (UUID(str(attempt_id)) for attempt_id in attempt_ids)
+    timestamps_ms = [uuid.int >> 80 for uuid in uuids if uuid.version == 7]
+    return datetime.fromtimestamp(min(timestamps_ms, default=0) / 1000, timezone.utc)

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow import settings
 from airflow.models.taskinstance import TaskInstance as TI
@@ -27,6 +27,12 @@ from airflow_handoff._store.records import (
 )
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
+if TYPE_CHECKING:
+    from airflow.models.hitl import HITLDetail
+    from sqlalchemy.orm import Session
+
+    from airflow_handoff._store.sql import AnyRow
+
 _BATCH = 200
 
 
@@ -35,7 +41,7 @@ def is_sqlite() -> bool:
     return settings.engine is not None and settings.engine.dialect.name == "sqlite"
 
 
-def _take_write_lock(session: Any, ti_ids: Sequence[Any]) -> None:
+def _take_write_lock(session: Session, ti_ids: Sequence[Any]) -> None:
     """Lock the database on SQLite, which has no row locks, with an update that changes nothing."""
     if session.get_bind().dialect.name != "sqlite":
         return
@@ -49,35 +55,35 @@ def _take_write_lock(session: Any, ti_ids: Sequence[Any]) -> None:
     )
 
 
-def _locked_tasks(session: Any, ti_ids: Sequence[Any]) -> dict[str, Any]:
+def _locked_tasks(session: Session, ti_ids: Sequence[Any]) -> dict[str, Any]:
     """Lock task instances in ID order, and return their state and resume kwargs."""
     query = select(TI.id, TI.state, raw_next_kwargs()).where(TI.id.in_(ti_ids)).order_by(TI.id)
     return {str(task.id): task for task in session.execute(query.with_for_update(of=TI))}
 
 
-def _locked_task(session: Any, ti_id: Any) -> Any:
+def _locked_task(session: Session, ti_id: Any) -> AnyRow | None:
     return _locked_tasks(session, [ti_id]).get(str(ti_id))
 
 
-def _store_kwargs(session: Any, ti_id: Any, kwargs: Any, **more: Any) -> None:
+def _store_kwargs(session: Session, ti_id: Any, kwargs: Any, **other_columns: Any) -> None:
     """Write serialized resume kwargs. ``updated_at`` is preserved because the resume delay starts there."""
     table = TI.__table__
-    values = {"next_kwargs": type_coerce(kwargs, JSON), "updated_at": table.c.updated_at, **more}
+    values = {"next_kwargs": type_coerce(kwargs, JSON), "updated_at": table.c.updated_at, **other_columns}
     session.execute(update(table).where(table.c.id == ti_id).values(values))
 
 
-def replace_kwargs(ti_id: str, expected: Any, changed: Any) -> bool:
+def replace_kwargs(ti_id: str, expected_kwargs: Any, new_kwargs: Any) -> bool:
     """Replace the serialized resume kwargs of a suspended task. Return false if they have changed."""
     with create_session(scoped=False) as session:
         _take_write_lock(session, [native(TI.id, ti_id)])
         task = _locked_task(session, native(TI.id, ti_id))
-        if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != expected:
+        if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != expected_kwargs:
             return False
-        _store_kwargs(session, task.id, changed)
+        _store_kwargs(session, task.id, new_kwargs)
         return True
 
 
-def lock_open(session: Any, record: RequestRecord) -> Any:
+def lock_open(session: Session, record: RequestRecord) -> HITLDetail | None:
     """Lock a pending request and return its HITL row, or ``None`` if it no longer matches *record*."""
     from airflow.models.hitl import HITLDetail
 
@@ -86,20 +92,24 @@ def lock_open(session: Any, record: RequestRecord) -> Any:
     task = _locked_task(session, native(TI.id, record.ti_id))
     if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != record.next_kwargs:
         return None
-    detail = session.scalar(
+    detail: HITLDetail | None = session.scalar(
         select(HITLDetail).where(HITLDetail.ti_id == ti_id).with_for_update(of=HITLDetail)
     )
-    return None if detail is None or detail.responded_at is not None else detail
+    if detail is None or detail.responded_at is not None:
+        return None
+    return detail
 
 
-def note_progress(record: RequestRecord, changed: Any, body: str | None, details: entries.Callback) -> bool:
+def note_progress(
+    record: RequestRecord, new_kwargs: Any, body: str | None, details: entries.Callback
+) -> bool:
     """Store a callback's progress update and its audit log entry. Return false if the request changed."""
     with create_session(scoped=False) as session:
         detail = lock_open(session, record)
         if detail is None:
             return False
         detail.body = body
-        _store_kwargs(session, native(TI.id, record.ti_id), changed)
+        _store_kwargs(session, native(TI.id, record.ti_id), new_kwargs)
         session.add(audit_log.entry(details, record, "callback"))
         return True
 
@@ -107,8 +117,8 @@ def note_progress(record: RequestRecord, changed: Any, body: str | None, details
 def reassign(
     record: RequestRecord,
     kwargs: Any,
-    users: Sequence[Mapping[str, Any]],
-    who: str,
+    assignees: Sequence[Mapping[str, Any]],
+    username: str,
     details: entries.Reassigned | entries.Delegation,
 ) -> bool:
     """Store new resume kwargs and assignees with an audit log entry. Return false if the request changed."""
@@ -116,9 +126,9 @@ def reassign(
         detail = lock_open(session, record)
         if detail is None:
             return False
-        detail.assignees = [dict(user) for user in users]
+        detail.assignees = [dict(user) for user in assignees]
         _store_kwargs(session, native(TI.id, record.ti_id), kwargs)
-        session.add(audit_log.entry(details, record, who))
+        session.add(audit_log.entry(details, record, username))
         return True
 
 
@@ -138,15 +148,19 @@ def convert_to_standard(
         # The standard operators would treat the comment as an unknown form field.
         params = {name: field for name, field in (detail.params or {}).items() if name != "comment"}
         detail.params = params
-        detail.defaults = None if defaults is None else list(defaults)
+        # Airflow annotates this list as a dictionary.
+        detail.defaults = None if defaults is None else list(defaults)  # type: ignore[assignment]
         if task.trigger_id is not None and (trigger := session.get(Trigger, task.trigger_id)):
-            retained = ("ti_id", "options", "multiple")
-            trigger.kwargs = {
-                **{name: value for name, value in trigger.kwargs.items() if name in retained},
-                **{"params": params, "defaults": detail.defaults, "timeout_datetime": deadline},
+            trigger_kwargs = {
+                name: value
+                for name, value in trigger.kwargs.items()
+                if name in ("ti_id", "options", "multiple")
             }
+            trigger_kwargs.update(params=params, defaults=detail.defaults, timeout_datetime=deadline)
+            trigger.kwargs = trigger_kwargs
             trigger.classpath = "airflow.providers.standard.triggers.hitl.HITLTrigger"
-        _store_kwargs(session, task.id, kwargs, trigger_timeout=deadline if HAS_AWAITING_INPUT else None)
+        trigger_timeout = deadline if HAS_AWAITING_INPUT else None
+        _store_kwargs(session, task.id, kwargs, trigger_timeout=trigger_timeout)
         return True
 
 
@@ -182,56 +196,64 @@ def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> lis
     """
     from airflow.models.hitl import HITLDetail
 
-    ids = [one.record.ti_id for one in answers]
+    ti_ids = [answer.record.ti_id for answer in answers]
     with create_session(scoped=False) as session, session.no_autoflush:
-        _take_write_lock(session, [native(HITLDetail.ti_id, ti_id) for ti_id in ids])
-        tasks = _locked_tasks(session, [native(TI.id, ti_id) for ti_id in ids])
-        of_tasks = select(HITLDetail).where(HITLDetail.ti_id.in_([task.id for task in tasks.values()]))
-        locked = of_tasks.order_by(HITLDetail.ti_id).with_for_update(of=HITLDetail)
-        details = {str(detail.ti_id): detail for detail in session.scalars(locked)}
-        waiting = tickets.read_all(session, [one.record for one in answers])
+        _take_write_lock(session, [native(HITLDetail.ti_id, ti_id) for ti_id in ti_ids])
+        tasks = _locked_tasks(session, [native(TI.id, ti_id) for ti_id in ti_ids])
+        query = select(HITLDetail).where(HITLDetail.ti_id.in_([task.id for task in tasks.values()]))
+        locking_query = query.order_by(HITLDetail.ti_id).with_for_update(of=HITLDetail)
+        details = {str(detail.ti_id): detail for detail in session.scalars(locking_query)}
+        tickets_by_attempt = tickets.read_all(session, [answer.record for answer in answers])
         return [
-            _write(session, one, tasks.get(ti_id), details.get(ti_id), waiting[ti_id], trigger_classes)
-            for ti_id, one in zip(ids, answers, strict=True)
+            _write(
+                session,
+                answer,
+                tasks.get(ti_id),
+                details.get(ti_id),
+                tickets_by_attempt[ti_id],
+                trigger_classes,
+            )
+            for ti_id, answer in zip(ti_ids, answers, strict=True)
         ]
 
 
 def _write(
-    session: Any,
+    session: Session,
     answer: ValidAnswer,
-    locked: Any,
-    detail: Any,
-    waiting: Sequence[tickets.Ticket],
+    locked_task: AnyRow | None,
+    detail: HITLDetail | None,
+    queued_tickets: Sequence[tickets.Ticket],
     trigger_classes: Sequence[str],
 ) -> datetime | str:
-    if locked is None or locked.state not in SUSPENDED_STATES or detail is None:
+    if locked_task is None or locked_task.state not in SUSPENDED_STATES or detail is None:
         return "This request is no longer open: its task is not waiting."
     if detail.responded_at is not None:
         return "This request has already been answered."
     row = answer.record.row
-    if locked.next_kwargs != answer.record.next_kwargs or (row and row.created_at != detail.created_at):
+    if locked_task.next_kwargs != answer.record.next_kwargs or (row and row.created_at != detail.created_at):
         return "This request was asked again while it was answered."
-    if waiting and waiting[0].key != answer.ticket:
+    if queued_tickets and queued_tickets[0].key != answer.ticket:
         return "An earlier answer to this request is waiting to be saved."
     if answer.ticket is not None:
         session.add(tickets.release_entry(answer.record, answer.username, answer.ticket))
-    if changed := answer.kwargs is not answer.record.next_kwargs:
-        _store_kwargs(session, locked.id, answer.kwargs)
-    task = session.get(TI, locked.id, populate_existing=changed)
+    has_new_kwargs = answer.kwargs is not answer.record.next_kwargs
+    if has_new_kwargs:
+        _store_kwargs(session, locked_task.id, answer.kwargs)
+    task = session.get(TI, locked_task.id, populate_existing=has_new_kwargs)
     answered_at = datetime.now(timezone.utc)
     detail.responded_by = dict(answer.person)
     detail.responded_at = answered_at
     detail.chosen_options = list(answer.chosen_options)
     detail.params_input = dict(answer.params_input)
     for details in answer.audit:
-        timed = details.model_copy(update={"responded_at": answered_at})
-        session.add(audit_log.entry(timed, answer.record, answer.username, answer.display_name))
+        timestamped_details = details.model_copy(update={"responded_at": answered_at})
+        session.add(audit_log.entry(timestamped_details, answer.record, answer.username, answer.display_name))
     if HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes):
         _submit(session, task, detail)
     return answered_at
 
 
-def _resumes_at_once(session: Any, task: Any, trigger_classes: Sequence[str]) -> bool:
+def _resumes_at_once(session: Session, task: Any, trigger_classes: Sequence[str]) -> bool:
     """Return whether a deferred task can be resumed without waiting for its trigger.
 
     SQLite reuses trigger IDs, so the trigger's late event would resume another task there.
@@ -241,7 +263,7 @@ def _resumes_at_once(session: Any, task: Any, trigger_classes: Sequence[str]) ->
     return session.scalar(select(Trigger.classpath).where(Trigger.id == task.trigger_id)) in trigger_classes
 
 
-def _submit(session: Any, task: Any, detail: Any) -> None:
+def _submit(session: Session, task: Any, detail: HITLDetail) -> None:
     payload = {
         "chosen_options": list(detail.chosen_options or ()),
         "params_input": detail.params_input or {},
@@ -266,8 +288,8 @@ def wake(record: RequestRecord, event: Mapping[str, Any], trigger_classes: Seque
         task = session.get(TI, native(TI.id, record.ti_id))
         if task is None or not (HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes)):
             return False
-        resume = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
-        handle_event_submit(resume, task_instance=task, session=session)
+        trigger_event = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
+        handle_event_submit(trigger_event, task_instance=task, session=session)
         return True
 
 
@@ -288,15 +310,15 @@ _QUESTION_COLUMNS = {
 }
 
 
-def refresh_question(ti_id: str, upsert: dict[str, Any], began: datetime) -> dict[str, Any]:
+def refresh_question(ti_id: str, upsert: dict[str, Any], received_at: datetime) -> dict[str, Any]:
     """Write an upserted question to its row, because Airflow before 3.4 keeps the first one.
 
-    :param began: When the upsert arrived. An older row belongs to an earlier round.
+    :param received_at: When the upsert arrived. An older row belongs to an earlier round.
     :returns: The fields that were written.
     """
     from airflow.models.hitl import HITLDetail
 
-    written = {name: upsert[name] for name in _QUESTION_COLUMNS if name in upsert}
+    question_fields = {name: upsert[name] for name in _QUESTION_COLUMNS if name in upsert}
     with create_session(scoped=False) as session:
         detail = session.scalar(
             select(HITLDetail)
@@ -305,13 +327,13 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], began: datetime) -> dic
         )
         if detail is None:
             return {}
-        for name, value in written.items():
+        for name, value in question_fields.items():
             column = _QUESTION_COLUMNS[name]
             if getattr(detail, column) != value:
                 setattr(detail, column, value)
-        if detail.created_at < began:
+        if detail.created_at < received_at:
             detail.created_at = datetime.now(timezone.utc)
-    return written
+    return question_fields
 
 
 def pending(assigned_to: Collection[str] | None = None, *, running: bool = False) -> Iterator[RequestRecord]:

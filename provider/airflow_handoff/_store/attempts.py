@@ -32,7 +32,7 @@ class Attempt:
     max_tries: int
     state: str | None
     end_date: datetime | None
-    dag_version_id: Any
+    dag_version_id: UUID | str | None
     next_kwargs: Any
 
     @property
@@ -41,7 +41,7 @@ class Attempt:
         kwargs = self.next_kwargs
         if not isinstance(kwargs, Mapping) or not kwargs:
             return False
-        return not {"event", "error"} & set(envelopes.content(kwargs))
+        return {"event", "error"}.isdisjoint(envelopes.content(kwargs))
 
 
 @dataclass(frozen=True)
@@ -59,31 +59,41 @@ class Attempts:
 
 def read(record: RequestRecord) -> Attempts:
     """Read the attempts of a task instance."""
-    names = [
-        "dag_id",
-        "run_id",
-        "task_id",
-        *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"]),
-    ]
-    live = TI.__table__.c
-    found = list[Attempt]()
+    attempts = _read_unsorted_attempts(record)
+    attempts.sort(key=lambda attempt: (attempt.try_number, attempt.id == record.ti_id))
+    first_current = max(len(attempts) - 1, 0)
+    while first_current > 0 and _is_retry(record, attempts[first_current - 1], attempts[first_current]):
+        first_current -= 1
+    return Attempts(cleared=tuple(attempts[:first_current]), current=tuple(attempts[first_current:]))
+
+
+def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
+    key_names = ["dag_id", "run_id", "task_id"]
+    if HAS_REGIONS:
+        key_names += ["region_id", "region_index"]
+    else:
+        key_names.append("map_index")
+    ti_columns = TI.__table__.c
+    key_query = select(*(ti_columns[name] for name in key_names))
+    attempts: list[Attempt] = []
     with reading() as session:
-        key = session.execute(
-            select(*(live[name] for name in names)).where(live.id == native(TI.id, record.ti_id))
-        ).one_or_none()
-        for id_column in _id_columns() if key else ():
+        key = session.execute(key_query.where(ti_columns.id == native(TI.id, record.ti_id))).one_or_none()
+        if key is None:
+            return []
+        for id_column in _id_columns():
             columns = id_column.table.c
-            details = [
-                columns[name] for name in ("try_number", "max_tries", "state", "end_date", "dag_version_id")
-            ]
-            query = select(id_column, *details, type_coerce(columns.next_kwargs, JSON))
-            query = query.where(*(columns[name] == getattr(key, name) for name in names))
-            found += [Attempt(str(ti_id), *rest) for ti_id, *rest in session.execute(query)]
-    found.sort(key=lambda attempt: (attempt.try_number, attempt.id == record.ti_id))
-    first = max(len(found) - 1, 0)
-    while first and _is_retry(record, found[first - 1], found[first]):
-        first -= 1
-    return Attempts(tuple(found[:first]), tuple(found[first:]))
+            query = select(
+                id_column,
+                columns.try_number,
+                columns.max_tries,
+                columns.state,
+                columns.end_date,
+                columns.dag_version_id,
+                type_coerce(columns.next_kwargs, JSON),
+            )
+            query = query.where(*(columns[name] == getattr(key, name) for name in key_names))
+            attempts += [Attempt(str(ti_id), *fields) for ti_id, *fields in session.execute(query)]
+    return attempts
 
 
 def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> bool:
@@ -115,7 +125,7 @@ def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow
     if record.row is not None or not HAS_REGIONS:
         return record.row
     columns = HITLDetail.__table__.c
-    query = select(*row_columns(columns)).where(columns.ti_id.in_([UUID(one.id) for one in attempts]))
+    query = select(*row_columns(columns)).where(columns.ti_id.in_([UUID(attempt.id) for attempt in attempts]))
     with reading() as session:
         return max(map(as_row, session.execute(query)), key=lambda row: row.created_at, default=None)
 

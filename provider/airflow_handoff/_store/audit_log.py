@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from typing import Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from airflow.models.crypto import get_fernet
 from airflow.models.log import Log
@@ -31,9 +31,15 @@ from airflow_handoff._store.records import (
 from airflow_handoff._store.sql import MYSQL_MAX_BYTES, dialect, equals, fetch, reading, within
 from airflow_handoff.compat.versions import HAS_REGIONS
 
+if TYPE_CHECKING:
+    from sqlalchemy.sql import ColumnElement
+
+    from airflow_handoff._store.sql import AnySelect
+
 #: The Dag, run, task and map index of an entry, as they are stored.
 Task = tuple[str | None, str | None, str | None, int | None]
 _FAILURES = ("failed", "up_for_retry")
+_TASKS_PER_QUERY = 200
 D_co = TypeVar("D_co", bound=Details, covariant=True)
 D = TypeVar("D", bound=Details)
 
@@ -75,19 +81,21 @@ class LogEntry(Generic[D_co]):
 Line = LogEntry[Details]
 
 
-def only(lines: Iterable[Line], kind: type[D]) -> list[LogEntry[D]]:
+def only(log_entries: Iterable[Line], kind: type[D]) -> list[LogEntry[D]]:
     """Return the entries of one kind. Unreadable entries have a kind of their own."""
-    return [cast("LogEntry[D]", line) for line in lines if isinstance(line.details, kind)]
+    return [
+        cast("LogEntry[D]", log_entry) for log_entry in log_entries if isinstance(log_entry.details, kind)
+    ]
 
 
-def require_supported(lines: Iterable[Line]) -> None:
+def require_supported(log_entries: Iterable[Line]) -> None:
     """Check entries on which a decision depends.
 
     :raises FormatTooNew: If a later release wrote one of them.
     """
-    for line in only(lines, Unreadable):
-        if line.details.is_too_new:
-            raise FormatTooNew(line.details.problem)
+    for log_entry in only(log_entries, Unreadable):
+        if log_entry.details.is_too_new:
+            raise FormatTooNew(log_entry.details.problem)
 
 
 def encode(details: Details) -> str:
@@ -96,8 +104,8 @@ def encode(details: Details) -> str:
 
 
 def entry(
-    details: Details, about: RequestRecord | TaskKey | None, who: str, display_name: str | None = None
-) -> Any:
+    details: Details, about: RequestRecord | TaskKey | None, owner: str, display_name: str | None = None
+) -> Log:
     """Build an entry for the caller's transaction.
 
     :param about: An attempt, the key of a task instance that may not exist yet, or ``None``.
@@ -110,28 +118,29 @@ def entry(
         if HAS_REGIONS:
             columns["task_instance_id"] = native(TI.id, about.ti_id)
         about = about.coordinates
-    columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about or (), strict=False))
+    if about is not None:
+        columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about, strict=False))
     return Log(
         event=details.event,
-        owner=who,
-        owner_display_name=display_name or who,
+        owner=owner,
+        owner_display_name=display_name or owner,
         extra=encode(details),
         **columns,
     )
 
 
 def append(
-    details: Details, about: RequestRecord | TaskKey | None, who: str, display_name: str | None = None
+    details: Details, about: RequestRecord | TaskKey | None, owner: str, display_name: str | None = None
 ) -> None:
     """Add an :func:`entry` in a separate transaction."""
     with create_session(scoped=False) as session:
-        session.add(entry(details, about, who, display_name))
+        session.add(entry(details, about, owner, display_name))
 
 
-def reaches_back_to(at: datetime) -> bool:
-    """Return whether the log is complete from *at*. ``airflow db clean`` deletes the oldest entries."""
+def reaches_back_to(timestamp: datetime) -> bool:
+    """Return whether the log is complete from *timestamp*. ``airflow db clean`` deletes old entries."""
     with reading() as session:
-        return session.scalar(select(Log.id).where(Log.dttm <= at).limit(1)) is not None
+        return session.scalar(select(Log.id).where(Log.dttm <= timestamp).limit(1)) is not None
 
 
 def encrypt(value: Any) -> str:
@@ -183,38 +192,49 @@ def read_audit(
     :param after: Read only the entries after this time and ID.
     :param where: Further SQL conditions.
     """
-    readable: Any = Log.dag_id.is_not(None) if dag_ids is None else Log.dag_id.in_(dag_ids)
+    is_readable: ColumnElement[bool] = Log.dag_id.is_not(None)
+    if dag_ids is not None:
+        is_readable = Log.dag_id.in_(dag_ids)
     if own is not None:
-        readable = or_(readable, and_(Log.owner == own[0], Log.dag_id.in_(own[1])))
-    conditions = [Log.event.in_(events), readable, *where]
-    for column, value in ((Log.run_id, run_id), (Log.task_id, task_id)):
-        conditions += [] if value is None else [equals(column, value)]
-    for expression, number in (
-        (_audited_iteration(), iteration),
-        (func.coalesce(Log.map_index, -1), map_index),
-    ):
-        conditions += [] if number is None else [expression == number]
+        username, own_dag_ids = own
+        is_readable = or_(is_readable, and_(Log.owner == username, Log.dag_id.in_(own_dag_ids)))
+    conditions = [Log.event.in_(events), is_readable, *where]
+    if run_id is not None:
+        conditions.append(equals(Log.run_id, run_id))
+    if task_id is not None:
+        conditions.append(equals(Log.task_id, task_id))
+    if iteration is not None:
+        conditions.append(_audited_iteration() == iteration)
+    if map_index is not None:
+        conditions.append(func.coalesce(Log.map_index, -1) == map_index)
     if after_try is not None:
         conditions.append(Log.try_number > after_try)
     conditions += within(Log.dttm, since, until)
     if after is not None:
-        conditions += [Log.dttm >= after[0], or_(Log.dttm > after[0], Log.id > after[1])]
+        last_time, last_id = after
+        conditions += [Log.dttm >= last_time, or_(Log.dttm > last_time, Log.id > last_id)]
     return read_where(*conditions, limit=limit, offset=offset)
 
 
 def read_of_tasks(tasks: Iterable[Task], events: Sequence[str]) -> list[Line]:
     """Read all entries of *events* for some task instances, oldest first."""
-    found = [line for same in _batches(tasks, events) for line in _fetch_lines(_select_lines().where(same))]
-    return sorted(found, key=lambda entry: (entry.when, entry.id))
+    log_entries: list[Line] = []
+    for batch_condition in _batches(tasks, events):
+        log_entries += _fetch_lines(_select_lines().where(batch_condition))
+    return sorted(log_entries, key=lambda entry: (entry.when, entry.id))
 
 
 def retried(tasks: Iterable[Task], events: Sequence[str]) -> set[Task]:
-    """Return those of some task instances that have entries of *events* from a second or later attempt."""
+    """Return the task instances that have entries of *events* from a second or later attempt."""
     query = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index).where(Log.try_number > 1)
-    return {tuple(row) for same in _batches(tasks, events) for row in fetch(query.where(same))}
+    return {
+        tuple(row)
+        for batch_condition in _batches(tasks, events)
+        for row in fetch(query.where(batch_condition))
+    }
 
 
-def followed_by_failure(lines: Sequence[Line]) -> set[int]:
+def followed_by_failure(log_entries: Sequence[Line]) -> set[int]:
     """Return the IDs of those entries after which the process that caused them failed, according to Airflow.
 
     Marking a task as failed does not count. Airflow 3.1 logs neither starts nor successes, so a failure
@@ -222,39 +242,46 @@ def followed_by_failure(lines: Sequence[Line]) -> set[int]:
     """
     query = select(Log.id, Log.event, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
     states: defaultdict[Task, list[tuple[int, str]]] = defaultdict(list)
-    for same in _batches((line.task for line in lines), ("running", "success", *_FAILURES)):
-        for row in sorted(fetch(query.where(same))):
+    for batch_condition in _batches(
+        (log_entry.task for log_entry in log_entries), ("running", "success", *_FAILURES)
+    ):
+        for row in sorted(fetch(query.where(batch_condition))):
             states[tuple(row[2:])].append((row.id, row.event))
-    found = set()
-    for line in lines:
-        before = [event for entry_id, event in states[line.task] if entry_id < line.id]
-        after = [event for entry_id, event in states[line.task] if entry_id > line.id]
-        if before[-1:] == ["running"] and after and after[0] in _FAILURES:
-            found.add(line.id)
-    return found
+    entry_ids = set()
+    for log_entry in log_entries:
+        earlier_events = [event for entry_id, event in states[log_entry.task] if entry_id < log_entry.id]
+        later_events = [event for entry_id, event in states[log_entry.task] if entry_id > log_entry.id]
+        if earlier_events[-1:] == ["running"] and later_events and later_events[0] in _FAILURES:
+            entry_ids.add(log_entry.id)
+    return entry_ids
 
 
-def _batches(tasks: Iterable[Task], events: Sequence[str]) -> Iterator[Any]:
+def _batches(tasks: Iterable[Task], events: Sequence[str]) -> Iterator[ColumnElement[bool]]:
     """Yield conditions that together match the entries of *events* for some task instances."""
     columns = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    # As a function of the column, the event does not tempt the database to use its index.
+    # lower() keeps the database from choosing the index on the event instead of the one on the task.
     is_wanted = func.lower(Log.event).in_(events)
-    left = set(tasks)
-    if dialect() == "postgresql" and (complete := {task for task in left if None not in task}):
+    remaining_tasks = set(tasks)
+    complete_tasks = {task for task in remaining_tasks if None not in task}
+    if dialect() == "postgresql" and complete_tasks:
         # Building and planning a long condition would take longer than reading the entries.
         types = (Text, Text, Text, Integer)
-        values = zip(*complete, strict=True)
-        arrays: list[Any] = [literal(list(one), ARRAY(kind)) for one, kind in zip(values, types, strict=True)]
+        values_by_column = zip(*complete_tasks, strict=True)
+        arrays: list[Any] = [
+            literal(list(values), ARRAY(column_type))
+            for values, column_type in zip(values_by_column, types, strict=True)
+        ]
         yield tuple_(*columns).in_(select(*map(func.unnest, arrays))) & is_wanted
-        left -= complete
-    listed = list(left)
+        remaining_tasks -= complete_tasks
+    task_list = list(remaining_tasks)
     # SQLite uses no index for a list of tuples, and limits the depth of an expression.
-    for start in range(0, len(listed), 200):
-        same = (and_(*map(operator.eq, columns, task)) for task in listed[start : start + 200])
-        yield or_(*same) & is_wanted
+    for start in range(0, len(task_list), _TASKS_PER_QUERY):
+        batch = task_list[start : start + _TASKS_PER_QUERY]
+        task_conditions = (and_(*map(operator.eq, columns, task)) for task in batch)
+        yield or_(*task_conditions) & is_wanted
 
 
-def read_stored(dag_id: str | None, after: int, limit: int) -> list[Mapping[str, Any]]:
+def read_stored(dag_id: str | None, after_id: int, limit: int) -> list[Mapping[str, Any]]:
     """Read the columns of all of Handoff's entries and Airflow's entries for answers, in the order of IDs."""
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(
@@ -262,7 +289,7 @@ def read_stored(dag_id: str | None, after: int, limit: int) -> list[Mapping[str,
     )
     # A prefix also matches the events of later releases.
     is_wanted = Log.event.startswith("handoff_", autoescape=True) | (Log.event == Event.AIRFLOW_ANSWER)
-    query = query.where(is_wanted, Log.id > after)
+    query = query.where(is_wanted, Log.id > after_id)
     if dag_id is not None:
         query = query.where(equals(Log.dag_id, dag_id))
     return [row._mapping for row in fetch(query.order_by(Log.id).limit(limit))]
@@ -271,25 +298,27 @@ def read_stored(dag_id: str | None, after: int, limit: int) -> list[Mapping[str,
 def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[Line]:
     """Read the entries that match SQL conditions, oldest first."""
     page = select(Log.id).where(*conditions).order_by(Log.dttm, Log.id).limit(limit).offset(offset).subquery()
-    lines = _fetch_lines(_select_lines().join(page, page.c.id == Log.id))
-    return sorted(lines, key=lambda entry: (entry.when, entry.id))
+    log_entries = _fetch_lines(_select_lines().join(page, page.c.id == Log.id))
+    return sorted(log_entries, key=lambda entry: (entry.when, entry.id))
 
 
-def _select_lines() -> Any:
+def _select_lines() -> AnySelect:
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _audited_iteration(), Log.id)
     return query.execution_options(include_all_attempts=True)
 
 
-def _fetch_lines(query: Any) -> list[Line]:
-    return [LogEntry(when or datetime.now(timezone.utc), *rest) for when, *rest in fetch(query)]
+def _fetch_lines(query: AnySelect) -> list[Line]:
+    return [
+        LogEntry(logged_at or datetime.now(timezone.utc), *columns) for logged_at, *columns in fetch(query)
+    ]
 
 
 def _audited_iteration() -> Any:
     """Select the loop iteration of an entry, whose attempt may have finished."""
     if not HAS_REGIONS:
         return null()
-    attempts: Any = Log
+    log_model: Any = Log
     return (
-        select(iteration_column()).where(TI.id == attempts.task_instance_id).correlate(Log).scalar_subquery()
+        select(iteration_column()).where(TI.id == log_model.task_instance_id).correlate(Log).scalar_subquery()
     )

@@ -19,7 +19,7 @@ from airflow_handoff._schema.envelopes import tasks_of
 from airflow_handoff._store.records import (
     native,
 )
-from airflow_handoff._store.sql import borrowing, equals, fetch, ordered, reading
+from airflow_handoff._store.sql import borrowing, equals, fetch, fetch_scalar, ordered, reading
 
 
 def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
@@ -37,22 +37,22 @@ def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
     with reading() as session:
         model = session.scalar(ordered(query, SerializedDagModel.created_at.desc()).limit(1))
         data = None if model is None else model.data
-    return {**data.get("dag", data), "__version": data.get("__version")} if data else {}
+    if not data:
+        return {}
+    return {**data.get("dag", data), "__version": data.get("__version")}
 
 
 def read_hash(dag_version_id: str) -> str | None:
     """Return the hash of a Dag version. Airflow updates a version in place if it has no task instances."""
     column = SerializedDagModel.dag_version_id
     query = select(SerializedDagModel.dag_hash).where(column == native(column, dag_version_id))
-    return next((found for (found,) in fetch(query)), None)
+    return fetch_scalar(query)
 
 
 def read_latest_version(dag_id: str) -> Any:
     """Return the ID of a Dag's latest version, or ``None`` if it has none."""
     query = select(DagVersion.id).where(DagVersion.dag_id == dag_id)
-    return next(
-        (found for (found,) in fetch(query.order_by(DagVersion.version_number.desc()).limit(1))), None
-    )
+    return fetch_scalar(query.order_by(DagVersion.version_number.desc()).limit(1))
 
 
 def is_pinned(dag_id: str, run_id: str) -> bool:
@@ -65,7 +65,9 @@ def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
     """Return a task's ``retries`` in one Dag version."""
     task = read_dag(dag_id, dag_version_id).get(task_id, {})
     retries = task.get("partial_kwargs", task).get("retries")
-    return retries if isinstance(retries, int) else int(conf.getint("core", "default_task_retries"))
+    if isinstance(retries, int):
+        return retries
+    return int(conf.getint("core", "default_task_retries"))
 
 
 # A version changes only if all of its runs were deleted, and this value is only displayed.
@@ -73,32 +75,34 @@ def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
 def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
     """Return ``dagrun_timeout`` in one Dag version."""
     seconds = read_serialized(dag_id, dag_version_id).get("dagrun_timeout")
-    return timedelta(seconds=seconds) if isinstance(seconds, (int, float)) else None
+    if not isinstance(seconds, (int, float)):
+        return None
+    return timedelta(seconds=seconds)
 
 
 @functools.lru_cache(maxsize=512)
 def read_version_number(dag_version_id: str) -> int | None:
     """Return the number under which the Airflow UI shows a Dag version."""
     query = select(DagVersion.version_number).where(DagVersion.id == native(DagVersion.id, dag_version_id))
-    return next((number for (number,) in fetch(query)), None)
+    return fetch_scalar(query)
 
 
-def read_task(attempt: str) -> Any:
+def read_task(ti_id: str) -> Any:
     """Return the deserialized task of a task instance, at the Dag version that it runs."""
     query = select(TI.task_id, SerializedDagModel).where(
-        TI.id == native(TI.id, attempt), SerializedDagModel.dag_version_id == TI.dag_version_id
+        TI.id == native(TI.id, ti_id), SerializedDagModel.dag_version_id == TI.dag_version_id
     )
     with reading() as session:
         task_id, model = session.execute(query).one()
         return model.dag.get_task(task_id)
 
 
-def read_params(attempt: str) -> dict[str, Any]:
+def read_params(ti_id: str) -> dict[str, Any]:
     """Return the params that a Python task would have: those of the Dag and the task, and the run's conf."""
-    task = read_task(attempt)
+    task = read_task(ti_id)
     params = {**task.dag.params.dump(), **task.params.dump()}
     if conf.getboolean("core", "dag_run_conf_overrides_params"):
-        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == native(TI.id, attempt))
+        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == native(TI.id, ti_id))
         with reading() as session:
             params.update(session.scalar(query.select_from(TI)) or {})
     return params
@@ -120,12 +124,12 @@ def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any]
 
 
 def first_of_instances(
-    dag_id: str, run_id: str, states: Collection[str], read: Callable[[Any], str | None]
+    dag_id: str, run_id: str, states: Collection[str], read_value: Callable[[Any], str | None]
 ) -> str | None:
-    """Return the first text that *read* gives for the task instances of a run that are in these states."""
+    """Call *read_value* on a run's task instances in these states, and return the first non-empty result."""
     query = select(TI).where(equals(TI.dag_id, dag_id), equals(TI.run_id, run_id), TI.state.in_(states))
     with reading() as session, borrowing(session):
-        return next(filter(None, map(read, session.scalars(query).unique())), None)
+        return next(filter(None, map(read_value, session.scalars(query).unique())), None)
 
 
 def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:

@@ -6,13 +6,16 @@ process overwrites that row, so that the task stays queued or fails.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import column, exists, inspect, table
 
 from airflow_handoff._store.sql import reading
 from airflow_handoff.compat.executors import uses_edge
+
+if TYPE_CHECKING:
+    from sqlalchemy.sql import ColumnElement
 
 _KEY = ("dag_id", "task_id", "run_id", "map_index", "try_number")
 _JOBS = table("edge_job", *map(column, (*_KEY, "state")))
@@ -32,7 +35,7 @@ def available() -> bool:
     return _table_exists
 
 
-def is_unfinished() -> Any:
+def is_unfinished() -> ColumnElement[bool]:
     """Select whether the job of a task instance has a process that has not been reported as finished."""
     same_attempt = (_JOBS.c[name] == getattr(TI, name) for name in _KEY)
     return exists().where(*same_attempt, _JOBS.c.state.in_(_UNFINISHED)).correlate(TI)

@@ -19,13 +19,13 @@ _PART_CHARS = 60_000
 
 def from_xcom(record: RequestRecord, sha256: str) -> str:
     """Return a file that an attempt has pushed, or an empty string."""
-    stored = xcoms.read_by_prefix(record, keys.file_part(sha256, 0))
-    return joined(lambda number: stored.get(keys.file_part(sha256, number)))
+    parts_by_key = xcoms.read_by_prefix(record, keys.file_part(sha256, 0))
+    return joined(lambda number: parts_by_key.get(keys.file_part(sha256, number)))
 
 
 def from_audit_log(task_key: TaskKey, sha256: str) -> str:
     """Return the lasting copy of a task's file, or an empty string."""
-    lines = audit_log.read_audit(
+    log_entries = audit_log.read_audit(
         [keys.Event.FILE],
         dag_ids=[task_key.dag_id],
         run_id=task_key.run_id,
@@ -34,7 +34,9 @@ def from_audit_log(task_key: TaskKey, sha256: str) -> str:
         where=[Log.extra.contains(f'"sha256": "{sha256}"', autoescape=True)],
         limit=5_000,
     )
-    parts = {one.details.part: one.details.data for one in audit_log.only(lines, entries.FilePart)}
+    parts = {
+        entry.details.part: entry.details.data for entry in audit_log.only(log_entries, entries.FilePart)
+    }
     return "".join(parts[number] for number in sorted(parts))
 
 

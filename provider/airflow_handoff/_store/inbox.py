@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from airflow.models.dagrun import DagRun
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import JSON, Text, cast, func, literal_column, or_, select
 
-from airflow_handoff._schema import keys as names
+from airflow_handoff._schema.keys import STATE
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
@@ -23,6 +23,11 @@ from airflow_handoff._store.records import (
     request_columns,
 )
 from airflow_handoff._store.sql import ascii_json, contains, contains_json, equals, fetch, ordered
+
+if TYPE_CHECKING:
+    from sqlalchemy.sql import ColumnElement
+
+    from airflow_handoff._store.sql import AnySelect
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
@@ -60,10 +65,16 @@ class Filters:
 
     def conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
-        found = [] if self.dag_ids is None else [table.dag_id.in_(sorted(self.dag_ids))]
-        found += [contains(table.dag_id, self.dag)] if self.dag else []
-        exact = ((table.run_id, self.run_id), (table.task_id, self.task_id))
-        return found + [equals(column, value) for column, value in exact if value]
+        conditions = []
+        if self.dag_ids is not None:
+            conditions.append(table.dag_id.in_(sorted(self.dag_ids)))
+        if self.dag:
+            conditions.append(contains(table.dag_id, self.dag))
+        if self.run_id:
+            conditions.append(equals(table.run_id, self.run_id))
+        if self.task_id:
+            conditions.append(equals(table.task_id, self.task_id))
+        return conditions
 
     @property
     def words(self) -> list[str]:
@@ -85,7 +96,7 @@ class Key(NamedTuple):
     created_at: datetime
 
 
-def select_requests(filters: Filters, *columns: Any) -> Any:
+def select_requests(filters: Filters, *columns: Any) -> AnySelect:
     """Select columns of the task instances that have a matching request."""
     from airflow.models.hitl import HITLDetail
 
@@ -97,14 +108,15 @@ def select_requests(filters: Filters, *columns: Any) -> Any:
     return query.where(*filters.conditions(TI), *map(row_has_word, filters.words))
 
 
-def row_has_word(word: str) -> Any:
+def row_has_word(word: str) -> ColumnElement[bool]:
     """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail
 
     texts = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
     forms = (HITLDetail.params, HITLDetail.params_input, _state_field("result", "value"))
     return or_(
-        *(contains(one, word) for one in texts), *(contains_json(ascii_json(one), word) for one in forms)
+        *(contains(column, word) for column in texts),
+        *(contains_json(ascii_json(column), word) for column in forms),
     )
 
 
@@ -120,13 +132,13 @@ def keys(filters: Filters, order: Order, *, active: bool = True, with_votes: boo
     return [Key._make(row) for row in fetch(ordered(query, *_sort_columns(order)))]
 
 
-def ids_after(filters: Filters, ti_id: str | None, limit: int) -> dict[str, str]:
+def ids_after(filters: Filters, after_ti_id: str | None, limit: int) -> dict[str, str]:
     """Map a page of active requests to their Dags, in the order of their IDs. No other order has an index."""
     from airflow.models.hitl import HITLDetail
 
     query = select_requests(filters, cast(TI.id, Text), TI.dag_id).where(TI.state.in_(ACTIVE_STATES))
-    if ti_id is not None:
-        query = query.where(TI.id > native(TI.id, ti_id), HITLDetail.ti_id > native(TI.id, ti_id))
+    if after_ti_id is not None:
+        query = query.where(TI.id > native(TI.id, after_ti_id), HITLDetail.ti_id > native(TI.id, after_ti_id))
     return dict(fetch(ordered(query, TI.id).limit(limit)))
 
 
@@ -151,36 +163,39 @@ def waiting_by_dag() -> dict[str, tuple[int, datetime]]:
     query = query.where(TI.state.in_(ACTIVE_STATES), is_waiting, HITLDetail.responded_at.is_(None))
     rows = fetch(query.group_by(TI.dag_id))
     # SQLite's min() drops the time zone.
-    return {dag_id: (count, at.replace(tzinfo=at.tzinfo or timezone.utc)) for dag_id, count, at in rows}
+    return {
+        dag_id: (count, created_at.replace(tzinfo=created_at.tzinfo or timezone.utc))
+        for dag_id, count, created_at in rows
+    }
 
 
 def undelivered(limit: int) -> list[RequestRecord]:
     """Return the oldest open requests for which no notification was delivered."""
-    query = _select_keys(Filters(), True).where(
+    query = _select_keys(Filters(), active=True).where(
         _is_open(), _state_field("untold", "nobody").in_(["true", "1"])
     )
-    return list(
-        load([row[0] for row in fetch(ordered(query, *_sort_columns("oldest")).limit(limit))]).values()
-    )
+    rows = fetch(ordered(query, *_sort_columns("oldest")).limit(limit))
+    ti_ids = [row[0] for row in rows]
+    return list(load(ti_ids).values())
 
 
-def _by_id(query: Any, ti_ids: Sequence[str]) -> dict[str, Any]:
+def _by_id(query: AnySelect, ti_ids: Sequence[str]) -> dict[str, Any]:
     """Run a query in batches, and key its rows by the given spelling of each ID."""
-    found: dict[str, Any] = {}
+    rows_by_id: dict[str, Any] = {}
     for start in range(0, len(ti_ids), 1000):
         batch = {ti_id: native(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
         rows = {row.id: row for row in fetch(query.where(TI.id.in_(batch.values())))}
-        found |= {ti_id: rows[value] for ti_id, value in batch.items() if value in rows}
-    return found
+        rows_by_id |= {ti_id: rows[value] for ti_id, value in batch.items() if value in rows}
+    return rows_by_id
 
 
-def _is_open() -> Any:
+def _is_open() -> ColumnElement[bool]:
     from airflow.models.hitl import HITLDetail
 
     return HITLDetail.responded_at.is_(None) & TI.state.in_(sorted(SUSPENDED_STATES))
 
 
-def _select_keys(filters: Filters, active: bool) -> Any:
+def _select_keys(filters: Filters, active: bool) -> AnySelect:
     from airflow.models.hitl import HITLDetail
 
     assignees = func.coalesce(cast(HITLDetail.assignees, Text), "null")
@@ -188,19 +203,22 @@ def _select_keys(filters: Filters, active: bool) -> Any:
         filters, cast(TI.id, Text), TI.dag_id, assignees, _is_open(), HITLDetail.created_at
     )
     if filters.after is not None:
-        at, ti_id = filters.after
+        created_at, ti_id = filters.after
         query = query.where(
-            HITLDetail.created_at >= at, (HITLDetail.created_at > at) | (TI.id > native(TI.id, ti_id))
+            HITLDetail.created_at >= created_at,
+            (HITLDetail.created_at > created_at) | (TI.id > native(TI.id, ti_id)),
         )
-    return query.where(TI.state.in_(ACTIVE_STATES)) if active else query
+    if active:
+        query = query.where(TI.state.in_(ACTIVE_STATES))
+    return query
 
 
 def _state_field(*path: str) -> Any:
     """Select a field of the request state as text, with or without the envelopes of Airflow 3.1."""
     kwargs = literal_column("task_instance.next_kwargs", JSON)
-    plain = (names.STATE, *path)
-    wrapped = tuple(part for name in plain for part in ("__var", name))
-    return cast(func.coalesce(kwargs[plain].as_string(), kwargs[wrapped].as_string()), Text)
+    plain_path = (STATE, *path)
+    envelope_path = tuple(part for name in plain_path for part in ("__var", name))
+    return cast(func.coalesce(kwargs[plain_path].as_string(), kwargs[envelope_path].as_string()), Text)
 
 
 def _sort_columns(order: Order) -> tuple[Any, ...]:
@@ -210,9 +228,9 @@ def _sort_columns(order: Order) -> tuple[Any, ...]:
         return HITLDetail.created_at.desc(), TI.id
     # Deadlines are stored in UTC. Requests without one come last.
     deadline = func.substr(func.coalesce(_state_field("deadline"), "9999"), 1, len("2026-01-01T00:00:00"))
-    first: dict[str, list[Any]] = {
+    leading_columns: dict[str, list[Any]] = {
         "deadline": [deadline],
         "dag": [TI.dag_id],
         "subject": [func.substr(HITLDetail.subject, 1, 200)],
     }
-    return *first.get(order, []), HITLDetail.created_at, TI.id
+    return *leading_columns.get(order, []), HITLDetail.created_at, TI.id

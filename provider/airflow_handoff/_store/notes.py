@@ -18,17 +18,18 @@ def add_to_note(dag_id: str, run_id: str, text: str) -> bool:
     task has changed has no author.
     """
     run = select(DagRun.id).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id)
-    longer = (
+    append_text = (
         update(DagRunNote)
         .where(DagRunNote.dag_run_id == run.scalar_subquery())
         .where(func.length(DagRunNote.content) + len(text) + 2 <= MAX_LENGTH)
         .values(content=DagRunNote.content + f"\n\n{text}", user_id=None)
         .execution_options(synchronize_session=False)
     )
-    first = insert(DagRunNote).from_select(
+    create_note = insert(DagRunNote).from_select(
         ["dag_run_id", "content"], run.add_columns(literal(text[:MAX_LENGTH]))
     )
-    for statement in (longer, first, longer):  # Another task may create the note in between.
+    # Another task may create the note in between, so try to append again.
+    for statement in (append_text, create_note, append_text):
         try:
             with create_session(scoped=False) as session:
                 if session.execute(statement).rowcount:  # type: ignore[attr-defined]

@@ -18,10 +18,13 @@ def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: 
     """Read the task's instances in newer or older runs, newest first. Runs are ordered by ``run_after``."""
     run = aliased(DagRun)
     with create_session(scoped=False) as session:
-        own = session.execute(
+        own_run = session.execute(
             select(DagRun.run_after, DagRun.id).filter_by(dag_id=record.dag_id, run_id=record.run_id)
         ).one()
-        is_newer = (run.run_after > own.run_after) | ((run.run_after == own.run_after) & (run.id > own.id))
+        is_newer = (run.run_after > own_run.run_after) | (
+            (run.run_after == own_run.run_after) & (run.id > own_run.id)
+        )
+        is_wanted = is_newer if newer else ~is_newer
         query = (
             request_columns()
             .join(run, (run.dag_id == TI.dag_id) & (run.run_id == TI.run_id))
@@ -30,7 +33,7 @@ def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: 
                 TI.task_id == record.task_id,
                 map_index_column() == record.map_index,
             )
-            .where(TI.state.in_(states), run.id != own.id, is_newer if newer else ~is_newer)
+            .where(TI.state.in_(states), run.id != own_run.id, is_wanted)
         )
         query = ordered(query, run.run_after.desc(), run.id.desc())
         return [as_record(row) for row in session.execute(query.limit(limit))]

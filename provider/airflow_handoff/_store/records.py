@@ -12,7 +12,7 @@ from collections import namedtuple
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow.jobs.job import Job
 from airflow.models.dag import DagModel
@@ -24,6 +24,9 @@ from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null
 from airflow_handoff._store import edge_jobs
 from airflow_handoff._store.sql import parse_json, reading
 from airflow_handoff.compat.versions import HAS_REGIONS
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.sql import AnyRow, AnySelect
 
 #: States in which a request is open.
 SUSPENDED_STATES = frozenset({"awaiting_input", "deferred"})
@@ -51,15 +54,15 @@ class Region(NamedTuple):
     region_index: int | None = None
 
     @classmethod
-    def of(cls, named: Mapping[str, Any]) -> Region | None:
+    def of(cls, fields: Mapping[str, Any]) -> Region | None:
         """Parse the region from a query string or a task instance response, if it has one.
 
         :raises ValueError: If Airflow would consider it invalid.
         """
-        if not HAS_REGIONS or named.get("region_id") is None:
+        if not HAS_REGIONS or fields.get("region_id") is None:
             return None
-        region_id = TypeAdapter(uuid.UUID).validate_python(named["region_id"])
-        index = TypeAdapter(int | None).validate_python(named.get("region_index"))
+        region_id = TypeAdapter(uuid.UUID).validate_python(fields["region_id"])
+        index = TypeAdapter(int | None).validate_python(fields.get("region_index"))
         if index is not None and not abs(index) < 2**31:
             raise ValueError(f"no task instance has the region_index {index}")
         return cls(str(region_id), index)
@@ -84,9 +87,12 @@ class TaskKey(NamedTuple):
     iteration: Iteration | None = None
 
     def __str__(self) -> str:
-        mapped = f"/{self.map_index}" if self.map_index >= 0 else ""
-        looped = f"/iteration={self.iteration}" if isinstance(self.iteration, int) else ""
-        return f"{self.dag_id}/{self.run_id}/{self.task_id}{mapped}{looped}"
+        path = f"{self.dag_id}/{self.run_id}/{self.task_id}"
+        if self.map_index >= 0:
+            path += f"/{self.map_index}"
+        if isinstance(self.iteration, int):
+            path += f"/iteration={self.iteration}"
+        return path
 
 
 @dataclass(frozen=True)
@@ -109,10 +115,13 @@ class RequestRow:
     @property
     def fields(self) -> dict[str, dict[str, Any]]:
         """The form fields with ``value`` and optional ``schema``. Older providers store only the value."""
-        return {
-            name: field if isinstance(field, dict) and "value" in field else {"value": field}
-            for name, field in self.params.items()
-        }
+        fields = {}
+        for name, field in self.params.items():
+            if isinstance(field, dict) and "value" in field:
+                fields[name] = field
+            else:
+                fields[name] = {"value": field}
+        return fields
 
 
 @dataclass(frozen=True)
@@ -200,24 +209,24 @@ def iteration_column() -> Any:
     """Select the loop iteration. Instances of a mapped task are in a nested region."""
     if not HAS_REGIONS:
         return null()
-    regional: Any = TI
+    ti_model: Any = TI
     region = importlib.import_module("airflow.models.dynamic_region").DynamicRegion
-    number = case((region.node_id == TI.task_id, region.parent_region_index), else_=regional.region_index)
-    return select(number).where(region.id == regional.region_id).correlate(TI).scalar_subquery()
+    number = case((region.node_id == TI.task_id, region.parent_region_index), else_=ti_model.region_index)
+    return select(number).where(region.id == ti_model.region_id).correlate(TI).scalar_subquery()
 
 
 def _region_columns() -> tuple[Any, ...]:
     if not HAS_REGIONS:
         return null().label("region_id"), null().label("region_index")
-    regional: Any = TI
-    return regional.region_id, regional.region_index
+    ti_model: Any = TI
+    return ti_model.region_id, ti_model.region_index
 
 
-def _region(found: Any) -> Region | None:
+def _region(row: Any) -> Region | None:
     """Parse the columns of :func:`_region_columns`. The nil UUID means no region."""
-    if found.region_id is None or not found.region_id.int:
+    if row.region_id is None or not row.region_id.int:
         return None
-    return Region(str(found.region_id), found.region_index)
+    return Region(str(row.region_id), row.region_index)
 
 
 def _is_at(map_index: int, iteration: Iteration | None) -> Any:
@@ -226,13 +235,13 @@ def _is_at(map_index: int, iteration: Iteration | None) -> Any:
         return map_index_column() == map_index
     if not isinstance(iteration, Region):
         return and_(map_index_column() == map_index, iteration_column() == iteration)
-    regional: Any = TI
-    inside = regional.region_id == uuid.UUID(iteration.region_id)
+    ti_model: Any = TI
+    is_in_region = ti_model.region_id == uuid.UUID(iteration.region_id)
     if iteration.region_index is None:
-        return and_(inside, map_index_column() == map_index)
+        return and_(is_in_region, map_index_column() == map_index)
     if map_index not in (-1, iteration.region_index):
         return false()
-    return and_(inside, regional.region_index == iteration.region_index)
+    return and_(is_in_region, ti_model.region_index == iteration.region_index)
 
 
 def row_columns(table: Any) -> list[Any]:
@@ -243,7 +252,7 @@ def row_columns(table: Any) -> list[Any]:
 
 
 @functools.cache
-def task_columns() -> Any:
+def task_columns() -> AnySelect:
     """Select a :class:`RequestRecord` without the details of its Dag, run and scheduler."""
     from airflow.models.hitl import HITLDetail
 
@@ -266,13 +275,14 @@ def task_columns() -> Any:
     ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
 
 
-def request_columns() -> Any:
+def request_columns() -> AnySelect:
     """Select all columns of a :class:`RequestRecord`."""
     return _request_columns(edge_jobs.available())
 
 
 @functools.cache
-def _request_columns(has_edge_jobs: bool) -> Any:
+def _request_columns(has_edge_jobs: bool) -> AnySelect:
+    edge_job_unfinished = edge_jobs.is_unfinished() if has_edge_jobs else null()
     query = task_columns().add_columns(
         TI.dag_version_id,
         Job.latest_heartbeat.label("scheduler_seen_at"),
@@ -283,7 +293,7 @@ def _request_columns(has_edge_jobs: bool) -> Any:
         DagRun.run_type,
         DagRun.triggering_user_name.label("started_by"),
         DagRun.start_date.label("started_at"),
-        (edge_jobs.is_unfinished() if has_edge_jobs else null()).label("edge_job_unfinished"),
+        edge_job_unfinished.label("edge_job_unfinished"),
     )
     return (
         query.outerjoin(Job, (Job.id == TI.queued_by_job_id) & (Job.state == "running"))
@@ -299,56 +309,61 @@ def _result_type() -> Any:
     return namedtuple("Result", names, defaults=[None] * len(names))
 
 
-def as_row(found: Any) -> RequestRow:
+def as_row(row: Any) -> RequestRow:
     """Convert a result row of :func:`row_columns`."""
     return RequestRow(
-        subject=found.subject,
-        body=found.body,
-        options=tuple(parse_json(found.options) or ()),
-        multiple=bool(found.multiple),
-        params=parse_json(found.params) or {},
-        assignees=tuple(parse_json(found.assignees) or ()),
-        created_at=found.created_at,
-        responded_at=found.responded_at,
-        responded_by=parse_json(found.responded_by),
-        chosen_options=tuple(parse_json(found.chosen_options) or ()),
-        params_input=parse_json(found.params_input) or {},
-        defaults=parse_json(found.defaults),
+        subject=row.subject,
+        body=row.body,
+        options=tuple(parse_json(row.options) or ()),
+        multiple=bool(row.multiple),
+        params=parse_json(row.params) or {},
+        assignees=tuple(parse_json(row.assignees) or ()),
+        created_at=row.created_at,
+        responded_at=row.responded_at,
+        responded_by=parse_json(row.responded_by),
+        chosen_options=tuple(parse_json(row.chosen_options) or ()),
+        params_input=parse_json(row.params_input) or {},
+        defaults=parse_json(row.defaults),
     )
 
 
-def as_record(result: Any) -> RequestRecord:
+def _get_state_name(state: object) -> str:
+    """Return a state as a string, whether it is one already or an enum member."""
+    return str(getattr(state, "value", state))
+
+
+def as_record(result: AnyRow) -> RequestRecord:
     """Convert a result row of :func:`request_columns` or :func:`task_columns`."""
-    found = _result_type()(*result)
+    row = _result_type()(*result)
     return RequestRecord(
-        dag_id=found.dag_id,
-        run_id=found.run_id,
-        task_id=found.task_id,
-        map_index=found.map_index,
-        ti_id=str(found.id),
-        try_number=found.try_number,
-        state=None if found.state is None else str(getattr(found.state, "value", found.state)),
-        updated_at=found.updated_at,
-        queued_at=found.queued_dttm,
-        next_kwargs=parse_json(found.next_kwargs),
-        plain_kwargs='"__' not in (found.next_kwargs or ""),
-        dag_version_id=None if found.dag_version_id is None else str(found.dag_version_id),
-        row=None if found.subject is None else as_row(found),
-        dag_paused=bool(found.dag_is_paused),
-        triggered_by=found.triggered_by and found.triggered_by.value,
-        scheduler_seen_at=found.scheduler_seen_at,
-        non_python=found.custom_operator_name in NON_PYTHON_OPERATORS,
+        dag_id=row.dag_id,
+        run_id=row.run_id,
+        task_id=row.task_id,
+        map_index=row.map_index,
+        ti_id=str(row.id),
+        try_number=row.try_number,
+        state=None if row.state is None else _get_state_name(row.state),
+        updated_at=row.updated_at,
+        queued_at=row.queued_dttm,
+        next_kwargs=parse_json(row.next_kwargs),
+        plain_kwargs='"__' not in (row.next_kwargs or ""),
+        dag_version_id=None if row.dag_version_id is None else str(row.dag_version_id),
+        row=None if row.subject is None else as_row(row),
+        dag_paused=bool(row.dag_is_paused),
+        triggered_by=row.triggered_by and row.triggered_by.value,
+        scheduler_seen_at=row.scheduler_seen_at,
+        non_python=row.custom_operator_name in NON_PYTHON_OPERATORS,
         # A run of a versioned bundle can still load the Dag from its bundle version.
-        dag_gone=bool(found.dag_is_stale) and found.bundle_version is None,
-        iteration=found.iteration,
-        region=_region(found),
-        run_type=found.run_type,
-        started_by=found.started_by,
-        started_at=found.started_at,
-        operator=found.custom_operator_name,
-        times_out_at=found.trigger_timeout,
-        bundle_version=found.bundle_version,
-        edge_job_unfinished=bool(found.edge_job_unfinished),
+        dag_gone=bool(row.dag_is_stale) and row.bundle_version is None,
+        iteration=row.iteration,
+        region=_region(row),
+        run_type=row.run_type,
+        started_by=row.started_by,
+        started_at=row.started_at,
+        operator=row.custom_operator_name,
+        times_out_at=row.trigger_timeout,
+        bundle_version=row.bundle_version,
+        edge_job_unfinished=bool(row.edge_job_unfinished),
     )
 
 
@@ -361,24 +376,26 @@ def read_request(
     )
     with reading() as session:
         # IDs are ordered by time. Sorting in SQL would exceed MySQL's sort buffer for a large request.
-        found = max(session.execute(query), key=lambda row: row.id, default=None)
-        return None if found is None else as_record(found)
+        row = max(session.execute(query), key=lambda row: row.id, default=None)
+        return None if row is None else as_record(row)
 
 
 def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
     """Read several task instances, including all of their loop iterations."""
+    if not keys:
+        return []
     key = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column())
     query = request_columns().where(key.in_([task_key[:4] for task_key in keys]))
     with reading() as session:
-        return [as_record(found) for found in session.execute(query)] if keys else []
+        return [as_record(row) for row in session.execute(query)]
 
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
     """Read a task instance by the ID of its current attempt."""
     query = request_columns().where(TI.id == native(TI.id, ti_id))
     with reading() as session:
-        found = session.execute(query).one_or_none()
-        return None if found is None else as_record(found)
+        row = session.execute(query).one_or_none()
+        return None if row is None else as_record(row)
 
 
 def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) -> list[RequestRecord]:
@@ -391,10 +408,14 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
         .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
     )
     with reading() as session:
-        found = [as_record(row) for row in session.execute(query)]
-    return sorted(
-        found, key=lambda one: (not one.row, one.row and one.row.created_at, one.task_id, one.map_index)
-    )
+        records = [as_record(row) for row in session.execute(query)]
+    return sorted(records, key=_get_creation_order)
+
+
+def _get_creation_order(record: RequestRecord) -> tuple[bool, datetime | None, str, int]:
+    """Sort the oldest request first, and task instances without a request last."""
+    created_at = record.row.created_at if record.row else None
+    return record.row is None, created_at, record.task_id, record.map_index
 
 
 def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
@@ -416,14 +437,14 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
     with reading() as session:
         return [
             RunRecord(
-                found.dag_id,
-                found.run_id,
-                str(getattr(found.state, "value", found.state)),
-                found.logical_date,
-                found.start_date,
-                found.end_date,
+                row.dag_id,
+                row.run_id,
+                _get_state_name(row.state),
+                row.logical_date,
+                row.start_date,
+                row.end_date,
             )
-            for found in session.execute(query.order_by(DagRun.dag_id))
+            for row in session.execute(query.order_by(DagRun.dag_id))
         ]
 
 
@@ -438,8 +459,8 @@ def read_run_version(dag_id: str, run_id: str) -> str | None:
     query = select(TI.dag_version_id).where(TI.dag_id == dag_id, TI.run_id == run_id)
     query = query.where(TI.dag_version_id.is_not(None), TI.start_date.is_not(None))
     with reading() as session:
-        found = session.scalar(query.order_by(TI.start_date.desc()).limit(1))
-        return None if found is None else str(found)
+        version_id = session.scalar(query.order_by(TI.start_date.desc()).limit(1))
+        return None if version_id is None else str(version_id)
 
 
 def native(column: Any, value: str) -> Any:

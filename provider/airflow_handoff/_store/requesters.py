@@ -40,40 +40,40 @@ _RECORDING: ContextVar[_Recording | None] = ContextVar("airflow_handoff_requeste
 
 @contextlib.contextmanager
 def recording(
-    account: Callable[[], Mapping[str, str]], applies: Callable[[str, str | None], bool]
+    get_account: Callable[[], Mapping[str, str]], applies_to_dag: Callable[[str, str | None], bool]
 ) -> Iterator[None]:
     """Record the requester of each run that this context creates or reconfigures, in the same transaction.
 
-    :param account: Returns the caller's account.
-    :param applies: Returns whether to do so for a Dag ID and version ID. ``None`` is the latest version.
+    :param get_account: Returns the caller's account.
+    :param applies_to_dag: Returns whether to do so for a Dag ID and version ID. ``None`` is the latest.
     """
     if not event.contains(Session, "after_flush", _on_flush):
         event.listen(Session, "after_flush", _on_flush)
-    token = _RECORDING.set(_Recording(account, applies))
+    token = _RECORDING.set(_Recording(get_account, applies_to_dag))
     try:
         yield
     finally:
         _RECORDING.reset(token)
 
 
-def _on_flush(session: Session, _context: Any) -> None:
+def _on_flush(session: Session, _context: object) -> None:
     """Add entries to Airflow's session, which writes them in its next flush or discards them with the run."""
-    current = _RECORDING.get()
-    if current is None:
+    recorder = _RECORDING.get()
+    if recorder is None:
         return
     runs = [row for row in session.new if isinstance(row, DagRun)]
     links = [row for row in session.new if isinstance(row, BackfillDagRun)]
     with borrowing(session):
         for run in runs:
-            current.inserted.add(run.id)
-            if _needs_requester(current, run):
-                session.add(_build_entry(run, current.account()))
+            recorder.inserted.add(run.id)
+            if _needs_requester(recorder, run):
+                session.add(_build_entry(run, recorder.account()))
         for link in links:
-            if link.dag_run_id is not None and link.dag_run_id not in current.inserted:
-                _record_reprocessed_run(session, current, link.dag_run_id)
+            if link.dag_run_id is not None and link.dag_run_id not in recorder.inserted:
+                _record_reprocessed_run(session, recorder, link.dag_run_id)
 
 
-def _record_reprocessed_run(session: Session, current: _Recording, dag_run_id: int) -> None:
+def _record_reprocessed_run(session: Session, recorder: _Recording, dag_run_id: int) -> None:
     """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
     query = select(
         *(DagRun.dag_id, DagRun.run_id, DagRun.created_dag_version_id, DagRun.conf),
@@ -82,15 +82,15 @@ def _record_reprocessed_run(session: Session, current: _Recording, dag_run_id: i
     connection = session.connection()
     run = connection.execute(query.where(DagRun.id == dag_run_id)).one()
     # A backfill without a configuration keeps the run's, and so does any backfill on Airflow 3.1.
-    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _needs_requester(current, run):
+    if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _needs_requester(recorder, run):
         name = run.triggering_user_name
         connection.execute(update(DagRun).where(DagRun.id == dag_run_id).values(triggering_user_name=name))
-        session.add(_build_entry(run, current.account()))
+        session.add(_build_entry(run, recorder.account()))
 
 
-def _needs_requester(current: _Recording, run: Any) -> bool:
-    version = run.created_dag_version_id and str(run.created_dag_version_id)
-    return current.applies(run.dag_id, None) or current.applies(run.dag_id, version)
+def _needs_requester(recorder: _Recording, run: Any) -> bool:
+    version = str(run.created_dag_version_id) if run.created_dag_version_id else None
+    return recorder.applies(run.dag_id, None) or recorder.applies(run.dag_id, version)
 
 
 def _build_entry(run: Any, account: Mapping[str, str]) -> Log:
@@ -113,20 +113,21 @@ def recorded_for(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, str
     """Like :func:`recorded`, by attempt ID."""
     # The condition on task_id lets the database use Airflow's index on (dag_id, task_id, run_id).
     query = select(Log.id, Log.dag_id, Log.run_id, Log.owner_display_name, Log.extra).where(
-        Log.dag_id.in_({one.dag_id for one in records}), Log.run_id.in_({one.run_id for one in records})
+        Log.dag_id.in_({record.dag_id for record in records}),
+        Log.run_id.in_({record.run_id for record in records}),
     )
     with reading() as session:
         rows = sorted(session.execute(query.filter_by(task_id=None, event=Event.RUN_TRIGGERED)))
-    latest = {(row.dag_id, row.run_id): row for row in rows}
-    found: dict[str, Mapping[str, str]] = {}
-    for one in records:
-        row = latest.get((one.dag_id, one.run_id))
+    latest_by_run = {(row.dag_id, row.run_id): row for row in rows}
+    accounts: dict[str, Mapping[str, str]] = {}
+    for record in records:
+        row = latest_by_run.get((record.dag_id, record.run_id))
         # An entry with another name belongs to a deleted run with the same ID.
-        if row and row.owner_display_name == one.started_by:
+        if row and row.owner_display_name == record.started_by:
             details = entries.parse(Event.RUN_TRIGGERED, row.extra)
             if isinstance(details, entries.RunTriggered):
-                found[one.ti_id] = details.account
-    return found
+                accounts[record.ti_id] = details.account
+    return accounts
 
 
 def usernames_once_called(name: str) -> set[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import NamedTuple
 
-from airflow_handoff._store.sql import fetch
+from airflow_handoff._store.sql import fetch, fetch_scalar
 
 
 class OpenRun(NamedTuple):
@@ -21,8 +21,7 @@ def first_log_entry() -> datetime | None:
     from airflow.models.log import Log
     from sqlalchemy import select
 
-    rows = fetch(select(Log.dttm).where(Log.dttm.is_not(None)).order_by(Log.dttm).limit(1))
-    return rows[0][0] if rows else None
+    return fetch_scalar(select(Log.dttm).where(Log.dttm.is_not(None)).order_by(Log.dttm).limit(1))
 
 
 def oldest_open_run() -> OpenRun | None:

@@ -9,9 +9,20 @@ import zlib
 from collections.abc import Collection, Iterator
 from contextvars import ContextVar
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from pydantic_core import from_json
+
+if TYPE_CHECKING:
+    from sqlalchemy.engine import Row
+    from sqlalchemy.orm import Session
+    from sqlalchemy.sql import Select
+    from typing_extensions import Unpack
+
+    AnySelect = Select[Unpack[tuple[Any, ...]]]
+    AnyRow = Row[Unpack[tuple[Any, ...]]]
+
+T = TypeVar("T")
 
 #: The size of text columns such as ``log.extra`` on MySQL.
 MYSQL_MAX_BYTES = 65_535
@@ -27,13 +38,11 @@ _SYNTAX = (
     *(f'"{name}"' for name in ("string", "integer", "number", "boolean", "array", "object", "null", "task")),
     *(f": {literal}" for literal in ("null", "true", "false")),
     # The form fields that hold the corrections of a table.
-    *(
-        '"row_changes":',
-        '"excluded_rows":',
-        '"All corrections, as',
-        '"All excluded rows, as',
-        "Editable columns:",
-    ),
+    '"row_changes":',
+    '"excluded_rows":',
+    '"All corrections, as',
+    '"All excluded rows, as',
+    "Editable columns:",
 )
 
 
@@ -45,7 +54,7 @@ def dialect() -> str:
 
 
 @contextlib.contextmanager
-def borrowing(session: Any) -> Iterator[None]:
+def borrowing(session: Session | None) -> Iterator[None]:
     """Make the reads in this context use an open session, without flushing or ending its transaction.
 
     Concurrent requests that each hold one connection and wait for a second would exhaust the pool. A second
@@ -62,17 +71,25 @@ def reading() -> Any:
     """Return a session for reads, as a context manager. It is a new one, except within :func:`borrowing`."""
     from airflow.utils.session import create_session
 
-    borrowed = _BORROWED.get()
-    return create_session(scoped=False) if borrowed is None else borrowed.no_autoflush
+    borrowed_session = _BORROWED.get()
+    if borrowed_session is None:
+        return create_session(scoped=False)
+    return borrowed_session.no_autoflush
 
 
-def fetch(query: Any) -> list[Any]:
+def fetch(query: AnySelect) -> list[Any]:
     """Return all rows of a query; see :func:`reading`."""
     with reading() as session:
         return list(session.execute(query).all())
 
 
-def ordered(query: Any, *columns: Any) -> Any:
+def fetch_scalar(query: Select[T]) -> T | None:
+    """Return the value in the first row of a query, or ``None`` if there is no row."""
+    rows = fetch(query)
+    return rows[0][0] if rows else None
+
+
+def ordered(query: AnySelect, *columns: Any) -> AnySelect:
     """Sort a query that selects or searches a JSON column.
 
     MySQL fails if a JSON value does not fit in its sort buffer. It allocates only as much as the sort needs.
@@ -85,12 +102,17 @@ def serialized_dags(dag_ids: Collection[str]) -> Iterator[str]:
     from airflow import settings
     from sqlalchemy import Text, cast, column, select, table
 
-    stored = table("serialized_dag", column("dag_id"), column("data"), column("data_compressed"))
-    query = select(cast(stored.c.data, Text), stored.c.data_compressed).where(stored.c.dag_id.in_(dag_ids))
+    dag_table = table("serialized_dag", column("dag_id"), column("data"), column("data_compressed"))
+    query = select(cast(dag_table.c.data, Text), dag_table.c.data_compressed).where(
+        dag_table.c.dag_id.in_(dag_ids)
+    )
     engine: Any = settings.engine
     with engine.connect() as connection:
         for text, compressed in connection.execute(query):
-            yield zlib.decompress(compressed).decode() if compressed else str(text)
+            if compressed:
+                yield zlib.decompress(compressed).decode()
+            else:
+                yield str(text)
 
 
 def parse_json(text: str | None) -> Any:
@@ -103,9 +125,8 @@ def parse_json(text: str | None) -> Any:
 
 def is_storable(column: Any, text: str) -> bool:
     """Return whether *text* can be compared with a column. On MySQL, ID columns cannot hold emoji."""
-    return (
-        "utf8mb3" not in (getattr(column.type, "collation", None) or "") or max(text, default="") <= "\uffff"
-    )
+    collation = getattr(column.type, "collation", None) or ""
+    return "utf8mb3" not in collation or max(text, default="") <= "\uffff"
 
 
 def contains(column: Any, text: str) -> Any:
@@ -117,28 +138,37 @@ def contains(column: Any, text: str) -> Any:
         # for the planner, which would expect a third of the rows to match the first condition.
         position = func.strpos(func.lower(column.collate("C")), text.lower())
         return (position > 0) & _match_substring(column, text)
-    # SQLite ignores the case of ASCII letters only.
-    spellings = _cases(text) if dialect() == "sqlite" and not text.isascii() else (text,)
-    matches = (_match_substring(column, spelling) for spelling in spellings)
-    return or_(*matches) if is_storable(column, text) else false()
+    if not is_storable(column, text):
+        return false()
+    if dialect() == "sqlite" and not text.isascii():
+        # SQLite ignores the case of ASCII letters only.
+        return or_(*(_match_substring(column, variant) for variant in _cases(text)))
+    return _match_substring(column, text)
 
 
 def _match_substring(column: Any, text: str) -> Any:
     """Like ``icontains`` with ``autoescape``, which SQLAlchemy 1.4 lacks."""
-    escaped = re.sub(r"[/%_]", r"/\g<0>", text)
-    return column.ilike(f"%{escaped}%", escape="/")
+    escaped_text = re.sub(r"[/%_]", r"/\g<0>", text)
+    return column.ilike(f"%{escaped_text}%", escape="/")
 
 
 def equals(column: Any, text: str) -> Any:
     """Match a string from user input."""
     from sqlalchemy import false
 
-    return column == text if is_storable(column, text) else false()
+    if not is_storable(column, text):
+        return false()
+    return column == text
 
 
 def within(column: Any, since: datetime | None, until: datetime | None) -> list[Any]:
     """Return the conditions for a time range, whose bounds are inclusive and optional."""
-    return ([column >= since] if since else []) + ([column <= until] if until else [])
+    conditions = []
+    if since:
+        conditions.append(column >= since)
+    if until:
+        conditions.append(column <= until)
+    return conditions
 
 
 def contains_json(text: Any, word: str) -> Any:
@@ -149,8 +179,8 @@ def contains_json(text: Any, word: str) -> Any:
         if word.lower() in token.lower():  # Removing all of them would be slow.
             text = func.replace(text, token, "", type_=Text)
     # Escaped characters have no case in SQL, so try the common spellings.
-    escaped = (json.dumps(one)[1:-1].lower() for one in _cases(word))
-    return or_(*(contains(text, spelling) for spelling in sorted({word.lower(), *escaped})))
+    escaped_text = (json.dumps(variant)[1:-1].lower() for variant in _cases(word))
+    return or_(*(contains(text, spelling) for spelling in sorted({word.lower(), *escaped_text})))
 
 
 def _cases(word: str) -> tuple[str, ...]:
@@ -161,7 +191,8 @@ def text_after(column: Any, marker: str, *length: int) -> Any:
     """Select the text after the first *marker*, or an empty string. Invalid JSON cannot make this fail."""
     from sqlalchemy import Text, case, func
 
-    position = (func.strpos if dialect() == "postgresql" else func.instr)(column, marker)
+    find_position = func.strpos if dialect() == "postgresql" else func.instr
+    position = find_position(column, marker)
     return case((position > 0, func.substr(column, position + len(marker), *length, type_=Text)), else_="")
 
 
@@ -169,7 +200,9 @@ def ascii_json(column: Any) -> Any:
     """Select a JSON column as text for :func:`contains_json`."""
     from sqlalchemy import Text, cast
 
-    return cast(column, Text).collate("C") if dialect() == "postgresql" else cast(column, Text)
+    if dialect() == "postgresql":
+        return cast(column, Text).collate("C")
+    return cast(column, Text)
 
 
 def json_between(column: Any, start: str, end: str) -> Any:

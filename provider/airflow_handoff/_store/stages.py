@@ -11,11 +11,11 @@ from airflow_handoff._store.records import RequestRecord, map_index_column
 from airflow_handoff._store.sql import fetch
 
 
-def finished_before(record: RequestRecord, at: datetime) -> list[tuple[str, str, int]]:
-    """Return the attempt ID, task ID and map index of each, oldest first."""
+def finished_before(record: RequestRecord, finished_by: datetime) -> list[tuple[str, str, int]]:
+    """Return the attempt ID, task ID and map index of the run's other finished requests, oldest first."""
     query = select_requests(
         Filters([record.dag_id], run_id=record.run_id), TI.id, TI.task_id, map_index_column()
     )
-    query = query.where(TI.state.in_(("success", "failed", "skipped")), TI.end_date <= at)
-    found = fetch(query.order_by(TI.end_date, TI.id))
-    return [(str(ti_id), task_id, index) for ti_id, task_id, index in found if str(ti_id) != record.ti_id]
+    query = query.where(TI.state.in_(("success", "failed", "skipped")), TI.end_date <= finished_by)
+    rows = fetch(query.order_by(TI.end_date, TI.id))
+    return [(str(ti_id), task_id, index) for ti_id, task_id, index in rows if str(ti_id) != record.ti_id]

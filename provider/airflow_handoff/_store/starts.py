@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow.models.dag_version import DagVersion
 from airflow.models.dagrun import DagRun
@@ -22,6 +22,11 @@ from airflow_handoff._store.records import RequestRecord, iteration_column, map_
 from airflow_handoff._store.sql import fetch, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
+if TYPE_CHECKING:
+    from sqlalchemy.sql import ColumnElement
+
+    from airflow_handoff._store.sql import AnySelect
+
 _OUTCOMES = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 _EXCLUSIONS = (XCom.ROUTING, XCom.SKIPPED, XCom.RUN_NOTE)
 _EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED)
@@ -34,20 +39,24 @@ class Selection(NamedTuple):
     iteration: int | None = None
 
 
+def _match_instances(task_id: str, selector: Selection) -> ColumnElement[bool]:
+    conditions = [TI.task_id == task_id]
+    if selector.map_index is not None:
+        conditions.append(TI.map_index == selector.map_index)
+    if selector.iteration is not None:
+        conditions.append(iteration_column() == selector.iteration)
+    return and_(*conditions)
+
+
 class Instances:
-    """Selected task instances of a run."""
+    """Reads what is stored about the selected task instances of a run."""
 
-    def __init__(self, dag_id: str, run_id: str, selected: Mapping[str, Selection]) -> None:
-        def matches(task_id: str, one: Selection) -> Any:
-            found = [TI.task_id == task_id]
-            found += [] if one.map_index is None else [TI.map_index == one.map_index]
-            return and_(*found, *([] if one.iteration is None else [iteration_column() == one.iteration]))
-
+    def __init__(self, dag_id: str, run_id: str, selectors: Mapping[str, Selection]) -> None:
         self._where = and_(
             TI.dag_id == dag_id,
             TI.run_id == run_id,
             TI.state.is_distinct_from("removed"),
-            or_(*map(matches, selected, selected.values())),
+            or_(*(_match_instances(task_id, selector) for task_id, selector in selectors.items())),
         )
 
     def counts(self) -> dict[str, int]:
@@ -55,72 +64,86 @@ class Instances:
         return dict(fetch(select(TI.task_id, func.count(TI.id)).where(self._where).group_by(TI.task_id)))
 
     def items(self) -> list[tuple[str, Any]]:
-        """Return the task and the value of each different record of matched items."""
+        """Return the task ID and value of each distinct XCom that lists tasks with the same map indexes."""
         query = self._join_xcoms(select(TI.task_id, cast(XComModel.value, Text)).select_from(TI))
         rows = fetch(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
         return [(task_id, _parsed(text)) for task_id, text in rows]
 
     def attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
         """Return the task and map index of each instance, with the fields of ``Records``."""
-        from airflow.models.hitl import HITLDetail as Row
+        from airflow.models.hitl import HITLDetail
 
-        own = (TI.state, TI.pid, TI.next_method, TI.try_number)
-        query = self._select(*own, Row.ti_id, cast(Row.chosen_options, Text), cast(Row.responded_by, Text))
-        return [
-            (
-                task_id,
-                index,
-                {
-                    "state": state,
-                    "has_started": pid is not None,
-                    "is_suspended": next_method is not None,
-                    "try_number": try_number,
-                    "has_request": row is not None,
-                    # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
-                    "chosen": (parse_json(user) and parse_json(chosen)) or (),
-                },
-            )
-            for task_id, index, state, pid, next_method, try_number, row, chosen, user in fetch(
-                query.outerjoin(Row, Row.ti_id == TI.id)
-            )
-        ]
+        query = self._select(
+            TI.state,
+            TI.pid,
+            TI.next_method,
+            TI.try_number,
+            HITLDetail.ti_id,
+            cast(HITLDetail.chosen_options, Text),
+            cast(HITLDetail.responded_by, Text),
+        )
+        rows = fetch(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
+        attempts = []
+        for task_id, index, state, pid, next_method, try_number, request_id, options_json, user_json in rows:
+            chosen_options = None
+            # After a timeout, Airflow writes the defaults, which on_timeout may have overruled.
+            if parse_json(user_json):
+                chosen_options = parse_json(options_json)
+            fields = {
+                "state": state,
+                "has_started": pid is not None,
+                "is_suspended": next_method is not None,
+                "try_number": try_number,
+                "has_request": request_id is not None,
+                "chosen": chosen_options or (),
+            }
+            attempts.append((task_id, index, fields))
+        return attempts
 
     def xcoms(self) -> list[tuple[str, int, str, Any]]:
-        """Return the task, map index and key of the XComs about decisions, with the value if it excludes."""
+        """Return the task, map index, key and value of the XComs about decisions.
+
+        The value is ``None`` unless it can exclude a downstream task.
+        """
         key = XComModel.key
         value = cast(XComModel.value, Text)
-        excludes = case(
+        value_if_excluding = case(
             (key.in_(_EXCLUSIONS), value), (key.in_(_OUTCOMES), case((value.contains("rejected"), value)))
         )
-        query = self._join_xcoms(self._select(key, excludes))
+        query = self._join_xcoms(self._select(key, value_if_excluding))
         rows = fetch(query.where(key.in_((*_EXCLUSIONS, *_OUTCOMES, "return_value"))))
         return [(task_id, index, key, _parsed(text)) for task_id, index, key, text in rows]
 
     def entries(self) -> list[tuple[str, int, str, Details]]:
         """Return the task, map index, event and details of the audit log entries that ended an attempt."""
-        own = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
-        query = self._select(TI.id, Log.event, Log.extra).join(Log, own & (Log.try_number == TI.try_number))
+        is_same_task = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
+        query = self._select(TI.id, Log.event, Log.extra).join(
+            Log, is_same_task & (Log.try_number == TI.try_number)
+        )
         is_own_index = or_(Log.map_index == map_index_column(), Log.map_index.is_(None))
-        return [
-            (task_id, index, event, details)
-            for task_id, index, ti_id, event, extra in fetch(
-                query.where(Log.event.in_(_EVENTS), is_own_index)
-            )
-            if (details := parse(event, extra)).ti_id == str(ti_id)
-        ]
+        entries = []
+        for task_id, index, ti_id, event, extra in fetch(query.where(Log.event.in_(_EVENTS), is_own_index)):
+            details = parse(event, extra)
+            if details.ti_id == str(ti_id):
+                entries.append((task_id, index, event, details))
+        return entries
 
-    def _select(self, *columns: Any) -> Any:
+    def _select(self, *columns: Any) -> AnySelect:
         return select(TI.task_id, map_index_column(), *columns).select_from(TI).where(self._where)
 
-    def _join_xcoms(self, query: Any) -> Any:
+    def _join_xcoms(self, query: AnySelect) -> AnySelect:
+        xcom_model: Any = XComModel
+        if HAS_REGIONS:
+            return query.join(XComModel, xcom_model.task_instance_id == TI.id)
         names = ("dag_id", "run_id", "task_id", "map_index")
-        pairs = [("task_instance_id", "id")] if HAS_REGIONS else zip(names, names, strict=True)
-        return query.join(XComModel, and_(*(getattr(XComModel, own) == getattr(TI, ti) for own, ti in pairs)))
+        return query.join(XComModel, and_(*(getattr(XComModel, name) == getattr(TI, name) for name in names)))
 
 
 def _parsed(text: str | None) -> Any:
     value = parse_json(text)
-    return unwrapped(parse_json(value) if isinstance(value, str) and value.startswith("{") else value)
+    if isinstance(value, str) and value.startswith("{"):
+        value = parse_json(value)
+    return unwrapped(value)
 
 
 def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
@@ -135,7 +158,8 @@ def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
     query = select(TI.dag_id, TI.task_id, version, SerializedDagModel.dag_hash).select_from(TI)
     query = query.join(DagRun, and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id))
     query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == version)
-    return next(map(tuple, fetch(query.where(TI.id == native(TI.id, ti_id)))), None)
+    rows = fetch(query.where(TI.id == native(TI.id, ti_id)))
+    return tuple(rows[0]) if rows else None
 
 
 def latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:
@@ -157,8 +181,8 @@ def stop(record: RequestRecord, state: str, reason: str, approval: str, task: Ma
         if ti is None or ti.state != "running":
             return
         ti.set_state(state, session=session)
-        earlier = [line for line in (ti.note or "").split("\n\n") if line and line != reason]
-        ti.note = "\n\n".join([*earlier, reason])[-1000:]
+        earlier_paragraphs = [line for line in (ti.note or "").split("\n\n") if line and line != reason]
+        ti.note = "\n\n".join([*earlier_paragraphs, reason])[-1000:]
         session.add(audit_log.entry(StartDenied(detail=reason, approval=approval), record, "handoff"))
         if state == "failed":
             session.add_all(_failure_requests(ti, record.map_index, reason, task))
@@ -170,23 +194,25 @@ def _failure_requests(ti: Any, map_index: int, reason: str, task: Mapping[str, A
     from airflow.callbacks import callback_requests
     from airflow.models.db_callback_request import DbCallbackRequest
 
-    kinds: list[Any] = [callback_requests.TaskCallbackRequest] if task.get("has_on_failure_callback") else []
-    # The Dag processor checks email_on_failure.
-    kinds += [callback_requests.EmailNotificationRequest] if task.get("email") else []
-    if not kinds:
+    request_classes: list[Any] = []
+    if task.get("has_on_failure_callback"):
+        request_classes.append(callback_requests.TaskCallbackRequest)
+    if task.get("email"):  # The Dag processor checks email_on_failure.
+        request_classes.append(callback_requests.EmailNotificationRequest)
+    if not request_classes:
         return []
     run = ti.dag_run
     version = ti.dag_run.created_dag_version
-    is_pinned = run.bundle_version is not None and run.bundle_version == getattr(
-        version, "bundle_version", None
-    )
+    version_data = None
+    if run.bundle_version is not None and run.bundle_version == getattr(version, "bundle_version", None):
+        version_data = getattr(version, "version_data", None)
     _ = run.consumed_asset_events  # Airflow's model omits a relationship that is not loaded.
     fields = {name: getattr(ti, name) for name in models.TaskInstance.model_fields if hasattr(ti, name)}
-    shared = {
+    request_fields = {
         "filepath": ti.dag_model.relative_fileloc,
         "bundle_name": (ti.dag_version or ti.dag_model).bundle_name,
         "bundle_version": run.bundle_version,
-        "version_data": getattr(version, "version_data", None) if is_pinned else None,
+        "version_data": version_data,
         "ti": models.TaskInstance.model_validate({**fields, "map_index": map_index}),
         "msg": reason,
         "context_from_server": models.TIRunContext(
@@ -197,4 +223,7 @@ def _failure_requests(ti: Any, map_index: int, reason: str, task: Mapping[str, A
             xcom_keys_to_clear=[],
         ),
     }
-    return [DbCallbackRequest(callback=kind(**shared), priority_weight=1) for kind in kinds]
+    return [
+        DbCallbackRequest(callback=request_class(**request_fields), priority_weight=1)
+        for request_class in request_classes
+    ]

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from airflow.models.taskinstance import TaskInstance
 from airflow.models.taskinstance import TaskInstance as TI
@@ -16,6 +16,9 @@ from sqlalchemy.orm import Session, object_session
 from airflow_handoff._store.records import iteration_column, map_index_column
 from airflow_handoff._store.sql import borrowing, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
+
+if TYPE_CHECKING:
+    from airflow.models.log import Log
 
 
 @dataclass
@@ -37,10 +40,10 @@ class ChangedRun:
 class Guard(Protocol):
     """Reacts to changes. If a method raises, the transaction is rolled back."""
 
-    def check_success(self, ti: Any) -> None:
+    def check_success(self, ti: TaskInstance) -> None:
         """Check a task instance that is about to be marked as successful."""
 
-    def mark_entry(self, ti: Any) -> Any:
+    def mark_entry(self, ti: TaskInstance) -> Log | None:
         """Return the audit log entry for a task instance that is marked as successful or skipped, if any."""
 
     def checks_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
@@ -69,7 +72,8 @@ def observing(guard: Guard) -> Iterator[None]:
         (Session, "do_orm_execute", _on_statement),
         (Session, "before_commit", _on_commit),
     ]
-    listeners += [(model.working_set, "set", _on_archive)] if HAS_REGIONS else []
+    if HAS_REGIONS:
+        listeners.append((model.working_set, "set", _on_archive))
     for listener in listeners:
         if not event.contains(*listener):
             event.listen(*listener)
@@ -80,7 +84,7 @@ def observing(guard: Guard) -> Iterator[None]:
         _OBSERVER.reset(token)
 
 
-def _on_state(ti: Any, state: Any, _old: Any, _initiator: Any) -> None:
+def _on_state(ti: TaskInstance, state: str | None, _old: object, _initiator: object) -> None:
     if state in (None, "restarting"):
         _note(object_session(ti), ti)
     elif state == "success" and (observer := _OBSERVER.get()):
@@ -88,21 +92,26 @@ def _on_state(ti: Any, state: Any, _old: Any, _initiator: Any) -> None:
             observer.guard.check_success(ti)
 
 
-def _on_archive(ti: Any, working_set: Any, _old: Any, _initiator: Any) -> None:
+def _on_archive(ti: TaskInstance, working_set: bool | None, _old: object, _initiator: object) -> None:
     """Airflow 3.4 keeps the state of a cleared attempt, and inserts a new one."""
     if not working_set:
         _note(object_session(ti), ti)
 
 
-def _on_flush(session: Session, *_: Any) -> None:
+def _on_flush(session: Session, *_: object) -> None:
     if (observer := _OBSERVER.get()) is None:
         return
-    for ti in (one for one in session.deleted if isinstance(one, TaskInstance)):
-        _note(session, ti, deleted=True)
-    for ti in [one for one in session.dirty if isinstance(one, TaskInstance)]:
-        if {"success", "skipped"} & {*(inspect(ti).attrs.state.history.added or ())}:
+    for row in session.deleted:
+        if isinstance(row, TaskInstance):
+            _note(session, row, deleted=True)
+    changed_instances = [row for row in session.dirty if isinstance(row, TaskInstance)]
+    for ti in changed_instances:
+        new_states: Sequence[object] = inspect(ti).attrs.state.history.added or ()
+        if "success" in new_states or "skipped" in new_states:
             with borrowing(session):
-                session.add_all(filter(None, [observer.guard.mark_entry(ti)]))
+                entry = observer.guard.mark_entry(ti)
+                if entry is not None:
+                    session.add(entry)
 
 
 def _on_statement(execution: Any) -> None:
@@ -123,12 +132,18 @@ def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
                 return
         observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
     run = observer.runs[key]
-    (run.deleted if deleted else run.cleared).add(tuple(getattr(ti, name) for name in _key_columns()))
+    instance_key = tuple(getattr(ti, name) for name in _key_columns())
+    if deleted:
+        run.deleted.add(instance_key)
+    else:
+        run.cleared.add(instance_key)
 
 
 def _key_columns() -> list[str]:
     """Name the columns that identify an instance in its run. Before Airflow 3.4, a clear changes the ID."""
-    return ["task_id", *(["region_id", "region_index"] if HAS_REGIONS else ["map_index"])]
+    if HAS_REGIONS:
+        return ["task_id", "region_id", "region_index"]
+    return ["task_id", "map_index"]
 
 
 def _read_run(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
@@ -141,11 +156,17 @@ def _read_run(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any
     query = query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
     with session.no_autoflush:
         rows = session.execute(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
-        return {tuple(row[: len(key)]): (*row[len(key) : -1], len(parse_json(row[-1]) or ())) for row in rows}
+        instances = {}
+        for row in rows:
+            *fields, options_json = row[len(key) :]
+            option_count = len(parse_json(options_json) or ())
+            instances[tuple(row[: len(key)])] = (*fields, option_count)
+        return instances
 
 
 def _on_commit(session: Session) -> None:
     if (observer := _OBSERVER.get()) is None or session.in_nested_transaction():
         return
     session.flush()
-    observer.guard.check_commit([observer.runs.pop(key) for key in list(observer.runs) if key[0] is session])
+    session_keys = [key for key in list(observer.runs) if key[0] is session]
+    observer.guard.check_commit([observer.runs.pop(key) for key in session_keys])

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow.models.log import Log
 from airflow.utils.session import create_session
@@ -21,6 +21,9 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.sql import dialect, reading
+
+if TYPE_CHECKING:
+    from sqlalchemy.orm import Session
 
 #: The current Unix time, with fractions of a second.
 _CLOCKS = {
@@ -49,22 +52,22 @@ def read(record: RequestRecord) -> list[Ticket]:
         return read_all(session, [record])[record.ti_id]
 
 
-def read_all(session: Any, records: Sequence[RequestRecord]) -> dict[str, list[Ticket]]:
+def read_all(session: Session, records: Sequence[RequestRecord]) -> dict[str, list[Ticket]]:
     """Return the valid tickets of several attempts in order, by attempt ID."""
     columns = ("dag_id", "task_id", "run_id", "map_index")
-    same_tasks = (getattr(Log, name).in_({getattr(one, name) for one in records}) for name in columns)
+    same_tasks = (getattr(Log, name).in_({getattr(record, name) for record in records}) for name in columns)
     query = select(Log.extra, _clock()).where(Log.event == Event.TICKET, *same_tasks).order_by(Log.id)
-    latest: dict[str, dict[str, Ticket]] = defaultdict(dict)
+    tickets_by_attempt: dict[str, dict[str, Ticket]] = defaultdict(dict)
     for extra, now in session.execute(query):
-        stored = entries.parse(Event.TICKET, extra)
-        if not isinstance(stored, entries.Ticket):
+        details = entries.parse(Event.TICKET, extra)
+        if not isinstance(details, entries.Ticket):
             continue
-        of_attempt = latest[stored.ti_id or ""]
-        if stored.released or stored.arrived_at is None or stored.expires <= float(now):
-            of_attempt.pop(stored.key, None)
+        attempt_tickets = tickets_by_attempt[details.ti_id or ""]
+        if details.released or details.arrived_at is None or details.expires <= float(now):
+            attempt_tickets.pop(details.key, None)
         else:
-            of_attempt[stored.key] = Ticket(stored.place, stored.key, stored.arrived_at)
-    return {one.ti_id: sorted(latest[one.ti_id].values()) for one in records}
+            attempt_tickets[details.key] = Ticket(details.place, details.key, details.arrived_at)
+    return {record.ti_id: sorted(tickets_by_attempt[record.ti_id].values()) for record in records}
 
 
 def now() -> float:
@@ -73,21 +76,23 @@ def now() -> float:
         return float(session.scalar(select(_clock())))
 
 
-def write(record: RequestRecord, who: str, ticket: Ticket, expires: float) -> None:
+def write(record: RequestRecord, username: str, ticket: Ticket, expires: float) -> None:
     """Take or renew a ticket."""
-    stored = entries.Ticket(place=ticket.place, key=ticket.key, arrived_at=ticket.arrived_at, expires=expires)
-    audit_log.append(stored, record, who)
+    details = entries.Ticket(
+        place=ticket.place, key=ticket.key, arrived_at=ticket.arrived_at, expires=expires
+    )
+    audit_log.append(details, record, username)
 
 
-def release(record: RequestRecord, who: str, key: str) -> None:
+def release(record: RequestRecord, username: str, key: str) -> None:
     """Release a ticket in a separate transaction."""
     with create_session(scoped=False) as session:
-        session.add(release_entry(record, who, key))
+        session.add(release_entry(record, username, key))
 
 
-def release_entry(record: RequestRecord, who: str, key: str) -> Any:
+def release_entry(record: RequestRecord, username: str, key: str) -> Log:
     """Build the entry that releases a ticket, for the caller's transaction."""
-    return audit_log.entry(entries.Ticket(key=key, released=True), record, who)
+    return audit_log.entry(entries.Ticket(key=key, released=True), record, username)
 
 
 def _clock() -> Any:

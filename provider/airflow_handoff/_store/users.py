@@ -29,7 +29,9 @@ def load(names: Collection[str]) -> list[Any]:
 def identified_by(names: Collection[str], *, active: bool | None = None) -> list[UserRow]:
     """Find users by ID, username or email address, optionally only active or only deactivated ones."""
     condition = _identified_by(names)
-    return _rows(condition if active is None else condition & (_models().User.active == active))
+    if active is not None:
+        condition &= _models().User.active == active
+    return _rows(condition)
 
 
 def created_on(names: Collection[str]) -> list[tuple[UserRow, datetime | None]]:
@@ -38,7 +40,9 @@ def created_on(names: Collection[str]) -> list[tuple[UserRow, datetime | None]]:
 
     User = _models().User
     query = select(User.id, User.username, _full_name(), User.email, User.created_on)
-    return [(tuple(map(str, row)), at) for *row, at in fetch(query.where(_identified_by(names)))]
+    return [
+        (tuple(map(str, row)), created_at) for *row, created_at in fetch(query.where(_identified_by(names)))
+    ]
 
 
 def called(name: str, usernames: Collection[str]) -> list[UserRow]:
@@ -51,8 +55,8 @@ def search(text: str, limit: int) -> list[UserRow]:
     from sqlalchemy import func
 
     User = _models().User
-    searched = func.lower(User.username + " " + _full_name() + " " + User.email)
-    return _rows(User.active & searched.contains(text.lower(), autoescape=True), limit)
+    searchable_text = func.lower(User.username + " " + _full_name() + " " + User.email)
+    return _rows(User.active & searchable_text.contains(text.lower(), autoescape=True), limit)
 
 
 def with_role(role: str) -> list[UserRow]:
@@ -67,11 +71,11 @@ def permissions_by_role() -> dict[str, set[tuple[str, str]]]:
     from sqlalchemy import select
 
     models = _models()
-    used = select(models.Role).join(models.User.roles).where(models.User.active)
+    roles_in_use = select(models.Role).join(models.User.roles).where(models.User.active)
     with reading() as session:
         return {
-            role.name: {(one.action.name, one.resource.name) for one in role.permissions}
-            for role in session.scalars(used).unique()
+            role.name: {(permission.action.name, permission.resource.name) for permission in role.permissions}
+            for role in session.scalars(roles_in_use).unique()
         }
 
 
@@ -82,17 +86,21 @@ def permissions_of(role: str) -> set[tuple[str, str]]:
     Role = _models().Role
     with reading() as session:
         roles = session.scalars(select(Role).where(Role.name == role)).unique()
-        return {(one.action.name, one.resource.name) for found in roles for one in found.permissions}
+        return {
+            (permission.action.name, permission.resource.name)
+            for role_row in roles
+            for permission in role_row.permissions
+        }
 
 
-def watch_creations(created: Callable[[list[str]], None]) -> None:
-    """Call *created* with the username and email address of each user that this process has committed."""
+def watch_creations(on_created: Callable[[list[str]], None]) -> None:
+    """Call *on_created* with the username and email address of each user that this process has committed."""
     from sqlalchemy import event
     from sqlalchemy.orm import object_session
 
-    def call_after_commit(_mapper: Any, _connection: Any, user: Any) -> None:
+    def call_after_commit(_mapper: object, _connection: object, user: Any) -> None:
         names = [user.username, user.email]
-        event.listen(object_session(user), "after_commit", lambda _session: created(names), once=True)
+        event.listen(object_session(user), "after_commit", lambda _session: on_created(names), once=True)
 
     event.listen(_models().User, "after_insert", call_after_commit)
 
@@ -108,7 +116,7 @@ def _identified_by(names: Collection[str]) -> Any:
     ids = [min(int(name), _MAX_ID) for name in names if name.isdecimal()]
     emails = [name.lower() for name in names if "@" in name]
     # SQLite changes the case of ASCII letters only.
-    by_name = User.username.in_(list(names)) | func.lower(User.username).in_([one.lower() for one in names])
+    by_name = User.username.in_(list(names)) | func.lower(User.username).in_([name.lower() for name in names])
     return User.id.in_(ids) | by_name | func.lower(User.email).in_(emails)
 
 

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.exceptions import HandoffError
+
+if TYPE_CHECKING:
+    from airflow.models.log import Log
+    from sqlalchemy.orm import Session
 
 log = logging.getLogger(__name__)
 
@@ -23,11 +27,11 @@ def of_task(name: str) -> str | None:
     from airflow.sdk import Variable
 
     try:
-        found = Variable.get(name, default=None)
+        value = Variable.get(name, default=None)
     except Exception as error:
         log.warning("Could not read Variable %s: %s", name, error)
         return None
-    return found if isinstance(found, str) else None
+    return value if isinstance(value, str) else None
 
 
 def set_in_task(name: str, value: str) -> None:
@@ -67,16 +71,20 @@ def of_secrets_backend(name: str) -> str | None:
     """Read a Variable in the API server from all configured sources, as a task would."""
     from airflow.models.variable import Variable
 
-    found: str | None = Variable.get_variable_from_secrets(name)
-    return found
+    value: str | None = Variable.get_variable_from_secrets(name)
+    return value
 
 
 def change(
-    name: str, changed: Callable[[str | None], str], audit_entry: Any = None, *, dag_id: str | None = None
+    name: str,
+    compute_value: Callable[[str | None], str],
+    audit_entry: Log | None = None,
+    *,
+    dag_id: str | None = None,
 ) -> None:
     """Update or create a Variable atomically.
 
-    :param changed: Maps the current value, or ``None``, to the new one. It may be called more than once.
+    :param compute_value: Maps the current value, or ``None``, to the new one. It may be called repeatedly.
     :param audit_entry: An audit log entry for the same transaction.
     :param dag_id: The Dag whose team owns a new Variable.
     :raises UnreadableVariable: If the current value cannot be decrypted.
@@ -87,7 +95,7 @@ def change(
     for attempt in range(1, _ATTEMPTS + 1):
         try:
             with create_session(scoped=False) as session:
-                _change(session, name, changed, dag_id)
+                _change(session, name, compute_value, dag_id)
                 if audit_entry is not None:
                     session.add(audit_entry)
             return
@@ -97,7 +105,9 @@ def change(
                 raise
 
 
-def _change(session: Any, name: str, changed: Callable[[str | None], str], dag_id: str | None) -> None:
+def _change(
+    session: Session, name: str, compute_value: Callable[[str | None], str], dag_id: str | None
+) -> None:
     from airflow.models.dag import DagModel
     from airflow.models.variable import Variable
     from sqlalchemy import select, update
@@ -105,7 +115,7 @@ def _change(session: Any, name: str, changed: Callable[[str | None], str], dag_i
     # SQLite ignores FOR UPDATE, so lock with an update that changes nothing.
     session.execute(update(Variable).where(Variable.key == name).values(key=name))
     row = session.scalar(select(Variable).where(Variable.key == name).with_for_update())
-    value = changed(_value(row))
+    value = compute_value(_value(row))
     if row is None:
         row = Variable(key=name, val=value, description=_DESCRIPTION)  # type: ignore[no-untyped-call]
         if dag_id is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Callable, Collection, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from airflow.models.taskinstance import TaskInstance as TI
@@ -21,52 +21,57 @@ from airflow_handoff._store.records import (
 from airflow_handoff._store.sql import fetch, ordered, reading
 from airflow_handoff.compat.versions import HAS_REGIONS
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.sql import AnySelect
+
 
 def read_xcoms(
     dag_id: str,
     run_id: str,
     key: str,
     task_ids: Sequence[str] | None = None,
-    read: Callable[[Any], Any] | None = None,
+    decode_value: Callable[[Any], Any] | None = None,
 ) -> dict[TaskKey, Any]:
     """Read the serialized XComs named *key* of a run.
 
     :param task_ids: The tasks to include. Defaults to all.
-    :param read: Converts each stored value. By default, strings are parsed as JSON.
+    :param decode_value: Converts each stored value. By default, strings are parsed as JSON.
     """
     query = _xcoms(key).where(XComModel.dag_id == dag_id, XComModel.run_id == run_id)
     if task_ids is not None:
         query = query.where(XComModel.task_id.in_(task_ids))
-    return _by_task_instance(query, read or _decoded)
+    return _by_task_instance(query, decode_value or _decoded)
 
 
 def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[TaskKey, Any]:
     """Read the serialized XComs named *key* of several task instances."""
     if not records:
         return {}
-    stored: Any = XComModel
+    xcom_model: Any = XComModel
     if not HAS_REGIONS:
-        task = tuple_(stored.dag_id, stored.run_id, stored.task_id, stored.map_index)
+        task = tuple_(xcom_model.dag_id, xcom_model.run_id, xcom_model.task_id, xcom_model.map_index)
         return _by_task_instance(
-            _xcoms(key).where(task.in_([one.coordinates[:4] for one in records])), _decoded
+            _xcoms(key).where(task.in_([record.coordinates[:4] for record in records])), _decoded
         )
     task_keys = {UUID(record.ti_id): record.coordinates for record in records}
-    query = select(stored.task_instance_id, stored.value).where(stored.task_instance_id.in_(task_keys))
-    return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(stored.key == key))}
+    query = select(xcom_model.task_instance_id, xcom_model.value).where(
+        xcom_model.task_instance_id.in_(task_keys)
+    )
+    return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(xcom_model.key == key))}
 
 
 def read_by_prefix(record: RequestRecord, prefix: str) -> dict[str, Any]:
     """Read the serialized XComs of one task instance whose keys start with *prefix*, by key."""
-    stored: Any = XComModel
-    query = select(stored.key, stored.value).where(stored.key.startswith(prefix, autoescape=True))
+    xcom_model: Any = XComModel
+    query = select(xcom_model.key, xcom_model.value).where(xcom_model.key.startswith(prefix, autoescape=True))
     if HAS_REGIONS:
-        query = query.where(stored.task_instance_id == UUID(record.ti_id))
+        query = query.where(xcom_model.task_instance_id == UUID(record.ti_id))
     else:
         query = query.where(
-            stored.dag_id == record.dag_id,
-            stored.run_id == record.run_id,
-            stored.task_id == record.task_id,
-            stored.map_index == record.coordinates.map_index,
+            xcom_model.dag_id == record.dag_id,
+            xcom_model.run_id == record.run_id,
+            xcom_model.task_id == record.task_id,
+            xcom_model.map_index == record.coordinates.map_index,
         )
     return {key: _decoded(value) for key, value in fetch(query)}
 
@@ -79,11 +84,13 @@ def read_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
     return sorted(index for (index,) in fetch(query.with_only_columns(_xcom_index())))
 
 
-def _by_task_instance(xcoms: Any, read: Callable[[Any], Any]) -> dict[TaskKey, Any]:
+def _by_task_instance(query: AnySelect, decode_value: Callable[[Any], Any]) -> dict[TaskKey, Any]:
     with reading() as session:
         return {
-            TaskKey(row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): read(row.value)
-            for row in session.execute(xcoms)
+            TaskKey(row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): decode_value(
+                row.value
+            )
+            for row in session.execute(query)
         }
 
 
@@ -91,16 +98,16 @@ def _xcom_index() -> Any:
     return map_index_column() if HAS_REGIONS else XComModel.map_index
 
 
-def _xcoms(key: str) -> Any:
+def _xcoms(key: str) -> AnySelect:
     """Select the XComs named *key*, with the latest loop iteration last."""
-    of_task = (XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index().label("map_index"))
-    query = select(*of_task, iteration_column().label("iteration"), XComModel.value).where(
+    task_columns = (XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index().label("map_index"))
+    query = select(*task_columns, iteration_column().label("iteration"), XComModel.value).where(
         XComModel.key == key
     )
     if not HAS_REGIONS:
         return query
-    stored: Any = XComModel
-    return ordered(query.select_from(XComModel).join(TI, TI.id == stored.task_instance_id), TI.id)
+    xcom_model: Any = XComModel
+    return ordered(query.select_from(XComModel).join(TI, TI.id == xcom_model.task_instance_id), TI.id)
 
 
 def _decoded(value: Any) -> Any:
