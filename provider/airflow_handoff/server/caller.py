@@ -23,8 +23,8 @@ async def _airflow_client(request: Request) -> AirflowClient:
 
 async def _json_only(request: Request, _user: User) -> None:
     # CSRF protection: a cross-site form cannot send this content type.
-    kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
-    if kind != "application/json":
+    content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+    if content_type != "application/json":
         raise HTTPException(415, "Send the body as application/json.")
 
 

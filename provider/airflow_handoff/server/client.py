@@ -48,7 +48,9 @@ class AirflowClient:
         :param apart: Whether to use a separate event loop, because the call may block its loop.
         """
         body = b"" if patch is None else json.dumps(patch).encode()
-        headers = [one for one in self.scope["headers"] if not one[0].lower().startswith(_NOT_FORWARDED)]
+        headers = [
+            header for header in self.scope["headers"] if not header[0].lower().startswith(_NOT_FORWARDED)
+        ]
         headers.append((b"accept", b"application/json"))
         if body:
             headers.append((b"content-type", b"application/json"))
@@ -63,11 +65,13 @@ class AirflowClient:
             "headers": headers,
             VALIDATED: bool(body),
         }
-        return await (run_apart(self._reply(scope, body)) if apart else self._reply(scope, body))
+        if apart:
+            return await run_apart(self._reply(scope, body))
+        return await self._reply(scope, body)
 
     async def _reply(self, scope: Scope, body: bytes) -> BufferedResponse:
         requests = [{"type": "http.request", "body": body}]
-        found = BufferedResponse(500, (), b"")
+        response = BufferedResponse(500, (), b"")
         complete = asyncio.Event()
 
         async def receive() -> Message:
@@ -77,30 +81,30 @@ class AirflowClient:
             await complete.wait()
             return {"type": "http.disconnect"}
 
-        async def keep(reply: BufferedResponse) -> None:
-            nonlocal found
-            found = reply
+        async def store_response(reply: BufferedResponse) -> None:
+            nonlocal response
+            response = reply
             complete.set()
 
         try:
-            await self.app(scope, receive, hold(keep))
+            await self.app(scope, receive, hold(store_response))
         except Exception:
             log.exception("Internal call to Airflow's API failed: %s %s", scope["method"], scope["path"])
             return BufferedResponse(500, (), b"")
-        return found
+        return response
 
 
 _starting = threading.Lock()
 _loop: asyncio.AbstractEventLoop | None = None
 
 
-async def run_apart(call: Coroutine[Any, Any, T]) -> T:
-    """Run *call* in a second event loop, with the caller's context variables.
+async def run_apart(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run *coroutine* in a second event loop, with the caller's context variables.
 
     Up to Airflow 3.3, audit log entries are committed on the event loop. On SQLite, the commit can wait for
     another request's transaction that needs the same loop to finish, which deadlocks until one times out.
     """
-    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(call, _second_loop()))
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, _second_loop()))
 
 
 def _second_loop() -> asyncio.AbstractEventLoop:

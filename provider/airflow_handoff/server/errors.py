@@ -38,22 +38,22 @@ class ApiError(HandoffError):
         *,
         retry_after: int | None = None,
         code: str | None = None,
-        **facts: Any,
+        **extra_fields: Any,
     ) -> None:
         super().__init__(detail)
         self.status = status
         self.code = code or CODES.get(status, "airflow")
         self.detail = detail
-        self.facts = facts
+        self.facts = extra_fields
         self.retry_after = retry_after
 
 
 class ProblemResponse(JSONResponse):
     """A JSON error response. It is ASCII because it may echo unpaired surrogates from the input."""
 
-    def __init__(self, status: int, detail: Any, retry_after: int | None = None, **facts: Any) -> None:
+    def __init__(self, status: int, detail: Any, retry_after: int | None = None, **extra_fields: Any) -> None:
         headers = {} if retry_after is None else {"Retry-After": str(retry_after)}
-        super().__init__({"detail": detail, **facts}, status, headers)
+        super().__init__({"detail": detail, **extra_fields}, status, headers)
 
     @classmethod
     def of(cls, error: ApiError) -> ProblemResponse:
@@ -76,27 +76,29 @@ def handle_errors(app: FastAPI) -> None:
 def handle_database_errors(app: FastAPI, respond: Callable[[Any, ApiError], Any]) -> None:
     """Report an unreachable or overloaded database as 503, through the handler for :class:`ApiError`."""
 
-    async def unavailable(request: Any, error: Exception) -> Any:
+    async def handle_unavailable(request: Any, error: Exception) -> Any:
         log.error("The metadata database is unavailable: %s", getattr(error, "orig", error))
         text = "Airflow's database is unavailable. Try again in a few seconds."
         response = respond(request, ApiError(503, text, retry_after=5, code="database"))
-        return await response if inspect.isawaitable(response) else response
+        if inspect.isawaitable(response):
+            return await response
+        return response
 
     # asyncpg raises a plain ConnectionError.
-    for kind in (exc.OperationalError, exc.InterfaceError, exc.TimeoutError, ConnectionError):
-        app.add_exception_handler(kind, unavailable)
+    for error_class in (exc.OperationalError, exc.InterfaceError, exc.TimeoutError, ConnectionError):
+        app.add_exception_handler(error_class, handle_unavailable)
 
 
-async def _handle_api_error(_request: Any, error: Any) -> ProblemResponse:
+async def _handle_api_error(_request: object, error: Any) -> ProblemResponse:
     return ProblemResponse.of(error)
 
 
-async def _malformed(_request: Any, error: Any) -> ProblemResponse:
+async def _malformed(_request: object, error: Any) -> ProblemResponse:
     # Omit the input, which may be large or contain non-JSON values such as NaN.
-    found = [{name: item[name] for name in ("type", "loc", "msg")} for item in error.errors()]
-    return ProblemResponse(422, found)
+    problems = [{name: problem[name] for name in ("type", "loc", "msg")} for problem in error.errors()]
+    return ProblemResponse(422, problems)
 
 
-async def _unreadable(_request: Any, error: Any) -> ProblemResponse:
+async def _unreadable(_request: object, error: Exception) -> ProblemResponse:
     log.error("Could not load a request: %s", error)
     return ProblemResponse(503, str(error))

@@ -29,16 +29,19 @@ class BufferedResponse:
 
     def json(self) -> Any:
         """Parse the body as JSON. Return ``None`` if it is invalid."""
-        packed = any(name.lower() == b"content-encoding" and value == b"gzip" for name, value in self.headers)
+        is_compressed = any(
+            name.lower() == b"content-encoding" and value == b"gzip" for name, value in self.headers
+        )
         try:
-            return json.loads(gzip.decompress(self.body) if packed else self.body)
+            body = gzip.decompress(self.body) if is_compressed else self.body
+            return json.loads(body)
         except ValueError:
             return None
 
     def with_json(self, content: Any, status: int = 0) -> BufferedResponse:
         """Return a copy with a new JSON body and, optionally, a new status."""
         body = json.dumps(content).encode()
-        headers = [pair for pair in self.headers if pair[0].lower() not in _OF_THE_BODY]
+        headers = [header for header in self.headers if header[0].lower() not in _OF_THE_BODY]
         headers += [(b"content-type", b"application/json"), (b"content-length", str(len(body)).encode())]
         return BufferedResponse(status or self.status, tuple(headers), body)
 
@@ -54,50 +57,52 @@ class Exchange:
 
 
 async def change(
-    changed: Callable[[Exchange], BufferedResponse],
+    transform: Callable[[Exchange], BufferedResponse],
     statuses: Container[int],
     app: ASGIApp,
     scope: Scope,
     receive: Receive,
     send: Send,
 ) -> None:
-    """Transform *app*'s response with *changed*. If that raises, send the original response.
+    """Transform *app*'s response with *transform*. If that raises, send the original response.
 
-    :param changed: Runs in a thread, so it may block.
+    :param transform: Runs in a thread, so it may block.
     :param statuses: The statuses to transform. Other responses pass through.
     """
-    began = datetime.now(timezone.utc)
-    sent = bytearray()
+    received_at = datetime.now(timezone.utc)
+    request_body = bytearray()
 
-    async def hear() -> Message:
+    async def receive_and_record() -> Message:
         message = await receive()
-        sent.extend(message.get("body", b""))
+        request_body.extend(message.get("body", b""))
         return message
 
-    async def hand_on(reply: BufferedResponse) -> None:
+    async def send_transformed(response: BufferedResponse) -> None:
         try:
-            exchange = Exchange(Request(scope), began, bytes(sent), reply)
-            reply = await run_in_threadpool(changed, exchange)
+            exchange = Exchange(Request(scope), received_at, bytes(request_body), response)
+            response = await run_in_threadpool(transform, exchange)
         except Exception:
             log.exception(
                 "Could not modify the response to %s %s; sending it unchanged", scope["method"], scope["path"]
             )
-        await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
-        await send({"type": "http.response.body", "body": reply.body})
+        await send(
+            {"type": "http.response.start", "status": response.status, "headers": list(response.headers)}
+        )
+        await send({"type": "http.response.body", "body": response.body})
 
-    await app(scope, hear, hold(hand_on, statuses, send))
+    await app(scope, receive_and_record, hold(send_transformed, statuses, send))
 
 
 def hold(
-    hand_on: Callable[[BufferedResponse], Awaitable[None]],
+    on_response: Callable[[BufferedResponse], Awaitable[None]],
     statuses: Container[int] = ANY,
     send: Send | None = None,
 ) -> Send:
-    """Return a replacement for *send* that passes complete responses of these *statuses* to *hand_on*."""
+    """Return a replacement for *send* that passes complete responses of these *statuses* to *on_response*."""
     start: Message | None = None
     body = bytearray()
 
-    async def take(message: Message) -> None:
+    async def buffer_message(message: Message) -> None:
         nonlocal start
         if message["type"] == "http.response.start" and message["status"] in statuses:
             start = message
@@ -108,6 +113,6 @@ def hold(
             body.extend(message.get("body", b""))
             if not message.get("more_body", False):
                 headers = tuple((bytes(name), bytes(value)) for name, value in start.get("headers", ()))
-                await hand_on(BufferedResponse(start["status"], headers, bytes(body)))
+                await on_response(BufferedResponse(start["status"], headers, bytes(body)))
 
-    return take
+    return buffer_message

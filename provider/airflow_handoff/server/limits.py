@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
-from collections import OrderedDict
 from weakref import WeakKeyDictionary
 
 from starlette.exceptions import HTTPException
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.errors import ProblemResponse
 
 #: Allows 64 KiB of form input plus a comment, even if the client escapes characters.
@@ -41,36 +41,38 @@ class Limits:
         if not length.isdigit() or int(length) > MAX_BODY_BYTES:
             await ProblemResponse(413, _TOO_LARGE)(scope, receive, send)
             return
-        read = 0
+        received_bytes = 0
 
-        async def counted() -> Message:
-            nonlocal read
+        async def receive_within_limit() -> Message:
+            nonlocal received_bytes
             message = await receive()
-            read += len(message.get("body", b""))
-            if read > MAX_BODY_BYTES:
+            received_bytes += len(message.get("body", b""))
+            if received_bytes > MAX_BODY_BYTES:
                 raise HTTPException(413, _TOO_LARGE)
             return message
 
-        await self.app(scope, counted, send)
+        await self.app(scope, receive_within_limit, send)
 
 
 class Rate:
     """A token bucket for each caller."""
 
     def __init__(self) -> None:
-        self._left: OrderedDict[str, tuple[float, float]] = OrderedDict()
+        #: The remaining tokens of each caller, and when they were counted.
+        self._left: LruCache[str, tuple[float, float]] = LruCache(CALLERS)
         self._lock = threading.Lock()
 
     def wait(self, caller: str) -> float:
         """Take one token and return 0, or return the seconds until there is one."""
         with self._lock:
             now = time.monotonic()
-            left, then = self._left.pop(caller, (float(BURST), now))
-            left = min(float(BURST), left + (now - then) / EVERY)
-            self._left[caller] = (left - 1 if left >= 1 else left, now)
-            while len(self._left) > CALLERS:
-                self._left.popitem(last=False)
-        return 0.0 if left >= 1 else (1 - left) * EVERY
+            tokens, counted_at = self._left.get(caller) or (float(BURST), now)
+            tokens = min(float(BURST), tokens + (now - counted_at) / EVERY)
+            if tokens < 1:
+                self._left.put(caller, (tokens, now))
+                return (1 - tokens) * EVERY
+            self._left.put(caller, (tokens - 1, now))
+            return 0.0
 
 
 class WriteLimiter:
@@ -79,8 +81,8 @@ class WriteLimiter:
     It has one semaphore for each event loop: an ``asyncio.Semaphore`` belongs to the first loop that waits.
     """
 
-    def __init__(self, at_once: int = 1) -> None:
-        self.at_once = at_once
+    def __init__(self, max_concurrent: int = 1) -> None:
+        self.at_once = max_concurrent
         self._semaphores: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
             WeakKeyDictionary()
         )

@@ -26,9 +26,9 @@ from airflow_handoff.hitl.votes import VoteProgress
 _RUN = {"dag_id": "expenses", "run_id": "manual__2026-01-01T00:00:00+00:00"}
 
 
-def _example(**members: Any) -> ConfigDict:
+def _example(**fields: Any) -> ConfigDict:
     """Return a model config with an OpenAPI example."""
-    return ConfigDict(json_schema_extra={"examples": [members]})
+    return ConfigDict(json_schema_extra={"examples": [fields]})
 
 
 class _InLoop(BaseModel):

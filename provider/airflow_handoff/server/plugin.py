@@ -22,7 +22,8 @@ async def routes(scope: Scope, receive: Receive, send: Send) -> None:
 
 
 def _home() -> str:
-    return f"{urlsplit(conf.get('api', 'base_url', fallback='') or '').path.rstrip('/')}/handoff"
+    base_url = conf.get("api", "base_url", fallback="") or ""
+    return urlsplit(base_url).path.rstrip("/") + "/handoff"
 
 
 def _navigation() -> list[Any]:
@@ -38,9 +39,9 @@ def _answer_buttons() -> list[Any]:
     Airflow fills in the placeholders, but leaves ``{REGION_ID}`` as is outside loops. There is therefore one
     button for tasks in loops and one for all others.
     """
-    page = f"{_home()}/answer?"
-    page += "dag_id={DAG_ID}&run_id={RUN_ID}&task_id={TASK_ID}&map_index={MAP_INDEX}"
-    in_an_iteration = f"{page}&region_id={{REGION_ID}}&region_index={{REGION_INDEX}}"
+    page_url = f"{_home()}/answer?"
+    page_url += "dag_id={DAG_ID}&run_id={RUN_ID}&task_id={TASK_ID}&map_index={MAP_INDEX}"
+    iteration_url = f"{page_url}&region_id={{REGION_ID}}&region_index={{REGION_INDEX}}"
     return [
         {
             "name": "Answer",
@@ -50,7 +51,7 @@ def _answer_buttons() -> list[Any]:
             "icon": f"{_home()}/static/icon.svg",
             "applies_to": {"state": ["awaiting_input"], "in_loop": [in_loop]},
         }
-        for href, in_loop in ((page, "false"), (in_an_iteration, "true"))
+        for href, in_loop in ((page_url, "false"), (iteration_url, "true"))
     ]
 
 
@@ -64,10 +65,10 @@ def callback_url(ti: Any, key: str, map_index: int = -1) -> str:
     from airflow_handoff.exceptions import EnvironmentUnfit
     from airflow_handoff.hitl.delivery import callback, links
 
-    base = apiserver.base_url()
-    if not base:
+    base_url = apiserver.base_url()
+    if not base_url:
         raise EnvironmentUnfit("Callback URLs require [api] base_url. Set it on workers too.")
-    return base.rstrip("/") + links.callback_path(callback.Address(ti.dag_id, ti.run_id, key, map_index))
+    return base_url.rstrip("/") + links.callback_path(callback.Address(ti.dag_id, ti.run_id, key, map_index))
 
 
 def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:

@@ -6,7 +6,7 @@ import functools
 import json
 import logging
 from collections.abc import AsyncIterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from fastapi import Depends, Request, Response
 from fastapi.responses import JSONResponse
@@ -27,6 +27,9 @@ from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import masking
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 log = logging.getLogger(__name__)
 
 Payload = apiserver.answer_payload_model()
@@ -46,11 +49,11 @@ async def _airflow_answer(
 ) -> Response:
     inputs = dict(payload.params_input)  # type: ignore[attr-defined]
     expected = {**_what_was_read(request, inputs), "asked_at": getattr(payload, "request_created_at", None)}
-    given = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
+    submission = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
     task_key = TaskKey(dag_id, dag_run_id, task_id, map_index, records.Region.of(request.query_params))
     path = shown_question.answer_path(request.scope)
     try:
-        accepted = await AnswerService.configured().answer(task_key, given, airflow)
+        accepted_answer = await AnswerService.configured().answer(task_key, submission, airflow)
     except ApiError as error:
         if not shown_question.from_a_page(request.headers):
             raise
@@ -60,7 +63,7 @@ async def _airflow_answer(
         response.headers.append("set-cookie", airflow_ui.error_cookie(error.detail, path))
         return response
     request.scope[_ACCEPTED] = True
-    response = JSONResponse(accepted.response)
+    response = JSONResponse(accepted_answer.response)
     if airflow_ui.COOKIE in request.cookies:
         response.headers.append("set-cookie", airflow_ui.error_cookie("", path))
     return response
@@ -76,39 +79,43 @@ async def _audit_refusal(request: Request, user: User) -> AsyncIterator[None]:
             await run_in_threadpool(_record_refusal, request, user, body)
 
 
-def _record_refusal(request: Request, user: Any, body: bytes) -> None:
+def _record_refusal(request: Request, user: BaseUser, body: bytes) -> None:
     dag_id, run_id, task_id, index = request.path_params.values()
     try:
-        sent = json.loads(body)
+        content = json.loads(body)
     except (ValueError, RecursionError):
-        sent = None
-    names = sent.keys() & {"chosen_options", "params_input"} if isinstance(sent, dict) else ()
+        content = None
+    if not isinstance(content, dict):
+        content = {}
+    names = content.keys() & {"chosen_options", "params_input"}
     try:
         region = records.Region.of(request.query_params)
         record = records.read_request(dag_id, run_id, task_id, int(index), region)
         about = record or TaskKey(dag_id, run_id, task_id, int(index))
-        values = masking.masked({name: sent[name] for name in names})
+        values = masking.masked({name: content[name] for name in names})
         details = entries.AirflowAnswer(**values, map_index=int(index), refused=True)
-        who = str(user.get_name())
-        audit_log.append(details, about, who, apiserver.display_name(user))
+        username = str(user.get_name())
+        audit_log.append(details, about, username, apiserver.display_name(user))
     except Exception:
         log.exception("Could not write the audit log entry for a refused answer to %s", task_id)
 
 
 def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
     """Return the client's marker for the question that it displayed."""
-    shown = inputs.pop(shown_question.FIELD, None)
+    marker = inputs.pop(shown_question.FIELD, None)
     if blanks := shown_question.blanks_after(request.path_params["map_index"]):
         return {"blanks": blanks}
-    if shown is None:
+    if marker is None:
         headers = request.headers
         cookies = request.cookies
-        shown = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
-    return {} if shown is None else shown_question.expectation(shown)
+        marker = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
+    if marker is None:
+        return {}
+    return shown_question.expectation(marker)
 
 
 @functools.cache
-def guarded_answer_route() -> ASGIApp:
+def build_answer_app() -> ASGIApp:
     """Build the application that replaces Airflow's answer endpoint for Handoff tasks."""
     app = create_app(openapi_url=None)
     app.patch(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable
 from dataclasses import asdict
-from typing import Annotated, Any, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 from fastapi import Depends, FastAPI, Query, Request, Response
 from fastapi.routing import APIRouter
@@ -35,6 +35,9 @@ from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.users import delegations
 from airflow_handoff.server.slack import endpoint as slack
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 _PROBLEMS: dict[int | str, dict[str, Any]] = {
     status: {"model": models.Problem, "description": text}
     for status, text in {
@@ -59,13 +62,13 @@ async def _named_dag(dag_id: Name) -> None:
     """Declare the ``dag_id`` path parameter in the OpenAPI document."""
 
 
-def _of_a_run(method: str, path: str, in_dag: str, **options: Any) -> Callable[[Route], Route]:
+def _of_a_run(method: str, path: str, dag_description: str, **options: Any) -> Callable[[Route], Route]:
     """Register an endpoint with and without a Dag prefix, because run IDs are unique only per Dag.
 
-    :param in_dag: The OpenAPI description of the variant with the Dag prefix.
+    :param dag_description: The OpenAPI description of the variant with the Dag prefix.
     """
 
-    def add(route: Route) -> Route:
+    def register(route: Route) -> Route:
         router.add_api_route(f"/runs/{{run_id}}{path}", route, methods=[method], **options)
         options["dependencies"] = [*options.get("dependencies", ()), Depends(_named_dag)]
         router.add_api_route(
@@ -73,12 +76,12 @@ def _of_a_run(method: str, path: str, in_dag: str, **options: Any) -> Callable[[
             route,
             methods=[method],
             name=f"{route.__name__}_in_dag",
-            description=in_dag,
+            description=dag_description,
             **options,
         )
         return route
 
-    return add
+    return register
 
 
 async def _run(request: Request, run_id: Name) -> Run:
@@ -118,8 +121,9 @@ async def approve(
         text = f"This request is not an approval. Choose from {', '.join(options)} "
         allowed = {"options": list(options), "multiple": request.question.multiple}
         raise ApiError(400, f"{text}with .../answer/{ref.key}.", allowed=allowed)
-    given = _given(user, (APPROVE if body.approved else REJECT,), body, "approve")
-    return await _answer(request, ref, given, airflow)
+    option = APPROVE if body.approved else REJECT
+    submission = _given(user, (option,), body, "approve")
+    return await _answer(request, ref, submission, airflow)
 
 
 @_for_answers("/answer/{approval_key:path}", "Answer a request in a run of the given Dag.")
@@ -132,30 +136,32 @@ async def answer(
 
 
 def _given(
-    user: Any, chosen: tuple[str, ...], body: models.Approval | models.Choice, channel: str
+    user: BaseUser, chosen_options: tuple[str, ...], body: models.Approval | models.Choice, channel: str
 ) -> Submission:
     inputs = dict(body.data)
     if body.comment is not None:
         if COMMENT in inputs:
             raise ApiError(400, "The comment was sent twice. Set either comment or data.comment.")
         inputs[COMMENT] = body.comment
-    return Submission(user, chosen, inputs, channel, {"digest": body.digest, "try_number": body.try_number})
+    return Submission(
+        user, chosen_options, inputs, channel, {"digest": body.digest, "try_number": body.try_number}
+    )
 
 
 async def _answer(
-    request: OpenRequest, ref: RequestPath, given: Submission, airflow: Any
+    request: OpenRequest, ref: RequestPath, submission: Submission, airflow: Client
 ) -> models.AnswerTaken:
-    accepted = await AnswerService.configured().answer(request.task_key, given, airflow)
-    reply = accepted.response
+    accepted_answer = await AnswerService.configured().answer(request.task_key, submission, airflow)
+    reply = accepted_answer.response
     return models.AnswerTaken(
-        **accepted.request.task_key._asdict(),
+        **accepted_answer.request.task_key._asdict(),
         approval_key=ref.key,
-        try_number=accepted.request.record.try_number,
+        try_number=accepted_answer.request.record.try_number,
         chosen_options=reply.get("chosen_options") or [],
         responded_by=reply.get("responded_by"),
         responded_at=reply.get("responded_at"),
-        digest=accepted.request.digest,
-        progress=accepted.progress,
+        digest=accepted_answer.request.digest,
+        progress=accepted_answer.progress,
     )
 
 
@@ -208,9 +214,9 @@ def health() -> models.Health:
     findings, _ = configuration()
     findings = [*findings, *check_unchecked_starts(UNCHECKED)]
     return models.Health(
-        errors=sum(one.level == "error" for one in findings),
-        warnings=sum(one.level == "warning" for one in findings),
-        findings=[models.Finding(**asdict(one)) for one in findings],
+        errors=sum(finding.level == "error" for finding in findings),
+        warnings=sum(finding.level == "warning" for finding in findings),
+        findings=[models.Finding(**asdict(finding)) for finding in findings],
     )
 
 
@@ -297,15 +303,19 @@ def hand_over(
 ) -> models.HandedOver:
     """Reassign a request to another user."""
     request = OpenRequest.at(TaskKey(dag_id, run_id, task_id, map_index, iteration))
-    given = delegations.reassign(request, user, body.delegator, body.receiver, body.note)
-    checked = delegations.can_verify_user(given.receiver)
-    return models.HandedOver(**{"from": given.delegator, "to": given.receiver, "checked": checked})
+    reassignment = delegations.reassign(request, user, body.delegator, body.receiver, body.note)
+    is_verified = delegations.can_verify_user(reassignment.receiver)
+    return models.HandedOver(
+        **{"from": reassignment.delegator, "to": reassignment.receiver, "checked": is_verified}
+    )
 
 
 @router.get("/audit", responses=_READ)
 def read_audit(user: User, query: Annotated[reading.AuditQuery, Query()]) -> models.Audit:
     """List the answers and votes of all tries, oldest first."""
-    return (decisions.read if query.full else reading.read)(user, query)
+    if query.full:
+        return decisions.read(user, query)
+    return reading.read(user, query)
 
 
 @router.get("/audit/entries", responses=_READ)
@@ -324,15 +334,19 @@ def read_audit_entries(
 @router.get("/delegations", responses=_SERVICE)
 def list_delegations(_user: User) -> models.Delegations:
     """List the active and scheduled delegations."""
-    return models.Delegations(delegations=[_delegated(one) for one in delegations.listed()])
+    return models.Delegations(delegations=[_delegated(delegation) for delegation in delegations.listed()])
 
 
 @router.post("/delegations", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
     """Create a temporary delegation. It also applies to pending requests."""
-    made, written = delegations.delegate(user, body.delegator, body.receiver, body.until, body.start)
-    checked = delegations.can_verify_user(made.receiver)
-    return models.DelegationMade(delegation=_delegated(made), open_requests=written, checked=checked)
+    delegation, updated_count = delegations.delegate(
+        user, body.delegator, body.receiver, body.until, body.start
+    )
+    is_verified = delegations.can_verify_user(delegation.receiver)
+    return models.DelegationMade(
+        delegation=_delegated(delegation), open_requests=updated_count, checked=is_verified
+    )
 
 
 @router.post("/delegations/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
@@ -344,12 +358,12 @@ def end_delegation(user: User, body: models.EndedDelegation) -> models.Delegatio
 @router.post("/links/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_links(user: User, body: models.WhoseLinks) -> models.LinksEnded:
     """Revoke all existing signed links of a user. Links created later are valid."""
-    ended_at, asked = delegations.revoke_links(user, body.person)
-    return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=asked)
+    ended_at, pending_count = delegations.revoke_links(user, body.person)
+    return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=pending_count)
 
 
-def _delegated(one: Delegated) -> models.DelegationShown:
-    return models.DelegationShown.model_validate(one.model_dump(by_alias=True))
+def _delegated(delegation: Delegated) -> models.DelegationShown:
+    return models.DelegationShown.model_validate(delegation.model_dump(by_alias=True))
 
 
 @router.get("/service", responses=_SERVICE)

@@ -44,38 +44,53 @@ MAX_BYTES = 2000
 _SALT = "airflow-handoff.refusal"
 
 
-def fill(exchange: Exchange) -> BufferedResponse:
+def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
     """Extend a HITL detail response, or a list of them, for a browser."""
     request = exchange.request
     reply = exchange.reply
-    from_a_page = shown_question.from_a_page(request.headers)
-    content: Any = reply.json() if from_a_page or request.cookies else None
-    details = content.get("hitl_details", [content]) if isinstance(content, dict) else []
-    managed = _managed_requests([detail for detail in details if not detail.get("response_received")])
-    if not managed:
+    is_from_page = shown_question.from_a_page(request.headers)
+    if not is_from_page and not request.cookies:
         return reply
-    is_one = details == [content]
+    content = reply.json()
+    if not isinstance(content, dict):
+        return reply
+    details = content.get("hitl_details", [content])
+    requests = _managed_requests([detail for detail in details if not detail.get("response_received")])
+    if not requests:
+        return reply
+    is_single_detail = details == [content]
     # If this setting is off, answers go directly to Airflow's endpoint, which ignores the markers.
-    guarded = settings.switch("guard_airflow_api")
-    if not from_a_page:
-        path = shown_question.answer_path(request.scope) if guarded and is_one else ""
-        cookie = shown_question.cookie(content, managed, path) if path else None
-        header = () if cookie is None else ((b"set-cookie", cookie.encode("latin-1")),)
-        return replace(reply, headers=(*reply.headers, *header))
+    is_guarded = settings.switch("guard_airflow_api")
+    if not is_from_page:
+        needs_cookie = is_guarded and is_single_detail
+        return _add_marker_cookie(exchange, content, requests) if needs_cookie else reply
     if settings.switch("ui_details"):
         for detail in details:
-            _link_to_the_page(detail, managed, request.scope.get("root_path", ""))
-        if is_one:
-            _add_values_and_error(content, request)
-        if guarded:
-            for detail in details:
-                _hide_patch_fields(detail, managed)
-    if guarded:
-        shown_question.add(details, managed)
+            _link_to_the_page(detail, requests, request.scope.get("root_path", ""))
+            if is_single_detail:
+                _add_values_and_error(detail, request)
+            if is_guarded:
+                _hide_patch_fields(detail, requests)
+    if is_guarded:
+        shown_question.add(details, requests)
     return reply.with_json(content)
 
 
-def _add_values_and_error(detail: Any, request: Request) -> None:
+def _add_marker_cookie(
+    exchange: Exchange, detail: dict[str, Any], requests: Mapping[TaskKey, OpenRequest]
+) -> BufferedResponse:
+    """Identify the question in a cookie, for a browser that does not say which page it is on."""
+    reply = exchange.reply
+    path = shown_question.answer_path(exchange.request.scope)
+    if not path:
+        return reply
+    cookie = shown_question.cookie(detail, requests, path)
+    if cookie is None:
+        return reply
+    return replace(reply, headers=(*reply.headers, (b"set-cookie", cookie.encode("latin-1"))))
+
+
+def _add_values_and_error(detail: dict[str, Any], request: Request) -> None:
     """Prefill the fields of a single request from its link, and show why the last answer was refused."""
     if not (task_key := shown_question.task_key_of(detail)):
         return
@@ -86,21 +101,26 @@ def _add_values_and_error(detail: Any, request: Request) -> None:
         detail["body"] = f"{notice}\n\n{detail.get('body') or ''}".rstrip()
 
 
-def _link_to_the_page(detail: Any, managed: Mapping[Any, OpenRequest], root: str) -> None:
+def _link_to_the_page(detail: dict[str, Any], requests: Mapping[Any, OpenRequest], root: str) -> None:
     """Link to the request page if there is a form, result or file, which it shows more clearly."""
-    found = managed.get(shown_question.task_key_of(detail))
-    if found and found.state and (found.state.result or found.state.files or found.state.question.form):
-        query = request_query(*found.record.coordinates[:4], found.record.iteration)
-        text = "Open the request page"
-        if found.state.table and found.state.result:
-            text = "Review and correct the rows" if found.state.result.is_correctable else "Review the rows"
-        link = f"[{text}](<{root}/handoff/answer?{query}>)"
-        detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
+    request = requests.get(shown_question.task_key_of(detail))
+    if request is None or request.state is None:
+        return
+    state = request.state
+    if not (state.result or state.files or state.question.form):
+        return
+    record = request.record
+    query = request_query(record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration)
+    text = "Open the request page"
+    if state.table and state.result:
+        text = "Review and correct the rows" if state.result.is_correctable else "Review the rows"
+    link = f"[{text}](<{root}/handoff/answer?{query}>)"
+    detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
 
 
-def _hide_patch_fields(detail: Any, managed: Mapping[Any, OpenRequest]) -> None:
+def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, OpenRequest]) -> None:
     """Remove the JSON editors of a table, unless a link has filled them in. Omitting them keeps the patch."""
-    request = managed.get(shown_question.task_key_of(detail))
+    request = requests.get(shown_question.task_key_of(detail))
     if request is None or request.state is None or request.state.table is None:
         return
     params = detail.get("params") or {}
@@ -113,24 +133,26 @@ def _query_of_the_page(request: Request, task_key: TaskKey) -> str:
     """Return the query of the page that sent the request, if it is the page of the task at *task_key*."""
     task: tuple[str, ...] = ()
     with contextlib.suppress(ValueError):  # The Referer is not a valid URL.
-        address = urlsplit(request.headers.get("referer", ""))
-        match [unquote(part) for part in address.path.rpartition("/dags/")[2].split("/")]:
+        referer = urlsplit(request.headers.get("referer", ""))
+        match [unquote(part) for part in referer.path.rpartition("/dags/")[2].split("/")]:
             case [dag_id, "runs", run_id, "tasks", task_id, "required_actions"]:
                 task = dag_id, run_id, task_id, "-1"
             case [dag_id, "runs", run_id, "tasks", task_id, "mapped", index, "required_actions"]:
                 task = dag_id, run_id, task_id, index
-    return address.query if task == tuple(map(str, task_key[:4])) else ""
+    if task != (task_key.dag_id, task_key.run_id, task_key.task_id, str(task_key.map_index)):
+        return ""
+    return referer.query
 
 
-def _managed_requests(details: list[Any]) -> dict[Any, OpenRequest]:
+def _managed_requests(details: list[dict[str, Any]]) -> dict[Any, OpenRequest]:
     """Load the Handoff requests among *details*. They may have changed since Airflow read them."""
     task_keys = [task_key for task_key in map(shown_question.task_key_of, details) if task_key is not None]
-    found = {}
+    requests = {}
     for record in records.read_requests(task_keys):
         with contextlib.suppress(HandoffError):  # Reported by the task and the answer service.
             if is_managed(record):
-                found[record.coordinates] = OpenRequest.of(record)
-    return found
+                requests[record.coordinates] = OpenRequest.of(record)
+    return requests
 
 
 # -- Error messages
@@ -140,11 +162,11 @@ def error_cookie(reason: str, path: str) -> str:
     """Return the ``Set-Cookie`` value that stores *reason* for *path*. An empty reason clears it."""
     signer = signing.serializer(_SALT) if reason else None
     value = ""
-    age = 0
+    max_age = 0
     if signer is not None:
         value = str(signer.dumps(reason.encode(errors="replace")[:MAX_BYTES].decode(errors="ignore")))
-        age = MAX_AGE
-    return f"{COOKIE}={value}; Path={path}; Max-Age={age}; HttpOnly; SameSite=Strict"
+        max_age = MAX_AGE
+    return f"{COOKIE}={value}; Path={path}; Max-Age={max_age}; HttpOnly; SameSite=Strict"
 
 
 def _last_error(request: Request) -> str:
@@ -153,18 +175,22 @@ def _last_error(request: Request) -> str:
     The cookie is signed, because other applications on the same host can set cookies too.
     """
     value = request.cookies.get(COOKIE)
-    signer = signing.serializer(_SALT) if value else None
+    if not value:
+        return ""
+    signer = signing.serializer(_SALT)
+    if signer is None:
+        return ""
     try:
-        return str(signer.loads(value or "", max_age=MAX_AGE)) if signer else ""
+        return str(signer.loads(value, max_age=MAX_AGE))
     except itsdangerous.BadData:
         return ""
 
 
-def record_answer_error(task_key: TaskKey, who: str, error: ApiError) -> None:
+def record_answer_error(task_key: TaskKey, username: str, error: ApiError) -> None:
     """Write the error to the task's audit log. Blocks on the database."""
     details = entries.InvalidAnswer(channel="airflow", code=error.code, reason=error.detail)
     try:
-        audit_log.append(details, task_key, who)
+        audit_log.append(details, task_key, username)
     except Exception:
         log.warning(
             "Could not write the audit log entry for an invalid answer to %s", task_key.task_id, exc_info=True

@@ -76,7 +76,7 @@ class HandoffMiddleware:
         elif (
             scope.get("method") == "GET" and path in ("", "/") and (login := _load("middleware.login_return"))
         ):
-            await login.leave_home_page(self.app, scope, receive, send)
+            await login.redirect_after_login(self.app, scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
@@ -98,7 +98,7 @@ class HandoffMiddleware:
             and _is_browser(scope)
             and (ui := _load("middleware.airflow_ui"))
         ):
-            await self._change(ui.fill, {200}, scope, receive, send)
+            await self._change(ui.extend_hitl_details, {200}, scope, receive, send)
         elif method == "POST" and _NEW_RUN.match(path) and (requester := _load("middleware.requester")):
             await requester.record_requester(self._guarded, scope, receive, send)
         elif method not in ("GET", "HEAD", "OPTIONS") and _CHANGES_TASKS.match(path):
@@ -107,13 +107,13 @@ class HandoffMiddleware:
             await self.app(scope, receive, send)
 
     async def _guarded(self, scope: Scope, receive: Receive, send: Send) -> None:
-        marks = self._is_on("guard_mark_success")
-        clears = self._is_on("guard_partial_clears")
+        guards_marks = self._is_on("guard_mark_success")
+        guards_clears = self._is_on("guard_partial_clears")
         if not self._is_on("guards"):
             await self.app(scope, receive, send)
         elif guards := _load("middleware.marks"):
             await guards.guard_state_changes(
-                self.app, scope, receive, send, marks=marks, partial_clears=clears
+                self.app, scope, receive, send, marks=guards_marks, partial_clears=guards_clears
             )
         else:
             await self._without_module(scope, receive, send)
@@ -121,8 +121,10 @@ class HandoffMiddleware:
     async def _without_module(self, scope: Scope, receive: Receive, send: Send) -> None:
         from airflow_handoff.server.middleware.fallback import refuse_for_approvals
 
-        app = functools.partial(refuse_for_approvals, self.app) if self._is_on("guards") else self.app
-        await app(scope, receive, send)
+        if self._is_on("guards"):
+            await refuse_for_approvals(self.app, scope, receive, send)
+        else:
+            await self.app(scope, receive, send)
 
     async def _route_execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
@@ -130,7 +132,7 @@ class HandoffMiddleware:
         is_push = xcom in _PUSHES or xcom.startswith(XCom.FILE)
         is_call = (method == "GET" and xcom.startswith(CALLS)) or (method == "POST" and is_push)
         if method == "POST" and _UPSERT.match(path) and (refresh := _load("middleware.refresh")):
-            await self._change(refresh.refresh, {201}, scope, receive, send)
+            await self._change(refresh.refresh_request, {201}, scope, receive, send)
         elif method == "PATCH" and _START.match(path) and self._is_on("start_check"):
             from airflow_handoff.server.middleware.start_check import check_start
 
@@ -139,17 +141,21 @@ class HandoffMiddleware:
             await send({"type": "http.response.start", "status": 204, "headers": []})
             await send({"type": "http.response.body"})
         elif is_call and (calls := _load("middleware.worker_calls")):
-            serve, statuses = (calls.serve_read, {200, 404}) if method == "GET" else (calls.serve_push, {201})
-            await self._change(serve, statuses, scope, receive, send)
+            if method == "GET":
+                await self._change(calls.serve_read, {200, 404}, scope, receive, send)
+            else:
+                await self._change(calls.serve_push, {201}, scope, receive, send)
         elif is_call:
             await self._without_module(scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
-    async def _change(self, changed: Changed, statuses: set[int], *request: Any) -> None:
+    async def _change(
+        self, transform: Changed, statuses: set[int], scope: Scope, receive: Receive, send: Send
+    ) -> None:
         from airflow_handoff.server.exchanges import change
 
-        await change(changed, statuses, self.app, *request)
+        await change(transform, statuses, self.app, scope, receive, send)
 
     async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
         is_guarded = self._is_on("guard_airflow_api") and not scope.get(VALIDATED)
@@ -158,18 +164,20 @@ class HandoffMiddleware:
             return
         task_key = _task_key(scope) if is_guarded else None
         try:
-            managed = task_key is not None and await _is_managed(task_key)
+            is_handoff_request = task_key is not None and await _is_managed(task_key)
         except Exception:
             # This may be a Handoff task, which an unvalidated answer could fail.
             from airflow_handoff.server.errors import ProblemResponse
 
             log.exception("Could not load the request of %s", task_key)
-            await ProblemResponse(503, "The request could not be loaded. Try again.", 5)(scope, receive, send)
+            response = ProblemResponse(503, "The request could not be loaded. Try again.", retry_after=5)
+            await response(scope, receive, send)
             return
-        if not managed:
+        if not is_handoff_request:
             await self.app(scope, receive, send)
             return
-        await _load("api.airflow_answer").guarded_answer_route()(self._with_client(scope), receive, send)
+        answer_app = _load("api.airflow_answer").build_answer_app()
+        await answer_app(self._with_client(scope), receive, send)
 
     def _with_client(self, scope: Scope) -> Scope:
         from airflow_handoff.server.client import AirflowClient
@@ -222,7 +230,9 @@ def _inner_path(scope: Scope) -> str:
     """Return the path relative to ``[api] base_url``, as Starlette's router sees it."""
     path: str = scope["path"]
     root: str = scope.get("root_path", "")
-    return path[len(root) :] if root and f"{path}/".startswith(f"{root}/") else path
+    if root and f"{path}/".startswith(f"{root}/"):
+        return path.removeprefix(root)
+    return path
 
 
 def _task_key(scope: Scope) -> TaskKey | None:
@@ -232,16 +242,18 @@ def _task_key(scope: Scope) -> TaskKey | None:
 
     from airflow_handoff._store.records import Region, TaskKey
 
-    found = _ANSWER.match(_inner_path(scope))
-    if found is None:
+    match = _ANSWER.match(_inner_path(scope))
+    if match is None:
         return None
+    dag_id, run_id, task_id, index_text = match.groups()
     try:
-        map_index = TypeAdapter(int).validate_python(found[4])
+        map_index = TypeAdapter(int).validate_python(index_text)
         region = Region.of(QueryParams(scope.get("query_string", b"")))
     except ValueError:
         return None
-    # A larger index would overflow the database column.
-    return TaskKey(found[1], found[2], found[3], map_index, region) if abs(map_index) < 2**31 else None
+    if abs(map_index) >= 2**31:  # It would overflow the database column.
+        return None
+    return TaskKey(dag_id, run_id, task_id, map_index, region)
 
 
 async def _is_managed(task_key: TaskKey) -> bool:
@@ -252,12 +264,12 @@ async def _is_managed(task_key: TaskKey) -> bool:
     from airflow_handoff.server.services.lists.approval_keys import is_handoff_task
     from airflow_handoff.server.services.request import is_managed
 
-    def check() -> bool:
+    def check_in_database() -> bool:
         try:
             record = records.read_request(*task_key)
         except (ImportError, AttributeError):
             # Airflow's HITL models have changed. Other providers' requests must keep working.
-            if dags.any_instance(*task_key[:3], is_handoff_task):
+            if dags.any_instance(task_key.dag_id, task_key.run_id, task_key.task_id, is_handoff_task):
                 raise
             return False
         try:
@@ -265,4 +277,4 @@ async def _is_managed(task_key: TaskKey) -> bool:
         except HandoffError:
             return True  # The answer service reports the error to authorized users.
 
-    return await run_in_threadpool(check)
+    return await run_in_threadpool(check_in_database)

@@ -43,16 +43,18 @@ def may_have_approvals(dag_ids: Collection[str]) -> bool:
 async def refuse_for_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Answer with 503 if the path or the body names a Dag with approvals, and otherwise run *app*."""
     body = await Request(scope, receive).body()
-    named = re.findall(r"/(?:api/v2/dags|execution/xcoms)/([^/]+)", scope["path"])
+    dag_ids = re.findall(r"/(?:api/v2/dags|execution/xcoms)/([^/]+)", scope["path"])
     # Backfills and bulk requests name Dags in the body.
     with contextlib.suppress(ValueError, RecursionError):
-        json.loads(body, object_hook=lambda one: named.append(str(one.get("dag_id", "~"))))
-    if await run_in_threadpool(may_have_approvals, set(named)):
+        json.loads(body, object_hook=lambda fields: dag_ids.append(str(fields.get("dag_id", "~"))))
+    if await run_in_threadpool(may_have_approvals, set(dag_ids)):
         await refuse(scope, receive, send)
         return
     messages: list[Message] = [{"type": "http.request", "body": body}]
 
-    async def replay() -> Message:
-        return messages.pop() if messages else await receive()
+    async def replay_body() -> Message:
+        if messages:
+            return messages.pop()
+        return await receive()
 
-    await app(scope, replay, send)
+    await app(scope, replay_body, send)

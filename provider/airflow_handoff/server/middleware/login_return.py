@@ -12,11 +12,12 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff.server.scope import RETURN_COOKIE
 
 
-async def leave_home_page(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+async def redirect_after_login(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Redirect a user who has just logged in from Airflow's home page to the page that they asked for."""
-    if (page := Request(scope).cookies.get(RETURN_COOKIE)) and await apiserver.authenticated_user(scope):
-        app = response = RedirectResponse(
-            f"{scope.get('root_path', '')}/handoff/to/{quote(page, safe='')}", 302
-        )
-        response.delete_cookie(RETURN_COOKIE)
-    await app(scope, receive, send)
+    page = Request(scope).cookies.get(RETURN_COOKIE)
+    if not page or not await apiserver.authenticated_user(scope):
+        await app(scope, receive, send)
+        return
+    response = RedirectResponse(f"{scope.get('root_path', '')}/handoff/to/{quote(page, safe='')}", 302)
+    response.delete_cookie(RETURN_COOKIE)
+    await response(scope, receive, send)

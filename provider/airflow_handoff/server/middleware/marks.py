@@ -12,7 +12,7 @@ import functools
 import json
 import re
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from anyio import from_thread
 from fastapi import HTTPException
@@ -30,6 +30,11 @@ from airflow_handoff.server.exchanges import BufferedResponse, hold
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 from airflow_handoff.server.services.lists import approval_keys
 
+if TYPE_CHECKING:
+    from uuid import UUID
+
+    from airflow_handoff._store.airflow_types import BaseUser
+
 _BULK_RUNS = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
 _RUN = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
 #: Marking a run sets the state of these task instances, and skips the ones that have not started.
@@ -41,24 +46,26 @@ async def guard_state_changes(
 ) -> None:
     """Run *app* with the guards that are enabled."""
     is_patch = scope["method"] == "PATCH"
-    is_bulk = _BULK_RUNS.search(scope["path"]) if marks and is_patch else None
-    guard = _Guard(scope, marks=marks and is_patch, partial_clears=partial_clears, is_atomic=bool(is_bulk))
+    bulk_match = None
+    if marks and is_patch:
+        bulk_match = _BULK_RUNS.search(scope["path"])
+    guard = _Guard(scope, marks=marks and is_patch, partial_clears=partial_clears, is_atomic=bool(bulk_match))
     dag_id = scope["path"].partition("/api/v2/dags/")[2].partition("/")[0]
     if (guard.marks or partial_clears) and dag_id in KNOWN_DAGS:
         # The auth manager may need a connection, which it should not wait for while Airflow holds one.
         await run_in_threadpool(lambda: guard.is_exempt)
     with task_changes.observing(guard):
-        if is_bulk:
-            receive, send = await _remove_denied_runs(guard, is_bulk[1], Request(scope, receive), send)
-        elif guard.marks and (run := _RUN.search(scope["path"])):
+        if bulk_match:
+            receive, send = await _remove_denied_runs(guard, bulk_match[1], Request(scope, receive), send)
+        elif guard.marks and (run_match := _RUN.search(scope["path"])):
             request = Request(scope, receive)
             receive = _replaying(await request.body(), request)
             # Airflow 3.3.1 commits the tasks that it skips before it marks the ones that the guard protects.
-            if await _marks_success(request) and (
-                reason := await run_in_threadpool(guard.run_denial, run[1], run[2])
-            ):
-                await JSONResponse({"detail": reason}, 403)(scope, receive, send)
-                return
+            if await _marks_success(request):
+                reason = await run_in_threadpool(guard.run_denial, run_match[1], run_match[2])
+                if reason:
+                    await JSONResponse({"detail": reason}, 403)(scope, receive, send)
+                    return
         await app(scope, receive, send)
 
 
@@ -77,7 +84,9 @@ def _replaying(body: bytes, request: Request) -> Receive:
     messages: list[Message] = [{"type": "http.request", "body": body}]
 
     async def receive() -> Message:
-        return messages.pop() if messages else await request.receive()
+        if messages:
+            return messages.pop()
+        return await request.receive()
 
     return receive
 
@@ -101,24 +110,26 @@ class _Guard:
         self._graph = functools.cache(self._read_graph)
 
     @functools.cached_property
-    def user(self) -> Any:
+    def user(self) -> BaseUser | None:
         """The caller, or ``None`` if they cannot be identified."""
+        user: BaseUser | None = None
         with contextlib.suppress(RuntimeError):  # An endpoint that runs in the event loop cannot wait.
-            return from_thread.run(apiserver.authenticated_user, self.scope)
-        return None
+            user = from_thread.run(apiserver.authenticated_user, self.scope)
+        return user
 
     @functools.cached_property
     def is_exempt(self) -> bool:
         """Whether the user may edit Variables."""
         return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
 
-    def graph_of(self, dag_id: str, run_id: str, dag_version_id: Any) -> Graph | None:
+    def graph_of(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> Graph | None:
         """Return the structure of the Dag that a run uses. A task instance can name an earlier version."""
-        latest = self._latest_version(dag_id)
-        is_own = dag_version_id == latest or self._is_pinned(dag_id, run_id)
-        return self._graph(dag_id, dag_version_id if is_own else latest)
+        latest_version_id = self._latest_version(dag_id)
+        if dag_version_id != latest_version_id and self._is_pinned(dag_id, run_id):
+            return self._graph(dag_id, dag_version_id)
+        return self._graph(dag_id, latest_version_id)
 
-    def _read_graph(self, dag_id: str, dag_version_id: Any) -> Graph | None:
+    def _read_graph(self, dag_id: str, dag_version_id: UUID | str | None) -> Graph | None:
         """Return the structure of a Dag version, or of the latest one if that is missing.
 
         :raises HTTPException: 409 if neither is stored and the Dag is known to use Handoff, or 503 if its
@@ -139,7 +150,7 @@ class _Guard:
             "parsed again, or ask a user with permission to edit Variables.",
         )
 
-    def checks_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
+    def checks_clears(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> bool:
         """Return whether the user's clears in this run are checked."""
         has_approvals = self.partial_clears and self.graph_of(dag_id, run_id, dag_version_id) is not None
         return has_approvals and not self.is_exempt
@@ -179,8 +190,10 @@ class _Guard:
             return None
         if ti.state == "skipped":
             record = records.read_attempt(str(ti.id)) if self._kind_of(ti) else None
-            who = str(self.user.get_name()) if record and self.user else ""
-            return record and audit_log.entry(entries.MarkedSkipped(), record, who)
+            if record is None:
+                return None
+            username = str(self.user.get_name()) if self.user else ""
+            return audit_log.entry(entries.MarkedSkipped(), record, username)
         if not approval_keys.is_handoff_task(ti):
             return None
         from airflow_handoff.server.services.audit import recording
@@ -190,13 +203,15 @@ class _Guard:
     def run_denial(self, dag_id: str, run_id: str) -> str | None:
         """Return why the user may not mark a run. Airflow itself reports a missing permission."""
         reason = dags.first_of_instances(dag_id, run_id, _ACTIVE, self.mark_denial)
-        return (
-            reason if reason and self.user and apiserver.may_access(self.user, "PUT", "RUN", dag_id) else None
-        )
+        if reason and self.user and apiserver.may_access(self.user, "PUT", "RUN", dag_id):
+            return reason
+        return None
 
     def _kind_of(self, ti: Any) -> str | None:
         graph = self.graph_of(ti.dag_id, ti.run_id, ti.dag_version_id)
-        return graph.nodes[ti.task_id].kind if graph and ti.task_id in graph.nodes else None
+        if graph and ti.task_id in graph.nodes:
+            return graph.nodes[ti.task_id].kind
+        return None
 
 
 async def _remove_denied_runs(
@@ -209,7 +224,7 @@ async def _remove_denied_runs(
     body = await request.body()
     errors = list[dict[str, Any]]()
 
-    def is_allowed(run: Any) -> bool:
+    def is_allowed(run: object) -> bool:
         if not isinstance(run, dict) or run.get("state") != "success":
             return True
         reason = guard.run_denial(str(run.get("dag_id") or dag_id), str(run.get("dag_run_id")))
@@ -217,7 +232,7 @@ async def _remove_denied_runs(
             errors.append({"error": f"Run {run['dag_run_id']}: {reason}", "status_code": 403})
         return reason is None
 
-    def filtered() -> bytes:
+    def filter_body() -> bytes:
         try:
             content = json.loads(body)
             for action in content["actions"]:
@@ -227,7 +242,7 @@ async def _remove_denied_runs(
             errors.clear()
         return json.dumps(content).encode() if errors else body
 
-    receive = _replaying(await run_in_threadpool(filtered), request)
+    receive = _replaying(await run_in_threadpool(filter_body), request)
 
     async def add_errors(reply: BufferedResponse) -> None:
         content = reply.json()
@@ -236,29 +251,36 @@ async def _remove_denied_runs(
         await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
         await send({"type": "http.response.body", "body": reply.body})
 
-    return receive, hold(add_errors, {200}, send) if errors else send
+    if not errors:
+        return receive, send
+    return receive, hold(add_errors, {200}, send)
 
 
 def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
     """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
-    changed = run.cleared | run.deleted
+    changed_keys = run.cleared | run.deleted
     instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}
-    kept = [one for key, one in instances.items() if key not in changed]
-    cleared = [one for key, one in instances.items() if key in changed]
+    kept_instances = [instance for key, instance in instances.items() if key not in changed_keys]
+    cleared_instances = [instance for key, instance in instances.items() if key in changed_keys]
     # The remaining instances of a mapped approval would count as all of them.
-    remaining = {one.task_id for key, one in instances.items() if key not in run.deleted}
-    shortened = {instances[key].task_id for key in run.deleted & instances.keys()} & remaining
-    if names := sorted(name for name in shortened if name in graph.nodes and graph.nodes[name].kind):
+    remaining_tasks = {instance.task_id for key, instance in instances.items() if key not in run.deleted}
+    partly_deleted_tasks = {
+        instances[key].task_id for key in run.deleted & instances.keys()
+    } & remaining_tasks
+    names = sorted(name for name in partly_deleted_tasks if name in graph.nodes and graph.nodes[name].kind)
+    if names:
         raise HTTPException(
             409,
             f"Deleting only some instances of {', '.join(names)} in run {run.run_id} would let "
             "downstream tasks run without their answers. Clear them or mark them as failed instead.",
         )
-    if names := sorted(clearing.also_needed(graph, cleared, kept)):
-        partly = {one.task_id for one in cleared}
-        listed = ", ".join(f"more instances of {name}" if name in partly else name for name in names)
+    if names := sorted(clearing.also_needed(graph, cleared_instances, kept_instances)):
+        cleared_tasks = {instance.task_id for instance in cleared_instances}
+        task_list = ", ".join(
+            f"more instances of {name}" if name in cleared_tasks else name for name in names
+        )
         raise HTTPException(
             409,
-            f"Also clear {listed} in run {run.run_id}, for example with Downstream and without Only Failed. "
-            "Otherwise an approval would apply to a result that its approvers have not seen.",
+            f"Also clear {task_list} in run {run.run_id}, for example with Downstream and without Only "
+            "Failed. Otherwise an approval would apply to a result that its approvers have not seen.",
         )

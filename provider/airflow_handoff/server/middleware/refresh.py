@@ -23,16 +23,20 @@ from airflow_handoff.server.services.users.respondents import unknown_users, unk
 log = logging.getLogger(__name__)
 
 
-def refresh(exchange: Exchange) -> BufferedResponse:
+def refresh_request(exchange: Exchange) -> BufferedResponse:
     """Write the current question to the row and the response, and report unknown assignees."""
     # Airflow has checked the path's task instance against the task's token.
     ti_id = exchange.request.scope["path"].rpartition("/")[2]
     question = json.loads(exchange.sent)
     if (record := records.read_attempt(ti_id)) is None or not is_managed(record):
         return exchange.reply
-    reply = exchange.reply if HAS_REPLACED_QUESTIONS else _refreshed(exchange, ti_id, question)
+    reply = exchange.reply
+    if not HAS_REPLACED_QUESTIONS:
+        reply = _refreshed(exchange, ti_id, question)
     try:
-        if (record := record if HAS_REPLACED_QUESTIONS else records.read_attempt(ti_id)) is not None:
+        if not HAS_REPLACED_QUESTIONS:
+            record = records.read_attempt(ti_id)  # Its row has just been updated.
+        if record is not None:
             recording.record_request(record)
             _note_unknown(record, question)
     except Exception:
@@ -41,13 +45,13 @@ def refresh(exchange: Exchange) -> BufferedResponse:
 
 
 def _refreshed(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> BufferedResponse:
-    written = answers.refresh_question(ti_id, question, exchange.began)
-    merged = {name: written.get(name, value) for name, value in exchange.reply.json().items()}
+    written_fields = answers.refresh_question(ti_id, question, exchange.began)
+    content = {name: written_fields.get(name, value) for name, value in exchange.reply.json().items()}
     resumes_at_once = answers.can_resume() and settings.switch("guard_airflow_api")
-    if resumes_at_once and isinstance(merged.get("params"), dict):
+    if resumes_at_once and isinstance(content.get("params"), dict):
         # This flag is for the task only, and is not stored in the row.
-        merged["params"] = {**merged["params"], RESUMES: {"value": True}}
-    return exchange.reply.with_json(merged)
+        content["params"] = {**content["params"], RESUMES: {"value": True}}
+    return exchange.reply.with_json(content)
 
 
 def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None:
@@ -55,12 +59,14 @@ def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None
 
     Airflow checks assignees only when a user answers, so a typo would otherwise go unnoticed until then.
     """
-    unknown = unknown_users(map(Respondent.of, upsert.get("assigned_users") or ()))
-    if not unknown:
+    unknown_assignees = unknown_users(map(Respondent.of, upsert.get("assigned_users") or ()))
+    if not unknown_assignees:
         return
-    detail = " ".join(map(unknown_warning, unknown))
-    noted = reading.read_kind(record.coordinates, entries.UnknownAssignee, limit=1000)
-    if any((one.details.ti_id, one.details.detail) == (record.ti_id, detail) for one in noted):
+    detail = " ".join(map(unknown_warning, unknown_assignees))
+    earlier_entries = reading.read_kind(record.coordinates, entries.UnknownAssignee, limit=1000)
+    if any(
+        (entry.details.ti_id, entry.details.detail) == (record.ti_id, detail) for entry in earlier_entries
+    ):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
     audit_log.append(entries.UnknownAssignee(detail=detail), record, "handoff")

@@ -17,13 +17,15 @@ async def record_requester(app: ASGIApp, scope: Scope, receive: Receive, send: S
         await app(scope, receive, send)
         return
     # A backfill asks once for each run.
-    account = functools.cache(lambda: accounts.Account.of(user)._asdict())
-    with requesters.recording(account, functools.cache(_can_ask)):
+    get_account = functools.cache(lambda: accounts.Account.of(user)._asdict())
+    with requesters.recording(get_account, functools.cache(_can_ask)):
         await app(scope, receive, send)
 
 
 def _can_ask(dag_id: str, dag_version_id: str | None) -> bool:
-    return bool(approval_keys.of_dag(dag_id, dag_version_id)) or any(
+    if approval_keys.of_dag(dag_id, dag_version_id):
+        return True
+    return any(
         (task.get("_operator_name") or task.get("task_type")) in records.NON_PYTHON_OPERATORS
         for task in dags.read_dag(dag_id, dag_version_id).values()
     )

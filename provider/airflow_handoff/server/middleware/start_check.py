@@ -30,17 +30,19 @@ def check_start(exchange: Exchange) -> BufferedResponse:
     try:
         from airflow_handoff.server.services.tasks import starts  # This can fail with a later Airflow.
 
-        denied = starts.enforce(path.split("/")[-2])
+        ti_id = path.split("/")[-2]
+        denial = starts.enforce(ti_id)
     except Exception as error:
         log.exception("Could not check the approvals for %s", path)
-        if (dag_id := (context.get("dag_run") or {}).get("dag_id")) and not may_have_approvals([dag_id]):
+        dag_id = (context.get("dag_run") or {}).get("dag_id")
+        if dag_id and not may_have_approvals([dag_id]):
             UNCHECKED[type(error).__name__] += 1
             return reply
         # The worker repeats the call, and Airflow accepts a duplicate start.
         return reply.with_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
-    if denied is None:
+    if denial is None:
         return reply
-    state, reason = denied
+    state, reason = denial
     if HAS_CLEAN_START_REJECTION and starts_containers():
         # With any other state, the container fails, and the executor keeps it or launches another.
         # This one makes the worker log that the task was cleared, so other executors get the real state.

@@ -36,15 +36,15 @@ log = logging.getLogger(__name__)
 
 
 def _requester(record: RequestRecord) -> RequesterInfo:
-    found = identity.requester_of(record)
-    users = [alias.model_dump() for account in found.candidates for alias in identity.aliases(account)]
-    return RequesterInfo(users=users, unknown=found.unknown, name=record.started_by)
+    requester = identity.requester_of(record)
+    users = [alias.model_dump() for account in requester.candidates for alias in identity.aliases(account)]
+    return RequesterInfo(users=users, unknown=requester.unknown, name=record.started_by)
 
 
 def _requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
     return [
-        {"id": one.id, "name": one.username, "mail": one.email}
-        for one in identity.requester_of(record).candidates
+        {"id": account.id, "name": account.username, "mail": account.email}
+        for account in identity.requester_of(record).candidates
     ]
 
 
@@ -60,19 +60,25 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.PARAMS: lambda record: {"params": dags.read_params(record.ti_id)},
 }
 _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
-    Call.ANSWERS: lambda record, text: text.isdecimal() and recovery.answers(record, int(text)),
-    Call.ONCE_RESULTS: lambda record, text: text.isdecimal() and recovery.once_results(record, int(text)),
-    Call.EMAIL_ADDRESSES: lambda _, text: [
-        [name, one.email] for name, one in accounts.find(decoded(text)).items()
+    Call.ANSWERS: lambda record, argument: argument.isdecimal() and recovery.answers(record, int(argument)),
+    Call.ONCE_RESULTS: lambda record, argument: (
+        argument.isdecimal() and recovery.once_results(record, int(argument))
+    ),
+    Call.EMAIL_ADDRESSES: lambda _, argument: [
+        [name, account.email] for name, account in accounts.find(decoded(argument)).items()
     ],
-    Call.ROLE_MEMBERS: lambda _, text: [
-        {"id": one.id, "name": one.username} for one in accounts.with_role(decoded(text))
+    Call.ROLE_MEMBERS: lambda _, argument: [
+        {"id": account.id, "name": account.username} for account in accounts.with_role(decoded(argument))
     ],
-    Call.SUPERSEDED_BY: lambda record, text: superseding.superseded_by(record, decoded(text)),
+    Call.SUPERSEDED_BY: lambda record, argument: superseding.superseded_by(record, decoded(argument)),
     # Airflow would log an empty list as a missing XCom.
-    Call.EARLIER: lambda record, text: {"lines": stages.in_words(record, Respondent.of(decoded(text)))},
-    Call.RESUME_OLDER: lambda record, text: superseding.resume_older(record, decoded(text)),
-    Call.UNAVAILABLE_USERS: lambda record, text: respondents.screen_recipients(users_of(text), record.dag_id),
+    Call.EARLIER: lambda record, argument: {
+        "lines": stages.in_words(record, Respondent.of(decoded(argument)))
+    },
+    Call.RESUME_OLDER: lambda record, argument: superseding.resume_older(record, decoded(argument)),
+    Call.UNAVAILABLE_USERS: lambda record, argument: respondents.screen_recipients(
+        users_of(argument), record.dag_id
+    ),
 }
 
 
@@ -84,12 +90,12 @@ def serve_read(exchange: Exchange) -> BufferedResponse:
         return reply
     try:
         record = _caller(exchange)
-        value = record and _call(record, key)
+        value = _call(record, key) if record else None
     except Exception:
         return _unavailable(exchange)
-    return (
-        reply.with_json({"key": key, "value": value or None}, 200) if value or reply.status == 200 else reply
-    )
+    if value or reply.status == 200:
+        return reply.with_json({"key": key, "value": value or None}, 200)
+    return reply
 
 
 def serve_push(exchange: Exchange) -> BufferedResponse:
@@ -102,11 +108,13 @@ def serve_push(exchange: Exchange) -> BufferedResponse:
     return exchange.reply
 
 
-def _call(record: RequestRecord, key: str) -> Any:
+def _call(record: RequestRecord, key: str) -> object:
     for prefix, call in _CALLS_WITH_ARGUMENT.items():
         if key.startswith(prefix):
             return call(record, key.removeprefix(prefix))
-    return _CALLS[key](record) if key in _CALLS else None
+    if key in _CALLS:
+        return _CALLS[key](record)
+    return None
 
 
 def _store(record: RequestRecord, key: str, value: Any) -> None:
@@ -142,5 +150,9 @@ def _caller(exchange: Exchange) -> RequestRecord | None:
     """Return the task instance in the token that Airflow verified, if the path refers to that task."""
     token = exchange.request.headers["authorization"].split()[-1]
     record = records.read_attempt(str(jwt.decode(token, options={"verify_signature": False})["sub"]))
-    own = record and f"/xcoms/{record.dag_id}/{record.run_id}/{record.task_id}/{_key(exchange)}"
-    return record if own and exchange.request.scope["path"].endswith(own) else None
+    if record is None:
+        return None
+    own_path = f"/xcoms/{record.dag_id}/{record.run_id}/{record.task_id}/{_key(exchange)}"
+    if not exchange.request.scope["path"].endswith(own_path):
+        return None
+    return record

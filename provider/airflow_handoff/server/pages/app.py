@@ -6,7 +6,7 @@ import base64
 import logging
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 from urllib.parse import quote
 
 from fastapi import Depends, FastAPI, Query, Request, Response
@@ -37,6 +37,9 @@ from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.users import delegations
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 log = logging.getLogger(__name__)
 
 router = APIRouter()
@@ -54,9 +57,8 @@ async def _task_key(
 ) -> TaskKey:
     """Parse the request's task instance. Airflow's buttons identify a loop iteration by its region."""
     try:
-        return TaskKey(
-            dag_id, run_id, task_id, map_index, iteration or records.Region.of(request.query_params)
-        )
+        iteration_or_region = iteration or records.Region.of(request.query_params)
+        return TaskKey(dag_id, run_id, task_id, map_index, iteration_or_region)
     except ValueError:
         raise ApiError(400, "region_id and region_index do not name a task instance.") from None
 
@@ -64,19 +66,24 @@ async def _task_key(
 TaskKeyParam = Annotated[TaskKey, Depends(_task_key)]
 
 
-async def _found(task_key: TaskKey, user: Any) -> OpenRequest:
+async def _found(task_key: TaskKey, user: BaseUser) -> OpenRequest:
     """Return the request at *task_key*, if *user* may read it."""
     if not await run_in_threadpool(apiserver.may_access, user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
     return await forms.after_counting(await run_in_threadpool(OpenRequest.at, task_key))
 
 
-def _page(request: Request, asked: OpenRequest, user: Any, status: int = 200, **rest: Any) -> Response:
-    navigation = lists.navigation(request, asked if receipt.has_answered(asked, user) else None)
-    mark = forms.mark(f"user:{user.get_id()}")
-    action = "&".join(filter(None, (page_of(request, asked.record), navigation.get("list"))))
+def _page(
+    request: Request, stored_request: OpenRequest, user: BaseUser, status: int = 200, **content: Any
+) -> Response:
+    answered_request = stored_request if receipt.has_answered(stored_request, user) else None
+    navigation = lists.navigation(request, answered_request)
+    csrf_token = forms.mark(f"user:{user.get_id()}")
+    action = "&".join(filter(None, (page_of(request, stored_request.record), navigation.get("list"))))
     formats = formats_of(request)
-    page = view.build(asked, user, formats, action=action, mark=mark, navigation=navigation, **rest)
+    page = view.build(
+        stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
+    )
     page |= view.for_account(page, user)
     return render(
         request, view.template(page), page.get("http_status", status), page=page, **users.header(user)
@@ -103,82 +110,108 @@ def show_record(request: Request, task_key: TaskKeyParam, user: User) -> Respons
 @router.post("/withdraw")
 async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Withdraw a request from a Dag run that the user triggered."""
-    sent = await forms.sent_by(request)
-    forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await _found(task_key, user)
+    form_data = await forms.sent_by(request)
+    forms.check_mark(form_data, f"user:{user.get_id()}")
+    stored_request = await _found(task_key, user)
     try:
-        await withdrawal.withdraw(asked, sent.get("ti_id", ""), sent.get("note", ""), user, airflow)
+        await withdrawal.withdraw(
+            stored_request, form_data.get("ti_id", ""), form_data.get("note", ""), user, airflow
+        )
     except ApiError as error:
-        return await run_in_threadpool(_page, request, asked, user, error.status, error=error)
-    return RedirectResponse(
-        f"{page_of(request, asked.record)}&{forms.notice(user, 'Request withdrawn.')}", 303
-    )
+        return await run_in_threadpool(_page, request, stored_request, user, error.status, error=error)
+    notice = forms.notice(user, "Request withdrawn.")
+    return RedirectResponse(f"{page_of(request, stored_request.record)}&{notice}", 303)
 
 
 @router.post("/hand-over")
 async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Reassign a request."""
-    sent = await forms.sent_by(request)
-    forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await _found(task_key, user)
-    whom = sent.get("to", "").strip()
+    form_data = await forms.sent_by(request)
+    forms.check_mark(form_data, f"user:{user.get_id()}")
+    stored_request = await _found(task_key, user)
+    receiver = form_data.get("to", "").strip()
     try:
-        if not whom:
+        if not receiver:
             raise ApiError(409, "Enter the user to reassign this request to.")
         # Only users who may reassign are allowed to search the accounts.
-        if any(await run_in_threadpool(delegations.reassignable, asked, user)):
-            whom = await run_in_threadpool(users.resolve, whom)
+        if any(await run_in_threadpool(delegations.reassignable, stored_request, user)):
+            receiver = await run_in_threadpool(users.resolve, receiver)
         await run_in_threadpool(
-            delegations.reassign, asked, user, sent.get("from"), whom, sent.get("note", "")
+            delegations.reassign,
+            stored_request,
+            user,
+            form_data.get("from"),
+            receiver,
+            form_data.get("note", ""),
         )
     except ApiError as error:
-        shown = {"error": ApiError(409, error.detail), "reassignment": dict(sent)}
-        return await run_in_threadpool(_page, request, asked, user, error.status, **shown)
-    verified = await run_in_threadpool(delegations.can_verify_user, whom)
-    caveat = "" if verified else "Airflow cannot verify this username, so check its spelling."
-    notice = forms.notice(user, f"Request reassigned to {whom}.", caveat)
-    return RedirectResponse(f"{page_of(request, asked.record)}&{notice}", 303)
+        return await run_in_threadpool(
+            _page,
+            request,
+            stored_request,
+            user,
+            error.status,
+            error=ApiError(409, error.detail),
+            reassignment=dict(form_data),
+        )
+    is_verified = await run_in_threadpool(delegations.can_verify_user, receiver)
+    caveat = ""
+    if not is_verified:
+        caveat = "Airflow cannot verify this username, so check its spelling."
+    notice = forms.notice(user, f"Request reassigned to {receiver}.", caveat)
+    return RedirectResponse(f"{page_of(request, stored_request.record)}&{notice}", 303)
 
 
 @router.post("/answer")
 async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Process the form: submit the answer, download a file, or show the input on another page."""
-    sent = await forms.sent_by(request)
-    forms.check_mark(sent, f"user:{user.get_id()}")
-    asked = await _found(task_key, user)
-    if "download" in sent and (file := await run_in_threadpool(downloads.file_for, asked, sent)):
-        return file
-    if {"add", "go", "download"} & set(sent):
-        return await run_in_threadpool(_redisplay, request, asked, user, sent)
+    form_data = await forms.sent_by(request)
+    forms.check_mark(form_data, f"user:{user.get_id()}")
+    stored_request = await _found(task_key, user)
+    if "download" in form_data:
+        download = await run_in_threadpool(downloads.file_for, stored_request, form_data)
+        if download is not None:
+            return download
+    if {"add", "go", "download"} & set(form_data):
+        return await run_in_threadpool(_redisplay, request, stored_request, user, form_data)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
             raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
-        given = await run_in_threadpool(form_input.submission, user, sent, asked, "page")
-        await AnswerService.configured().answer(task_key, given, airflow)
+        submission = await run_in_threadpool(form_input.submission, user, form_data, stored_request, "page")
+        await AnswerService.configured().answer(task_key, submission, airflow)
     except ApiError as error:
-        return await run_in_threadpool(_redisplay, request, await _found(task_key, user), user, sent, error)
-    return await run_in_threadpool(_redirect_after_answer, request, asked, given)
+        return await run_in_threadpool(
+            _redisplay, request, await _found(task_key, user), user, form_data, error
+        )
+    return await run_in_threadpool(_redirect_after_answer, request, stored_request, submission)
 
 
-def _redirect_after_answer(request: Request, asked: OpenRequest, answer: Submission) -> Response:
+def _redirect_after_answer(request: Request, stored_request: OpenRequest, answer: Submission) -> Response:
     """Go to the next request of a list. A table stays open instead, because its page has the receipt."""
-    page = page_of(request, asked.record)
+    page_url = page_of(request, stored_request.record)
     position = lists.navigation(request).get("list")
-    forget = browser_storage.storage_key(asked.record, answer.user)
-    if asked.state and asked.state.table:
-        notice = forms.notice(answer.user, "Answer saved.", forget=forget)
-        return RedirectResponse("&".join(filter(None, (page, position, notice))), 303)
-    text = receipt.confirm_answer(asked, answer, formats_of(request))
-    notice = forms.notice(answer.user, "Answer saved.", text, forget, back=page if position else "")
-    target = f"{home(request)}/next?{position}" if position else page
-    return RedirectResponse(f"{target}&{notice}", 303)
+    draft_key = browser_storage.storage_key(stored_request.record, answer.user)
+    if stored_request.state and stored_request.state.table:
+        notice = forms.notice(answer.user, "Answer saved.", forget=draft_key)
+        return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
+    text = receipt.confirm_answer(stored_request, answer, formats_of(request))
+    if position:
+        notice = forms.notice(answer.user, "Answer saved.", text, draft_key, back=page_url)
+        return RedirectResponse(f"{home(request)}/next?{position}&{notice}", 303)
+    notice = forms.notice(answer.user, "Answer saved.", text, draft_key)
+    return RedirectResponse(f"{page_url}&{notice}", 303)
 
 
 def _redisplay(
-    request: Request, asked: OpenRequest, user: Any, sent: forms.Sent, error: ApiError | None = None
+    request: Request,
+    stored_request: OpenRequest,
+    user: BaseUser,
+    form_data: forms.Sent,
+    error: ApiError | None = None,
 ) -> Response:
     """Show the page again, with the user's input."""
-    return _page(request, asked, user, error.status if error else 200, sent=sent, error=error)
+    status = error.status if error else 200
+    return _page(request, stored_request, user, status, form_data=form_data, error=error)
 
 
 @router.get("/to/{packed}")
@@ -200,51 +233,62 @@ def unpacked(text: str) -> str | None:
         return None
     # Prevent redirects to other hosts.
     is_local = path.startswith("/") and not path.startswith("//")
-    return path if is_local and not set(path) & set("\\\r\n\t\0") else None
+    if not is_local or any(char in path for char in "\\\r\n\t\0"):
+        return None
+    return path
 
 
 def _login(request: Request) -> Response:
     """Redirect to Airflow's login, which redirects back to the page."""
     root = home(request)
     path = request.url.path.removeprefix(root)
-    wanted = f"{path}?{request.url.query}" if request.url.query else path
-    base = apiserver.base_url().rstrip("/")
+    if request.url.query:
+        path += f"?{request.url.query}"
     # Base64 is unaffected by login pages that decode the URL more than once.
-    packed = base64.urlsafe_b64encode(wanted.encode()).decode().rstrip("=")
-    mine = f"{base}{MOUNT}" if base else f"{request.url.scheme}://{request.url.netloc}{root}"
-    back = quote(f"{mine}/to/{packed}", safe="")
-    response = RedirectResponse(f"{root.removesuffix(MOUNT)}/api/v2/auth/login?next={back}", 302)
+    encoded_path = base64.urlsafe_b64encode(path.encode()).decode().rstrip("=")
+    if base_url := apiserver.base_url().rstrip("/"):
+        handoff_url = f"{base_url}{MOUNT}"
+    else:
+        handoff_url = f"{request.url.scheme}://{request.url.netloc}{root}"
+    return_url = quote(f"{handoff_url}/to/{encoded_path}", safe="")
+    response = RedirectResponse(f"{root.removesuffix(MOUNT)}/api/v2/auth/login?next={return_url}", 302)
     # Some single sign-on flows ignore ``next`` and end on Airflow's home page.
-    response.set_cookie(RETURN_COOKIE, packed, max_age=600, httponly=True)
+    response.set_cookie(RETURN_COOKIE, encoded_path, max_age=600, httponly=True)
     return response
 
 
 _TITLES = {401: "Session expired", 403: "Access denied", 404: "Not found", 410: "Link no longer valid"}
 
 
-def _message(request: Request, status: int, text: str, **more: Any) -> Response:
+def _message(request: Request, status: int, text: str, **content: Any) -> Response:
     title = _TITLES.get(status, "Something went wrong")
-    return render(request, "message.html", status, title=title, text=text, **more)
+    return render(request, "message.html", status, title=title, text=text, **content)
 
 
 def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith("/link")
-    record, unsent = (error.record, error.unsent) if isinstance(error, link.Outdated) else (None, [])
-    current = link.current_page(request, record) if record else None
+    unsent = []
+    current_url = None
+    if isinstance(error, link.Outdated):
+        unsent = error.unsent
+        if error.record:
+            current_url = link.current_page(request, error.record)
     if request.method == "POST" and request.url.path.endswith("/answer"):
-        current = f"{home(request)}/answer?{request.url.query}"
-    response = _message(request, error.status, error.detail, by_link=by_link, current=current, unsent=unsent)
+        current_url = f"{home(request)}/answer?{request.url.query}"
+    response = _message(
+        request, error.status, error.detail, by_link=by_link, current=current_url, unsent=unsent
+    )
     if error.retry_after is not None:
         response.headers["Retry-After"] = str(error.retry_after)
     return response
 
 
-def _offer_login(request: Request, sent: forms.Sent) -> Response:
+def _offer_login(request: Request, form_data: forms.Sent) -> Response:
     """Keep the input of a user whose login has expired. Returning to the request sends no answer."""
     # The pages' script adds "submission" if it has stored the changes. It never stores a comment.
-    is_stored = bool(sent.get("submission")) and not sent.get("comment")
+    is_stored = bool(form_data.get("submission")) and not form_data.get("comment")
     buttons = ("go", "add", "download", "option", "confirmed")
-    fields = [(name, text) for name, text in sent.multi_items() if name not in buttons]
+    fields = [(name, text) for name, text in form_data.multi_items() if name not in buttons]
     url = f"{home(request)}/answer?{request.url.query}"
     return render(request, "login_expired.html", 401, url=url, is_stored=is_stored, fields=fields)
 
@@ -258,16 +302,17 @@ async def _http(request: Request, error: Any) -> Response:
             with suppress(ApiError):
                 return _offer_login(request, await forms.sent_by(request))
         return _message(request, 401, "Nothing was sent. Log in again, and repeat your last step.")
-    text = "This page does not exist." if error.status_code == 404 else str(error.detail)
-    return _message(request, error.status_code, text)
+    if error.status_code == 404:
+        return _message(request, 404, "This page does not exist.")
+    return _message(request, error.status_code, str(error.detail))
 
 
-async def _malformed(request: Request, _error: Any) -> Response:
+async def _malformed(request: Request, _error: Exception) -> Response:
     text = "This URL is incomplete. Open the request from a notification or from the inbox."
     return _message(request, 400, text)
 
 
-async def _unreadable(request: Request, error: Any) -> Response:
+async def _unreadable(request: Request, error: Exception) -> Response:
     log.error("Could not load a request: %s", error)
     return _message(request, 503, str(error))
 
@@ -281,7 +326,7 @@ def build() -> ASGIApp:
     app.add_exception_handler(HandoffError, _unreadable)
     app.add_exception_handler(RequestValidationError, _malformed)
     app.add_exception_handler(Exception, failures.render_unexpected_error)
-    for part in (router, link.router, lists.router, export.router, out_of_office.router):
-        app.include_router(part)
+    for page_router in (router, link.router, lists.router, export.router, out_of_office.router):
+        app.include_router(page_router)
     app.mount("/static", StaticFiles(directory=Path(__file__).parent / "static"))
     return SecurityHeaders(app)

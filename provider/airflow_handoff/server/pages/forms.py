@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import time
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
 import itsdangerous
@@ -16,6 +16,10 @@ from starlette.requests import Request
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 #: The lifetime of a CSRF token, in seconds.
 MAX_AGE = 24 * 3600
@@ -34,8 +38,8 @@ async def sent_by(request: Request) -> Sent:
     # Browsers without this header are protected by the CSRF token alone.
     if request.headers.get("sec-fetch-site", "same-origin") not in ("same-origin", "none"):
         raise ApiError(403, "This form was submitted from another site and was ignored.")
-    kind = request.headers.get("content-type", "").partition(";")[0].strip().lower()
-    if kind != "application/x-www-form-urlencoded":
+    content_type = request.headers.get("content-type", "").partition(";")[0].strip().lower()
+    if content_type != "application/x-www-form-urlencoded":
         raise ApiError(415, "Send the form as application/x-www-form-urlencoded.")
     try:
         text = (await request.body()).decode()
@@ -44,77 +48,78 @@ async def sent_by(request: Request) -> Sent:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
 
 
-async def after_counting(asked: OpenRequest, seconds: float = 5.0) -> OpenRequest:
+async def after_counting(request: OpenRequest, seconds: float = 5.0) -> OpenRequest:
     """Wait briefly for a running task that may be applying a correction, and reload its request.
 
     The task clears the vote from the HITL row before it stores its new state, so the form is outdated in
     between. The wait holds no thread, because the task's calls to the API server need one.
     """
-    give_up = time.monotonic() + seconds
-    state = asked.state
-    record = asked.record
+    give_up_at = time.monotonic() + seconds
+    state = request.state
+    record = request.record
     is_rewritten = record.row and record.queued_at and record.row.created_at >= record.queued_at
     may_change = is_rewritten and state and state.policy and state.question.form
-    while may_change and asked.status is RequestStatus.BUSY and time.monotonic() < give_up:
+    while may_change and request.status is RequestStatus.BUSY and time.monotonic() < give_up_at:
         await asyncio.sleep(0.2)
-        asked = await run_in_threadpool(OpenRequest.at, asked.task_key)
-    return asked
+        request = await run_in_threadpool(OpenRequest.at, request.task_key)
+    return request
 
 
-def notice(user: Any, title: str, text: str = "", forget: str = "", back: str = "") -> str:
+def notice(user: BaseUser | SignedUser, title: str, text: str = "", forget: str = "", back: str = "") -> str:
     """Return the query parameter that shows a confirmation on the next page.
 
     :param forget: The storage key of the changes that were sent, which that page removes from the browser.
     :param back: The URL of the answered request, if the next page shows something else.
     """
-    return f"sent={sealed([title, text, forget, back], f'notice:{user.get_id()}')}"
+    signed_notice = sealed([title, text, forget, back], f"notice:{user.get_id()}")
+    return f"sent={signed_notice}"
 
 
-def read_notice(parameter: str, user: Any) -> dict[str, Any] | None:
+def read_notice(parameter: str, user: BaseUser | SignedUser) -> dict[str, Any] | None:
     """Return the confirmation created by :func:`notice`, if it is valid for this user."""
-    found = unsealed(parameter, f"notice:{user.get_id()}")
-    if not found:
+    fields = unsealed(parameter, f"notice:{user.get_id()}")
+    if not fields:
         return None
-    return {"kind": "good", **dict(zip(("title", "text", "forget", "back"), found, strict=False))}
+    return {"kind": "good", **dict(zip(("title", "text", "forget", "back"), fields, strict=False))}
 
 
-def mark(who: str) -> str:
+def mark(audience: str) -> str:
     """Return a CSRF token for a user or link."""
-    return str(_serializer().dumps(_digest(who)))
+    return str(_serializer().dumps(_digest(audience)))
 
 
-def sealed(value: Any, who: str) -> str:
-    """Sign a value for one user, to pass it to the next page in the URL."""
-    return str(_serializer().dumps([_digest(who), value]))
+def sealed(value: object, audience: str) -> str:
+    """Sign a value for one user or purpose, to pass it to the next page in the URL."""
+    return str(_serializer().dumps([_digest(audience), value]))
 
 
-def unsealed(text: str, who: str) -> Any:
+def unsealed(text: str, audience: str) -> Any:
     """Verify the output of :func:`sealed`. Return ``None`` if it is invalid or has expired."""
     try:
-        reader, value = _serializer().loads(text, max_age=MAX_AGE)
+        audience_hash, value = _serializer().loads(text, max_age=MAX_AGE)
     except (itsdangerous.BadData, ValueError):
         return None
-    return value if reader == _digest(who) else None
+    return value if audience_hash == _digest(audience) else None
 
 
-def check_mark(sent: Sent, who: str) -> None:
+def check_mark(form_data: Sent, audience: str) -> None:
     """Verify a form's CSRF token."""
     try:
-        found = _serializer().loads(sent.get("mark", ""), max_age=MAX_AGE)
+        audience_hash = _serializer().loads(form_data.get("mark", ""), max_age=MAX_AGE)
     except itsdangerous.SignatureExpired:
         raise ApiError(403, "This page has expired. Reload it and try again.") from None
     except itsdangerous.BadData:
-        found = None
-    if found != _digest(who):
+        audience_hash = None
+    if audience_hash != _digest(audience):
         raise ApiError(403, "This form is not valid for your session. Reload the page and try again.")
 
 
-def _digest(who: str) -> str:
-    return hashlib.sha256(who.encode()).hexdigest()[:32]
+def _digest(audience: str) -> str:
+    return hashlib.sha256(audience.encode()).hexdigest()[:32]
 
 
 def _serializer() -> itsdangerous.URLSafeTimedSerializer:
-    found = signing.serializer(_SALT)
-    if found is None:
+    serializer = signing.serializer(_SALT)
+    if serializer is None:
         raise ApiError(503, "This page requires [api] secret_key. Set the same value on all API servers.")
-    return found
+    return serializer

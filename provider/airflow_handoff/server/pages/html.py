@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-from typing import Any
 
 import jinja2
 from markupsafe import Markup
@@ -36,9 +35,9 @@ def _format_count(context: jinja2.runtime.Context, count: int) -> str:
 @functools.cache
 def _templates() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
-    found = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
-    found.filters.update(relative=relative, due=due, datetime=format_datetime, number=_format_count)
-    return found
+    environment = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
+    environment.filters.update(relative=relative, due=due, datetime=format_datetime, number=_format_count)
+    return environment
 
 
 def home(request: Request) -> str:
@@ -51,17 +50,17 @@ def page_of(request: Request, record: RequestRecord) -> str:
     return f"{home(request)}/answer?{request_query(*record.coordinates[:4], record.iteration)}"
 
 
-def render_template(template: str, **values: Any) -> str:
+def render_template(template: str, **values: object) -> str:
     """Render a template."""
     return _templates().get_template(template).render(values)
 
 
-def render(request: Request, template: str, status: int = 200, **values: Any) -> HTMLResponse:
+def render(request: Request, template: str, status: int = 200, **values: object) -> HTMLResponse:
     """Render a page."""
     root = home(request)
-    shown = {"home": root, "airflow": root.removesuffix("/handoff"), "version": __version__, **values}
-    shown |= {"formats": formats_of(request), "reloadable": request.method == "GET"}
-    return HTMLResponse(render_template(template, **shown), status)
+    context = {"home": root, "airflow": root.removesuffix("/handoff"), "version": __version__, **values}
+    context |= {"formats": formats_of(request), "reloadable": request.method == "GET"}
+    return HTMLResponse(render_template(template, **context), status)
 
 
 class SecurityHeaders:
@@ -72,24 +71,25 @@ class SecurityHeaders:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle an ASGI connection."""
-        ancestors = "'none'" if scope["path"].endswith("/link") else "'self'"
-        still = "/static/" in scope["path"]
-        added = {
+        is_link_page = scope["path"].endswith("/link")
+        ancestors = "'none'" if is_link_page else "'self'"
+        is_static = "/static/" in scope["path"]
+        headers = {
             "content-security-policy": POLICY.format(ancestors=ancestors),
             "referrer-policy": "no-referrer",
             "x-content-type-options": "nosniff",
-            "x-frame-options": "DENY" if ancestors == "'none'" else "SAMEORIGIN",
+            "x-frame-options": "DENY" if is_link_page else "SAMEORIGIN",
             "cross-origin-opener-policy": "same-origin",
             "x-robots-tag": "noindex",
-            "cache-control": "public, max-age=86400" if still else "no-store",
+            "cache-control": "public, max-age=86400" if is_static else "no-store",
         }
 
-        async def seal(message: Message) -> None:
+        async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                MutableHeaders(scope=message).update(added)
+                MutableHeaders(scope=message).update(headers)
             await send(message)
 
-        await self.app(scope, receive, seal)
+        await self.app(scope, receive, send_with_headers)
 
 
 def markdown(text: str | None, limit: int | None = MAX_CHARS) -> Markup:

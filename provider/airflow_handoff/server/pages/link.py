@@ -53,9 +53,9 @@ _INVALID_TOKENS = Rate()
 _ANSWERS = Rate()
 
 
-def _slow_down(rate: Rate, caller: str) -> None:
-    if wait := rate.wait(caller):
-        raise ApiError(429, "Too many attempts. Try again shortly.", retry_after=math.ceil(wait))
+def _slow_down(limiter: Rate, caller: str) -> None:
+    if wait_seconds := limiter.wait(caller):
+        raise ApiError(429, "Too many attempts. Try again shortly.", retry_after=math.ceil(wait_seconds))
 
 
 class Outdated(ApiError):
@@ -70,10 +70,13 @@ class Outdated(ApiError):
 
 def current_page(request: Request, record: records.RequestRecord) -> str | None:
     """Return the URL of the task's pending request, if there is one. That page requires a login."""
-    latest = records.read_request(*record.coordinates[:4])
-    if latest is None or OpenRequest.leniently(latest).status not in (RequestStatus.OPEN, RequestStatus.BUSY):
+    latest_record = records.read_request(*record.coordinates[:4])
+    if latest_record is None or OpenRequest.leniently(latest_record).status not in (
+        RequestStatus.OPEN,
+        RequestStatus.BUSY,
+    ):
         return None
-    return page_of(request, latest)
+    return page_of(request, latest_record)
 
 
 @dataclass(frozen=True)
@@ -107,12 +110,13 @@ class Opened:
         user = respondent(self.person, state.question.assigned_users)
         # A link from 0.1 has no timestamp, so it may be newer than the votes that a correction cancelled.
         votes = state.votes if made_at is None else (*state.earlier, *state.votes)
-        return any(
-            (vote.channel or state.channel) == "link"
-            and (made_at is None or vote.responded_at is None or made_at <= vote.responded_at)
-            for vote in votes
-            if vote.respondent and vote.respondent.is_same_as(user)
-        )
+        for vote in votes:
+            is_own = vote.respondent is not None and vote.respondent.is_same_as(user)
+            is_by_link = (vote.channel or state.channel) == "link"
+            is_later = made_at is None or vote.responded_at is None or made_at <= vote.responded_at
+            if is_own and is_by_link and is_later:
+                return True
+        return False
 
     def has_ended(self, request: OpenRequest) -> bool:
         """Return whether the link must no longer give access to the request's content."""
@@ -121,10 +125,12 @@ class Opened:
         return status_of(request.once_counted()).kind != "pending"
 
 
-def _open(request: Request, token: str, *, reads: bool = False, answer: forms.Sent | None = None) -> Opened:
+def _open(
+    request: Request, token: str, *, is_viewing: bool = False, answer: forms.Sent | None = None
+) -> Opened:
     """Verify a link.
 
-    :param reads: Whether an expired link can still show the outcome of its request.
+    :param is_viewing: Whether an expired link can still show the outcome of its request.
     :param answer: The submitted form. An expired link can still retry an answer that was delayed.
     """
     if not (keys := _keys()):
@@ -132,28 +138,30 @@ def _open(request: Request, token: str, *, reads: bool = False, answer: forms.Se
     try:
         claim = keys.read(token, datetime.now(timezone.utc))
     except InvalidLink as error:
-        if error.expired and (reads or answer):
+        if error.expired and (is_viewing or answer):
             claim = keys.read(token, datetime.min.replace(tzinfo=timezone.utc))
-            late = Opened(token, claim, SignedUser.of(claim), is_expired=True)
-            if answer and _has_ticket(late, answer):
-                return late
-            if reads and _asked(late).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
-                return late
+            expired_link = Opened(token, claim, SignedUser.of(claim), is_expired=True)
+            if answer and _has_ticket(expired_link, answer):
+                return expired_link
+            if is_viewing and _asked(expired_link).status in (RequestStatus.ANSWERED, RequestStatus.OVER):
+                return expired_link
         # Only invalid tokens count, because users behind a proxy share an address. A reload has no token.
         if token:
-            _slow_down(_INVALID_TOKENS, request.client.host if request.client else "")
-        raise ApiError(410 if error.expired else 403, str(error)) from None
+            client_host = request.client.host if request.client else ""
+            _slow_down(_INVALID_TOKENS, client_host)
+        status = 410 if error.expired else 403
+        raise ApiError(status, str(error)) from None
     return Opened(token, claim, SignedUser.of(claim))
 
 
-def _has_ticket(link: Opened, sent: forms.Sent) -> bool:
+def _has_ticket(link: Opened, form_data: forms.Sent) -> bool:
     """Return whether exactly this answer is already waiting."""
     try:
-        asked = _asked(link)
-        place = AnswerService.configured().place_for(_submission(link, sent, asked))
+        stored_request = _asked(link)
+        place = AnswerService.configured().place_for(_submission(link, form_data, stored_request))
     except ApiError:
         return False
-    place.read(asked)
+    place.read(stored_request)
     return place.ticket is not None
 
 
@@ -164,44 +172,54 @@ def _asked(link: Opened) -> OpenRequest:
         raise Outdated(_GONE, None)
     if reason := link_denial(link.person, record.dag_id):
         raise ApiError(403, reason, code="barred")
-    asked = OpenRequest.of(record)
-    if asked.state is not None:
-        if not asked.state.signed_links:
+    stored_request = OpenRequest.of(record)
+    if stored_request.state is not None:
+        if not stored_request.state.signed_links:
             raise ApiError(403, "Signed links are disabled for this request. Log in to answer it.")
-        is_meant = asked.digest == link.claim.digest
+        is_same_question = stored_request.digest == link.claim.digest
     else:
         # Without a state, the task has either finished or not suspended yet.
-        is_over = asked.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
-        is_meant = is_over and _was_answered(record, link.claim)
-    if not is_meant and asked.status is RequestStatus.OVER and record.row and not record.row.responded_at:
-        raise Outdated(why_closed(asked), record)
-    vote = asked.state.vote_of(respondent(link.person)) if asked.state else None
-    if not is_meant and vote is not None and vote.changed:
-        following = receipt.describe_next_approvers(asked)
-        raise Outdated(f"Your approval has counted, with your corrections. {following}".strip(), record)
-    if not is_meant:
-        raise Outdated(_why_changed(asked.once_counted().state) or _GONE, record)
-    return asked
+        is_over = stored_request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
+        is_same_question = is_over and _was_answered(record, link.claim)
+    if not is_same_question:
+        raise Outdated(_explain_outdated_link(link, stored_request), record)
+    return stored_request
 
 
-def _asked_with(link: Opened, sent: forms.Sent) -> OpenRequest:
+def _explain_outdated_link(link: Opened, request: OpenRequest) -> str:
+    row = request.record.row
+    if request.status is RequestStatus.OVER and row and not row.responded_at:
+        return why_closed(request)
+    vote = request.state.vote_of(respondent(link.person)) if request.state else None
+    if vote is not None and vote.changed:
+        next_approvers = receipt.describe_next_approvers(request)
+        return f"Your approval has counted, with your corrections. {next_approvers}".strip()
+    return _why_changed(request.once_counted().state) or _GONE
+
+
+def _asked_with(link: Opened, form_data: forms.Sent) -> OpenRequest:
     """Like :func:`_asked`, but list the user's changes if the link has ended."""
     try:
         return _asked(link)
     except Outdated as error:
-        error.unsent = form_input.unsent(OpenRequest.leniently(error.record) if error.record else None, sent)
-        if "option" in sent:
+        request = OpenRequest.leniently(error.record) if error.record else None
+        error.unsent = form_input.unsent(request, form_data)
+        if "option" in form_data:
             error.detail = f"Your answer was not saved. {error.detail}"
         raise
 
 
 def _why_changed(state: RequestState | None) -> str:
     """Explain that a pending request has changed. Its new values are not for the holder of an old link."""
-    votes = [vote for vote in (current_votes(state) if state else ()) if vote.changed and vote.respondent]
-    again = "Use the link in the latest message, or log in."
+    if state is None:
+        return ""
+    votes = [vote for vote in current_votes(state) if vote.changed and vote.respondent]
+    advice = "Use the link in the latest message, or log in."
     if votes:
-        return f"{votes[-1].counts_for.name} corrected this request after the link was sent. {again}"
-    return f"This request was revised after the link was sent. {again}" if state and state.round > 1 else ""
+        return f"{votes[-1].counts_for.name} corrected this request after the link was sent. {advice}"
+    if state.round > 1:
+        return f"This request was revised after the link was sent. {advice}"
+    return ""
 
 
 def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
@@ -212,49 +230,59 @@ def _was_answered(record: records.RequestRecord, claim: LinkClaim) -> bool:
     if record.row is None:
         return False
     task_key = record.coordinates
-    lines = reading.read_kind(task_key, entries.Answer, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at)
-    return any((one.details.ti_id, one.details.digest) == (claim.ti_id, claim.digest) for one in lines)
+    log_entries = reading.read_kind(
+        task_key, entries.Answer, limit=MAX_VOTE_ATTEMPTS, since=record.row.created_at
+    )
+    return any(
+        (entry.details.ti_id, entry.details.digest) == (claim.ti_id, claim.digest) for entry in log_entries
+    )
 
 
 @router.api_route("/link", methods=["GET", "HEAD"])
 def show_link(request: Request) -> Response:
     """Show a link's request. This has no side effects, so email scanners can open it safely."""
     token = QueryParams(request.scope.get(HIDDEN_QUERY, b"")).get("token", "")
-    link = _open(request, token, reads=True)
+    link = _open(request, token, is_viewing=True)
     return _page(request, _asked(link), link)
 
 
-def _page(request: Request, asked: OpenRequest, link: Opened, status: int = 200, **rest: Any) -> Response:
-    if link.has_ended(asked):
-        return _outcome_page(request, asked, link, 410 if link.is_expired and not rest else status, **rest)
+def _page(
+    request: Request, stored_request: OpenRequest, link: Opened, status: int = 200, **content: Any
+) -> Response:
+    if link.has_ended(stored_request):
+        if link.is_expired and not content:
+            status = 410
+        return _outcome_page(request, stored_request, link, status, **content)
     page = view.build(
-        asked,
+        stored_request,
         link.person,
         formats_of(request),
-        only=link.options(asked),
+        allowed_options=link.options(stored_request),
         action=f"{home(request)}/link",
         mark=forms.mark(f"link:{link.digest}"),
         token=link.token,
-        **rest,
+        **content,
     )
     status = page.get("http_status", status)
     return render(request, view.template(page), status, page=page, who=link.claim.person.name, by_link=True)
 
 
-def _outcome_page(request: Request, asked: OpenRequest, link: Opened, status: int, **rest: Any) -> Response:
+def _outcome_page(
+    request: Request, stored_request: OpenRequest, link: Opened, status: int, **content: Any
+) -> Response:
     """Show what has become of a request, without its content."""
     page = view.outcome(
-        asked,
+        stored_request,
         link.person,
         action=f"{home(request)}/link",
         mark=forms.mark(f"link:{link.digest}"),
         token=link.token,
-        url=page_of(request, asked.record),
-        **rest,
+        url=page_of(request, stored_request.record),
+        **content,
     )
-    if asked.status is RequestStatus.OVER:
-        page["current"] = current_page(request, asked.record)
-    state = asked.once_counted().state
+    if stored_request.status is RequestStatus.OVER:
+        page["current"] = current_page(request, stored_request.record)
+    state = stored_request.once_counted().state
     page["title"] = "This request is closed"
     if page["status"].kind == "checking":
         page["title"] = "The answer is being validated"
@@ -264,7 +292,7 @@ def _outcome_page(request: Request, asked: OpenRequest, link: Opened, status: in
         user = respondent(link.person, state.question.assigned_users)
         vote = state.vote_of(user)
         page["own_vote"] = sentence(describe_vote(state, user) or "") if vote else ""
-        is_valid = not link.is_expired and asked.once_counted().digest == link.claim.digest
+        is_valid = not link.is_expired and stored_request.once_counted().digest == link.claim.digest
         page["may_reject"] = is_valid and vote is not None and vote.approved
     return render(request, "outcome.html", status, page=page, who=link.claim.person.name, by_link=True)
 
@@ -275,52 +303,62 @@ async def answer_link(request: Request) -> Response:
     if request.scope.get(HIDDEN_QUERY):
         # The page sends the token in the body, because URLs are logged.
         raise ApiError(400, "Open the link, then answer on its page.")
-    sent = await forms.sent_by(request)
-    answers = not {"add", "go", "download"} & set(sent)
-    link = await run_in_threadpool(
-        _open, request, sent.get("token", ""), reads=not answers, answer=sent if answers else None
-    )
-    forms.check_mark(sent, f"link:{link.digest}")
-    if answers:
+    form_data = await forms.sent_by(request)
+    is_answer = {"add", "go", "download"}.isdisjoint(form_data)
+    token = form_data.get("token", "")
+    answer = form_data if is_answer else None
+    link = await run_in_threadpool(_open, request, token, is_viewing=not is_answer, answer=answer)
+    forms.check_mark(form_data, f"link:{link.digest}")
+    if is_answer:
         _slow_down(_ANSWERS, link.digest)
-    asked = await run_in_threadpool(_asked_with, link, sent)
-    if not answers and await run_in_threadpool(link.has_ended, asked):
-        ended = ApiError(410, "This link has expired or was used, or its request has closed.")
-        return await run_in_threadpool(_outcome_page, request, asked, link, 410, sent=sent, error=ended)
-    if "download" in sent and (file := await run_in_threadpool(downloads.file_for, asked, sent)):
-        return file
-    if not answers:
-        return await run_in_threadpool(_page, request, asked, link, sent=sent)
-    only = link.options(asked)
+    stored_request = await run_in_threadpool(_asked_with, link, form_data)
+    if not is_answer and await run_in_threadpool(link.has_ended, stored_request):
+        ended_error = ApiError(410, "This link has expired or was used, or its request has closed.")
+        return await run_in_threadpool(
+            _outcome_page, request, stored_request, link, 410, form_data=form_data, error=ended_error
+        )
+    if "download" in form_data:
+        download = await run_in_threadpool(downloads.file_for, stored_request, form_data)
+        if download is not None:
+            return download
+    if not is_answer:
+        return await run_in_threadpool(_page, request, stored_request, link, form_data=form_data)
+    allowed_options = link.options(stored_request)
     try:
-        if only is not None and sent.getlist("option") not in ([option] for option in only):
-            raise ApiError(403, f"This link is for {' or '.join(map(repr, only))} only.")
+        if allowed_options is not None and form_data.getlist("option") not in (
+            [option] for option in allowed_options
+        ):
+            raise ApiError(403, f"This link is for {' or '.join(map(repr, allowed_options))} only.")
         # The signed claims identify the question, not the form's hidden fields.
         expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
-        given = await run_in_threadpool(_submission, link, sent, asked)
-        await AnswerService.configured().answer(asked.task_key, replace(given, expected=expected))
+        submission = await run_in_threadpool(_submission, link, form_data, stored_request)
+        await AnswerService.configured().answer(
+            stored_request.task_key, replace(submission, expected=expected)
+        )
     except ApiError as error:
-        again = await run_in_threadpool(_asked_with, link, sent)
-        shown = {"sent": sent, "error": error}
-        return await run_in_threadpool(_page, request, again, link, error.status, **shown)
-    return await run_in_threadpool(_confirm, request, link, asked, given)
+        current_request = await run_in_threadpool(_asked_with, link, form_data)
+        return await run_in_threadpool(
+            _page, request, current_request, link, error.status, form_data=form_data, error=error
+        )
+    return await run_in_threadpool(_confirm, request, link, stored_request, submission)
 
 
-def _submission(link: Opened, sent: forms.Sent, asked: OpenRequest) -> Submission:
+def _submission(link: Opened, form_data: forms.Sent, stored_request: OpenRequest) -> Submission:
     """Convert a form to an answer. A used link shows no values, so it can only take its approval back."""
-    if not link.is_used(asked):
-        return form_input.submission(link.person, sent, asked, "link")
-    if sent.getlist("option") != [REJECT]:
+    if not link.is_used(stored_request):
+        return form_input.submission(link.person, form_data, stored_request, "link")
+    if form_data.getlist("option") != [REJECT]:
         raise ApiError(409, "This link has already been used to answer.", code="link_used")
-    comment = form_input.comment_in(sent)
+    comment = form_input.comment_in(form_data)
     expected = {"ti_id": link.claim.ti_id, "digest": link.claim.digest}
-    return Submission(link.person, (REJECT,), {COMMENT: comment} if comment else {}, "link", expected)
+    values = {COMMENT: comment} if comment else {}
+    return Submission(link.person, (REJECT,), values, "link", expected)
 
 
-def _confirm(request: Request, link: Opened, asked: OpenRequest, answer: Submission) -> Response:
-    record = records.read_attempt(asked.record.ti_id)
-    now = OpenRequest.leniently(record) if record is not None else asked
-    text = receipt.confirm_answer(asked, answer, formats_of(request))
+def _confirm(request: Request, link: Opened, stored_request: OpenRequest, answer: Submission) -> Response:
+    record = records.read_attempt(stored_request.record.ti_id)
+    current_request = OpenRequest.leniently(record) if record is not None else stored_request
+    text = receipt.confirm_answer(stored_request, answer, formats_of(request))
     notice = {"kind": "good", "title": "Answer saved.", "text": text}
-    notice["forget"] = browser_storage.storage_key(asked.record, link.person)
-    return _outcome_page(request, now, link, 200, notice=notice)
+    notice["forget"] = browser_storage.storage_key(stored_request.record, link.person)
+    return _outcome_page(request, current_request, link, 200, notice=notice)

@@ -21,15 +21,17 @@ ZONE_COOKIE = "handoff-zone"
 
 def formats_of(request: Request) -> Formats:
     """Return the browser's preferred formats."""
-    tags = (
-        part.partition(";")[0].strip() for part in request.headers.get("accept-language", "").split(",")[:5]
-    )
-    return Formats(next(filter(None, map(_locale, tags)), "en"), _zone(request.cookies.get(ZONE_COOKIE)))
+    zone = _zone(request.cookies.get(ZONE_COOKIE))
+    for preference in request.headers.get("accept-language", "").split(",")[:5]:
+        tag = preference.partition(";")[0].strip()
+        if locale := _locale(tag):
+            return Formats(locale, zone)
+    return Formats("en", zone)
 
 
-def submitted_formats(sent: QueryParams) -> Formats:
+def submitted_formats(form_data: QueryParams) -> Formats:
     """Return the formats in which a submitted form was rendered, even if the preferences changed since."""
-    return Formats(_locale(sent.get("locale", "")), _zone(sent.get("zone")))
+    return Formats(_locale(form_data.get("locale", "")), _zone(form_data.get("zone")))
 
 
 def _locale(tag: str) -> str | None:
@@ -42,47 +44,52 @@ def _locale(tag: str) -> str | None:
 
 
 def _zone(name: str | None) -> tzinfo:
-    with suppress(ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
-        return zoneinfo.ZoneInfo(name) if name else timezone.utc
+    if name:
+        with suppress(ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
+            return zoneinfo.ZoneInfo(name)
     return timezone.utc
 
 
-def days(first: str, last: str, zone: tzinfo) -> tuple[datetime | None, datetime | None]:
+def days(first_day: str, last_day: str, zone: tzinfo) -> tuple[datetime | None, datetime | None]:
     """Return the start of the first day and the end of the last. An empty date input means no limit.
 
     :raises ApiError: If a date is invalid, or they are in the wrong order.
     """
 
-    def at(text: str, clock: time) -> datetime | None:
+    def parse_day(text: str, time_of_day: time) -> datetime | None:
+        if not text:
+            return None
         try:
-            day = datetime.combine(date.fromisoformat(text), clock, zone) if text else None
-            return day and day.astimezone(timezone.utc)
+            return datetime.combine(date.fromisoformat(text), time_of_day, zone).astimezone(timezone.utc)
         except (ValueError, OverflowError):
             raise ApiError(400, f"Expected a date such as 2027-01-31, got “{text[:40]}”.") from None
 
-    start = at(first, time.min)
-    end = at(last, time.max)
+    start = parse_day(first_day, time.min)
+    end = parse_day(last_day, time.max)
     if start and end and end < start:
         raise ApiError(400, "The last day must not be before the first day.")
     return start, end
 
 
-def relative(at: datetime, now: datetime | None = None) -> str:
+def relative(timestamp: datetime, now: datetime | None = None) -> str:
     """Return ``in 3 hours`` or ``3 hours ago``, rounded down to at least two whole units."""
-    seconds = (at - (now or datetime.now(timezone.utc))).total_seconds()
-    for size, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
-        if (number := int(abs(seconds) // size)) >= 2:
+    seconds = (timestamp - (now or datetime.now(timezone.utc))).total_seconds()
+    for unit_seconds, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
+        number = int(abs(seconds) // unit_seconds)
+        if number >= 2:
             return f"in {number} {unit}" if seconds > 0 else f"{number} {unit} ago"
     return "in a moment" if seconds > 0 else "just now"
 
 
-def due(at: datetime, formats: Formats, now: datetime | None = None) -> str:
+def due(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:
     """Describe a deadline briefly: ``in 5 hours``, ``tomorrow``, ``Friday`` or a date."""
     now = now or datetime.now(timezone.utc)
-    day = at.astimezone(formats.zone).date()
-    days = (day - now.astimezone(formats.zone).date()).days
-    if (at - now).days < 1 or days < 1:
-        return relative(at, now)
-    if days < 7:
-        return "tomorrow" if days == 1 else format_date(day, "EEEE", locale="en")
+    day = timestamp.astimezone(formats.zone).date()
+    days_left = (day - now.astimezone(formats.zone).date()).days
+    if (timestamp - now).days < 1 or days_left < 1:
+        return relative(timestamp, now)
+    if days_left == 1:
+        return "tomorrow"
+    if days_left < 7:
+        return format_date(day, "EEEE", locale="en")
     return format_date(day, locale=formats.locale or "en")

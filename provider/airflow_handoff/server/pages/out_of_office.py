@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
@@ -18,6 +18,9 @@ from airflow_handoff.server.pages.inbox import lists
 from airflow_handoff.server.pages.localization import days, formats_of, submitted_formats
 from airflow_handoff.server.services.users import delegations
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 router = APIRouter()
 
 
@@ -30,57 +33,70 @@ def show(request: Request, user: User, sent: str = "") -> Response:
 @router.post("/out-of-office")
 async def submit(request: Request, user: User) -> Response:
     """Create or revoke a delegation."""
-    sent = await forms.sent_by(request)
-    forms.check_mark(sent, f"user:{user.get_id()}")
-    revokes = "revoke" in sent
+    form_data = await forms.sent_by(request)
+    forms.check_mark(form_data, f"user:{user.get_id()}")
+    if "revoke" in form_data:
+        handle_form = _revoke
+        typed_values = {}
+    else:
+        handle_form = _delegate
+        typed_values = dict(form_data)
     try:
-        notice = await run_in_threadpool(_revoke if revokes else _delegate, user, sent)
+        notice = await run_in_threadpool(handle_form, user, form_data)
     except ApiError as error:
-        shown = {"notice": {"kind": "bad", "title": error.detail}, "typed": {} if revokes else dict(sent)}
-        return await run_in_threadpool(_page, request, user, error.status, **shown)
+        error_notice = {"kind": "bad", "title": error.detail}
+        return await run_in_threadpool(
+            _page, request, user, error.status, notice=error_notice, typed=typed_values
+        )
     return RedirectResponse(f"{home(request)}/out-of-office?{notice}", 303)
 
 
-def _delegate(user: Any, sent: forms.Sent) -> str:
+def _delegate(user: BaseUser, form_data: forms.Sent) -> str:
     # Only users who may delegate are allowed to search the accounts.
     if not delegations.may_delegate(user):
         raise ApiError(403, "You may not answer requests, and so cannot delegate.")
-    receiver = sent.get("to", "").strip()
+    receiver = form_data.get("to", "").strip()
     if not 0 < len(receiver) <= 250 or not receiver.isprintable():
         raise ApiError(400, "Enter the name, username or email address of your delegate.")
-    start, until = days(sent.get("first", ""), sent.get("last", ""), submitted_formats(sent).zone)
+    start, until = days(
+        form_data.get("first", ""), form_data.get("last", ""), submitted_formats(form_data).zone
+    )
     if until is None or until <= datetime.now(timezone.utc):
         raise ApiError(400, "Enter a last day that is today or later.")
-    made, pending = delegations.delegate(user, None, users.resolve(receiver), until, start)
-    text = f"It applies to {pending} pending request{'s' if pending != 1 else ''}." if pending else ""
-    if not delegations.can_verify_user(made.receiver):
+    delegation, pending_count = delegations.delegate(user, None, users.resolve(receiver), until, start)
+    text = ""
+    if pending_count:
+        noun = "request" if pending_count == 1 else "requests"
+        text = f"It applies to {pending_count} pending {noun}."
+    if not delegations.can_verify_user(delegation.receiver):
         text += " Airflow cannot verify this username, so check its spelling."
-    return forms.notice(user, f"Delegation to {made.receiver} saved.", text)
+    return forms.notice(user, f"Delegation to {delegation.receiver} saved.", text)
 
 
-def _revoke(user: Any, sent: forms.Sent) -> str:
-    given, _ = delegations.concerning(user)
-    found = next((one for one in given if f"{one.until.isoformat()} {one.receiver}" == sent["revoke"]), None)
-    if found is None:
-        raise ApiError(404, "This delegation has already ended.")
-    delegations.end(user, found.delegator, found.receiver, found.until)
-    return forms.notice(user, f"Delegation to {found.receiver} revoked.")
+def _revoke(user: BaseUser, form_data: forms.Sent) -> str:
+    outgoing, _ = delegations.concerning(user)
+    for delegation in outgoing:
+        if f"{delegation.until.isoformat()} {delegation.receiver}" == form_data["revoke"]:
+            delegations.end(user, delegation.delegator, delegation.receiver, delegation.until)
+            return forms.notice(user, f"Delegation to {delegation.receiver} revoked.")
+    raise ApiError(404, "This delegation has already ended.")
 
 
-def _page(request: Request, user: Any, status: int = 200, **content: Any) -> Response:
-    given, received = delegations.concerning(user)
+def _page(request: Request, user: BaseUser, status: int = 200, **content: Any) -> Response:
+    outgoing, incoming = delegations.concerning(user)
     may_delegate = delegations.may_delegate(user)
     now = datetime.now(formats_of(request).zone)
+    content.setdefault("typed", {})
     return render(
         request,
         "out_of_office.html",
         status,
         **users.header(user),
-        **{"typed": {}} | content,
+        **content,
         titles=lists.TITLES,
         query=lists.ListQuery(),
-        given=given,
-        received=received,
+        given=outgoing,
+        received=incoming,
         may_delegate=may_delegate,
         users=users.colleagues(user) if may_delegate else (),
         names=users.Names(),

@@ -44,11 +44,20 @@ def requester(request: OpenRequest) -> str:
 
 def requesters_of(requests: Sequence[OpenRequest]) -> list[str]:
     """Like :func:`requester`, with one query. Airflow may record a display name instead of the username."""
-    records = [one.record for one in requests]
-    found = requesters.recorded_for(records) if any(one.started_by for one in records) else {}
-    return [
-        starter(found.get(one.ti_id, {}).get("username", one.started_by), one.run_type) for one in records
-    ]
+    records = [request.record for request in requests]
+    accounts = {}
+    if any(record.started_by for record in records):
+        accounts = requesters.recorded_for(records)
+    names = []
+    for record in records:
+        username = accounts.get(record.ti_id, {}).get("username", record.started_by)
+        names.append(starter(username, record.run_type))
+    return names
+
+
+def classify_answer(options: Sequence[str]) -> str:
+    """Return the kind of status that an answer has: ``approved``, ``rejected`` or ``answered``."""
+    return _VERBS.get(tuple(options), "answered")
 
 
 def verb(options: Sequence[str]) -> str:
@@ -60,14 +69,10 @@ def status_of(request: OpenRequest, names: Names | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
     row = request.record.row
     status = request.status
-    names = Names() if names is None else names
+    if names is None:
+        names = Names()
     if row is None and status is RequestStatus.OVER:
-        outcome = outcomes_of([request]).get(request.record.ti_id, {}).get("outcome", "")
-        if outcome.endswith("_by_rule"):
-            kind = outcome.removesuffix("_by_rule")
-            return Status(kind, f"{kind.capitalize()} by rule, without asking")
-        ended = "failed before" if request.record.state == "failed" else "finished without"
-        return Status("closed", why_closed(request) if outcome else f"This task {ended} asking.")
+        return _describe_task_that_never_asked(request)
     if row is None:
         return Status("closed", f"Task {request.record.task_id} has not created a request yet.")
     if status is RequestStatus.NOT_ASKED:
@@ -75,21 +80,35 @@ def status_of(request: OpenRequest, names: Names | None = None) -> Status:
             "closed", "This request is not open. Its task was cleared or retried and will ask again."
         )
     if row.responded_at is not None:
-        return answer_status(
-            row.chosen_options, names[row.responded_by["name"]] if row.responded_by else None
-        )
+        respondent_name = names[row.responded_by["name"]] if row.responded_by else None
+        return answer_status(row.chosen_options, respondent_name)
     if status is RequestStatus.OVER:
         return Status("closed", why_closed(request))
-    if status is RequestStatus.BUSY and (withdrawn := withdrawal.withdrawn(request)):
-        return Status("closed", withdrawn)
+    if status is RequestStatus.BUSY and (withdrawal_message := withdrawal.withdrawn(request)):
+        return Status("closed", withdrawal_message)
     return Status("pending", _waiting_for(request, names))
+
+
+def _describe_task_that_never_asked(request: OpenRequest) -> Status:
+    outcome = outcomes_of([request]).get(request.record.ti_id, {}).get("outcome", "")
+    if outcome.endswith("_by_rule"):
+        kind = outcome.removesuffix("_by_rule")
+        return Status(kind, f"{kind.capitalize()} by rule, without asking")
+    if outcome:
+        return Status("closed", why_closed(request))
+    if request.record.state == "failed":
+        return Status("closed", "This task failed before asking.")
+    return Status("closed", "This task finished without asking.")
 
 
 def answer_status(options: Sequence[str], user: str | None) -> Status:
     """Summarize an answer. It has no user if the defaults were applied."""
-    kind = _VERBS.get(tuple(options), "answered")
-    chosen = f": {', '.join(options)}" if kind == "answered" else ""
-    return Status(kind, f"{kind.capitalize()} {f'by {user}' if user else 'on timeout'}{chosen}")
+    kind = classify_answer(options)
+    cause = f"by {user}" if user else "on timeout"
+    text = f"{kind.capitalize()} {cause}"
+    if kind == "answered":
+        text += f": {', '.join(options)}"
+    return Status(kind, text)
 
 
 def final_status(request: OpenRequest, last_answer: Status, names: Names | None = None) -> Status:
@@ -97,11 +116,14 @@ def final_status(request: OpenRequest, last_answer: Status, names: Names | None 
 
     Mark Success overrides any answer.
     """
-    names = Names() if names is None else names
-    for line in reading.read_entries(request.task_key, Event.MARKED, limit=100):
-        if line.details.ti_id == request.record.ti_id:
-            return Status("closed", f"Marked as successful by {names[line.who or '']}")
-    outcome = outcomes_of([request]).get(request.record.ti_id) if last_answer.kind == "approved" else None
+    if names is None:
+        names = Names()
+    for entry in reading.read_entries(request.task_key, Event.MARKED, limit=100):
+        if entry.details.ti_id == request.record.ti_id:
+            return Status("closed", f"Marked as successful by {names[entry.who or '']}")
+    if last_answer.kind != "approved":
+        return last_answer
+    outcome = outcomes_of([request]).get(request.record.ti_id)
     return decided_status(outcome, last_answer, names)
 
 
@@ -113,16 +135,17 @@ def decided_status(outcome: Outcome | None, last_answer: Status, names: Names) -
         return Status("closed", _SUPERSEDED)
     if outcome["outcome"] == "rejected":
         return Status("rejected", "Rejected because the quorum was not reached")
-    votes = map(Vote.model_validate, outcome.get("votes") or ())
-    voters = outcome.get("voters") or ()
-    approvers = [
-        names.acting(vote.respondent.name, vote.on_behalf_of.name if vote.on_behalf_of else None)
-        for vote in votes
-        if vote.approved and vote.respondent
-    ]
-    # With a custom XCom backend, only the voters are known.
-    approvers = approvers or [names[one["name"]] for one in voters if one["options"] == [APPROVE]]
-    return answer_status([APPROVE], listed(approvers)) if approvers else last_answer
+    approvers = []
+    for vote in map(Vote.model_validate, outcome.get("votes") or ()):
+        if vote.approved and vote.respondent:
+            delegator = vote.on_behalf_of.name if vote.on_behalf_of else None
+            approvers.append(names.acting(vote.respondent.name, delegator))
+    if not approvers:  # With a custom XCom backend, only the voters are known.
+        voters = outcome.get("voters") or ()
+        approvers = [names[voter["name"]] for voter in voters if voter["options"] == [APPROVE]]
+    if not approvers:
+        return last_answer
+    return answer_status([APPROVE], listed(approvers))
 
 
 def _waiting_for(request: OpenRequest, display_names: Names) -> str:
@@ -135,39 +158,50 @@ def _waiting_for(request: OpenRequest, display_names: Names) -> str:
         return "Waiting for a callback"
     slots = {user: delegator or user for user, delegator in turns(state, now).items()}
     slots = {user: slot for user, slot in slots.items() if not state.vote_of(slot)}
-    rules = state.policy if state.kind == "approval" else None
-    done, needed = (filled(rules, state.votes), needed_approvals(rules)) if rules else (0, 1)
-    if rules is not None and rules.groups:
-        slots = {user: slot for user, slot in slots.items() if can_fill(rules, state.votes, slot)} or slots
-    who = _names([user.name for user in slots], "and" if needed - done >= len(slots) else "or", display_names)
-    if done and not slots:
-        who = "another approver"
-    return f"Waiting for {who}, {done} of {needed}" if needed > 1 else f"Waiting for {who}"
+    approval_count = 0
+    needed_count = 1
+    rules = state.policy
+    if state.kind == "approval" and rules is not None:
+        approval_count = filled(rules, state.votes)
+        needed_count = needed_approvals(rules)
+        if rules.groups:
+            useful_slots = {user: slot for user, slot in slots.items() if can_fill(rules, state.votes, slot)}
+            slots = useful_slots or slots
+    conjunction = "and" if needed_count - approval_count >= len(slots) else "or"
+    assignees = _names([user.name for user in slots], conjunction, display_names)
+    if approval_count and not slots:
+        assignees = "another approver"
+    if needed_count > 1:
+        return f"Waiting for {assignees}, {approval_count} of {needed_count}"
+    return f"Waiting for {assignees}"
 
 
-def _names(names: list[str], joiner: str, display_names: Names) -> str:
+def _names(names: list[str], conjunction: str, display_names: Names) -> str:
     names = sorted(names, key=lambda name: name != display_names.reader)
-    shown = [display_names[name] for name in names[:_MAX_NAMES]]
+    labels = [display_names[name] for name in names[:_MAX_NAMES]]
     if len(names) > _MAX_NAMES:
-        shown[-1] = f"{len(names) - _MAX_NAMES + 1} others"
-    return f"{', '.join(shown[:-1])} {joiner} {shown[-1]}" if shown[1:] else "".join(shown) or "an answer"
+        labels[-1] = f"{len(names) - _MAX_NAMES + 1} others"
+    if len(labels) > 1:
+        return f"{', '.join(labels[:-1])} {conjunction} {labels[-1]}"
+    return "".join(labels) or "an answer"
 
 
 def why_closed(request: OpenRequest) -> str:
     """Explain why a request ended without an answer."""
-    if withdrawn := withdrawal.withdrawn(request):
-        return withdrawn
+    if withdrawal_message := withdrawal.withdrawn(request):
+        return withdrawal_message
     outcome = outcomes_of([request]).get(request.record.ti_id)
     if outcome is None:
-        limit = request.run_deadline
-        ended = request.record.updated_at
-        if request.record.state == "skipped" and limit and ended and limit <= ended:
+        run_deadline = request.run_deadline
+        ended_at = request.record.updated_at
+        if request.record.state == "skipped" and run_deadline and ended_at and run_deadline <= ended_at:
             return "This request is no longer open because its Dag run timed out."
         return quorum.why_not_opened(request) or over(request)
     if outcome["outcome"] == "superseded":
         return _SUPERSEDED
     if outcome["outcome"] == "timed_out":
-        return f"This request timed out without {'enough votes' if outcome.get('voters') else 'an answer'}."
+        missing = "enough votes" if outcome.get("voters") else "an answer"
+        return f"This request timed out without {missing}."
     reason = "timed out" if outcome.get("timedout") else "is no longer open"
     return f"This request {reason}. Outcome: {task_result(request, outcome)}."
 
@@ -175,17 +209,22 @@ def why_closed(request: OpenRequest) -> str:
 def task_result(request: OpenRequest, outcome: Outcome | None) -> str:
     """Describe what the task did after the answer, or return an empty string if that is unknown."""
     record = request.record
-    failed = record.state in ("failed", "up_for_retry")
-    if request.status is RequestStatus.NOT_ASKED and not failed:
+    has_failed = record.state in ("failed", "up_for_retry")
+    if request.status is RequestStatus.NOT_ASKED and not has_failed:
         # If there are kwargs, another provider's task is resuming with its answer.
-        return "the task was later cleared or retried" if record.row and record.next_kwargs is None else ""
+        if record.row and record.next_kwargs is None:
+            return "the task was later cleared or retried"
+        return ""
     attempt = f"attempt {record.try_number}" if record.try_number > 1 else "the task"
     if outcome is not None:
         result = str(outcome["outcome"]).replace("_", " ")
-        result += f" in {attempt}" if record.try_number > 1 else ""
-        return f"{result}, then the task failed" if failed and not outcome.get("code") else result
-    if failed and not (record.row and record.row.responded_at):
+        if record.try_number > 1:
+            result += f" in {attempt}"
+        if has_failed and not outcome.get("code"):
+            result += ", then the task failed"
+        return result
+    if has_failed and not (record.row and record.row.responded_at):
         return f"{attempt} failed"
-    if failed and record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id):
+    if has_failed and record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id):
         return f"{attempt} failed before processing the answer"
     return ""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.accounts import Account
@@ -10,6 +10,10 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.users.respondents import unknown_users
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 _MAX_LISTED = 500
 _MAX_SUGGESTED = 5
@@ -20,25 +24,30 @@ class Names(dict[str, str]):
 
     It includes the username, because users can edit their display name, so that is no evidence of who acted.
 
-    :param reader: The logged-in user, who is called "you".
+    :param viewer: The logged-in user, who is called "you".
     """
 
-    def __init__(self, reader: Any = None) -> None:
-        self.reader = reader and str(reader.get_name())
+    def __init__(self, viewer: BaseUser | SignedUser | None = None) -> None:
+        self.reader = str(viewer.get_name()) if viewer else None
 
     def __missing__(self, name: str) -> str:
         # A numeric username would be looked up as the ID of another user.
         account = None if name.isdecimal() else accounts.find([name]).get(name)
-        username, shown = (account.username, account.display_name) if account else (name, name)
-        label = username if shown in ("", username) else f"{shown} ({username})"
-        return self.setdefault(name, "you" if username == self.reader else label)
+        username = account.username if account else name
+        if username == self.reader:
+            label = "you"
+        elif account and account.display_name not in ("", username):
+            label = f"{account.display_name} ({username})"
+        else:
+            label = username
+        return self.setdefault(name, label)
 
     def acting(self, name: str, delegator: str | None) -> str:
         """Name a user who may have answered as a delegate."""
         return f"{self[name]} for {self[delegator]}" if delegator else self[name]
 
 
-def header(user: Any) -> dict[str, Any]:
+def header(user: BaseUser) -> dict[str, Any]:
     """Return the template variables that name the logged-in user."""
     account = Account.of(user)
     return {"who": account.username, "display_name": account.display_name}
@@ -46,21 +55,26 @@ def header(user: Any) -> dict[str, Any]:
 
 def candidates(request: OpenRequest) -> list[Account]:
     """Return the active users who are neither assigned to the request nor excluded from it."""
-    policy = request.state.policy if request.state else None
-    taken = [*request.question.assigned_users, *(one.person for one in (policy.excluded if policy else ()))]
+    ineligible_users = list(request.question.assigned_users)
+    if request.state and request.state.policy:
+        ineligible_users += [exclusion.person for exclusion in request.state.policy.excluded]
     users = accounts.search("", _MAX_LISTED)
-    return [user for user in users if not Respondent(id=user.id, name=user.username).is_one_of(taken)]
+    return [
+        user for user in users if not Respondent(id=user.id, name=user.username).is_one_of(ineligible_users)
+    ]
 
 
-def colleagues(user: Any) -> list[Account]:
+def colleagues(user: BaseUser) -> list[Account]:
     """Return the other active users."""
-    return [one for one in accounts.search("", _MAX_LISTED) if one.id != str(user.get_id())]
+    return [account for account in accounts.search("", _MAX_LISTED) if account.id != str(user.get_id())]
 
 
 def matching(text: str) -> list[str]:
     """Return the usernames of the active users whose full name contains *text*."""
     return [
-        one.username for one in accounts.search(text, _MAX_LISTED) if text.lower() in one.display_name.lower()
+        account.username
+        for account in accounts.search(text, _MAX_LISTED)
+        if text.lower() in account.display_name.lower()
     ]
 
 
@@ -69,13 +83,13 @@ def resolve(text: str) -> str:
 
     :raises ApiError: With suggestions, if the text matches only partly or is ambiguous.
     """
-    found = accounts.search(text, _MAX_LISTED)
+    matches = accounts.search(text, _MAX_LISTED)
     # Users can edit their full name, so it must not take precedence over another user's username or email.
     for field in ("username", "email", "display_name"):
-        exact = [user for user in found if getattr(user, field).casefold() == text.casefold()]
-        if len(exact) == 1:
-            return exact[0].username
-    if not found or not unknown_users([Respondent.of(text)]):
+        exact_matches = [user for user in matches if getattr(user, field).casefold() == text.casefold()]
+        if len(exact_matches) == 1:
+            return exact_matches[0].username
+    if not matches or not unknown_users([Respondent.of(text)]):
         return text
-    names = ", ".join(f"{user.display_name} ({user.username})" for user in found[:_MAX_SUGGESTED])
+    names = ", ".join(f"{user.display_name} ({user.username})" for user in matches[:_MAX_SUGGESTED])
     raise ApiError(400, f"{text} does not identify one user. Did you mean: {names}?")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from starlette.responses import Response
 
@@ -16,8 +16,11 @@ from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import history, snapshots
 from airflow_handoff.server.services.request import OpenRequest
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
-def listed(user: Any, task_key: TaskKey, try_number: int | None) -> list[File]:
+
+def listed(user: BaseUser, task_key: TaskKey, try_number: int | None) -> list[File]:
     """Return the files of an attempt, by default the latest."""
     record, attempts = _read(user, task_key)
     if record and try_number in (None, record.try_number) and (state := OpenRequest.of(record).state):
@@ -29,33 +32,38 @@ def listed(user: Any, task_key: TaskKey, try_number: int | None) -> list[File]:
     raise ApiError(404, f"There is no record of {task_key}{suffix}.")
 
 
-def serve(user: Any, task_key: TaskKey, sha256: str, table: str | None) -> Response:
+def serve(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None) -> Response:
     """Return a file that the request lists or has listed.
 
     :param table: The field whose rows to return as CSV.
     """
     record, attempts = _read(user, task_key)
     state = OpenRequest.of(record).state if record else None
-    known = [snapshots.of_files(state.table, state.attachments)] if state else []
-    known += [snapshot for attempt in attempts for snapshot in attempt.snapshots]
-    found = [(one, file) for one in known for file in snapshots.files_in(one) if file.sha256 == sha256]
-    if not found:
+    all_snapshots = [snapshots.of_files(state.table, state.attachments)] if state else []
+    all_snapshots += [snapshot for attempt in attempts for snapshot in attempt.snapshots]
+    matches = [
+        (snapshot, file)
+        for snapshot in all_snapshots
+        for file in snapshots.files_in(snapshot)
+        if file.sha256 == sha256
+    ]
+    if not matches:
         raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
-    snapshot, file = found[0]
+    snapshot, file = matches[0]
     if (content := request_files.read(record or task_key, file)) is None:
         raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
     if table is None:
         return request_files.download(file.name, content)
     tables = snapshots.tables_of_file(snapshot, file, content)
-    for one in tables:
-        if one.field == table:
+    for audit_table in tables:
+        if audit_table.field == table:
             return request_files.download(
-                f"{table}-{file.name[:-5]}.csv", workbook.as_csv(one.columns, one.rows)
+                f"{table}-{file.name[:-5]}.csv", workbook.as_csv(audit_table.columns, audit_table.rows)
             )
     raise ApiError(400, f"{file.name!r} has no table {table!r}.")
 
 
-def _read(user: Any, task_key: TaskKey) -> tuple[records.RequestRecord | None, list[history.Attempt]]:
+def _read(user: BaseUser, task_key: TaskKey) -> tuple[records.RequestRecord | None, list[history.Attempt]]:
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
     return records.read_request(*task_key), history.recorded(user, task_key)

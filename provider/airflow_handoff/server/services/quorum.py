@@ -18,34 +18,56 @@ from airflow_handoff.server.services.request import OpenRequest
 
 def warnings(requests: Sequence[OpenRequest]) -> list[str]:
     """Return for each pending request why its quorum is out of reach, or an empty string."""
-    states = [one.once_counted().state for one in requests]
-    states = [one if one and one.policy and needed_approvals(one.policy) > 1 else None for one in states]
-    names = {name for state in states if state for user in open_to(state) for name in (user.id, user.name)}
-    active = apiserver.known_users(names) if names else None
-    return [_warning(state, active) if state and active is not None else "" for state in states]
+    states = [_get_state_with_quorum(request) for request in requests]
+    names: set[str] = set()
+    for state in filter(None, states):
+        for user in open_to(state):
+            names.update((user.id, user.name))
+    active_names = apiserver.known_users(names) if names else None
+    if active_names is None:
+        return [""] * len(states)
+    return [_warning(state, active_names) if state else "" for state in states]
 
 
-def _warning(state: RequestState, active: Collection[str]) -> str:
+def _get_state_with_quorum(request: OpenRequest) -> RequestState | None:
+    """Return the state of a request, or ``None`` unless it needs several approvals."""
+    state = request.once_counted().state
+    if state and state.policy and needed_approvals(state.policy) > 1:
+        return state
+    return None
+
+
+def _warning(state: RequestState, active_names: Collection[str]) -> str:
     rules = state.policy
     now = datetime.now(timezone.utc)
-    if rules is None or not (current := at_level(rules, level := level_at(state, now))):
+    if rules is None:
         return ""
-    delegations = [one for one in (*state.delegations, *state.reassignments) if now < one.until]
+    level = level_at(state, now)
+    current_assignees = at_level(rules, level)
+    if not current_assignees:
+        return ""
+    delegations = [
+        delegation for delegation in (*state.delegations, *state.reassignments) if now < delegation.until
+    ]
 
     def can_vote(slot: Respondent) -> bool:
-        delegates = (one.receiver for one in delegations if one.delegator in slot.known_by)
-        return any(name in active for name in (slot.id, slot.name, *delegates))
+        delegates = (
+            delegation.receiver for delegation in delegations if delegation.delegator in slot.known_by
+        )
+        return any(name in active_names for name in (slot.id, slot.name, *delegates))
 
     approvals = [vote for vote in state.votes if vote.approved]
-    slots = rules.able((*current, *(user for step in rules.levels[level:] for user in step.people)))
+    later_assignees = [user for step in rules.levels[level:] for user in step.people]
+    slots = rules.able((*current_assignees, *later_assignees))
     slots = tuple(slot for slot in slots if not slot.is_one_of(vote.counts_for for vote in approvals))
-    possible = [Vote(chosen_options=(APPROVE,), respondent=slot) for slot in slots if can_vote(slot)]
-    inactive = [slot.name for slot in slots if not can_vote(slot)]
-    if not inactive or not missing(rules, (*approvals, *possible)):
+    possible_votes = [Vote(chosen_options=(APPROVE,), respondent=slot) for slot in slots if can_vote(slot)]
+    inactive_names = [slot.name for slot in slots if not can_vote(slot)]
+    if not inactive_names or not missing(rules, (*approvals, *possible_votes)):
         return ""
+    verb = "have" if len(inactive_names) > 1 else "has"
     return (
-        f"This request cannot get enough approvals, because {listed(inactive)} "
-        f"{'have' if inactive[1:] else 'has'} no active account. Ask an Airflow administrator to reassign it."
+        f"This request cannot get enough approvals, because {listed(inactive_names)} "
+        f"{verb} no active account. Ask an Airflow administrator to reassign it."
     )
 
 
@@ -54,4 +76,6 @@ def why_not_opened(request: OpenRequest) -> str:
     if request.record.state != "failed":
         return ""
     reason = xcoms.read_xcoms_of([request.record], keys.XCom.NOT_OPENED).get(request.task_key)
-    return f"This request could not be opened: {reason}" if isinstance(reason, str) else ""
+    if not isinstance(reason, str):
+        return ""
+    return f"This request could not be opened: {reason}"

@@ -25,7 +25,7 @@ def to_standard(now: bool) -> None:
     from airflow_handoff.output import own_output
 
     require_airflow("handoff to-standard")
-    left = 0
+    failure_count = 0
     with own_output() as out:
         from airflow_handoff._store import answers
         from airflow_handoff.exceptions import HandoffError
@@ -37,23 +37,24 @@ def to_standard(now: bool) -> None:
             try:
                 request = OpenRequest.of(record)
             except HandoffError as error:
-                left += 1
+                failure_count += 1
                 print(f"{OpenRequest(record, None).task_key}: not migrated: {error}", file=out)
                 continue
             if (state := request.state) is None:
                 continue  # Created by another provider.
             if state.policy is not None and state.policy.model_copy(update={"first": ()}) != Rules():
-                status = "not migrated: it has a policy. Answer it first, or clear it after the switch."
+                problem = "it has a policy. Answer it first, or clear it after the switch."
             elif state.callback is not None or (record.operator or "").startswith("@"):
-                status = f"not migrated: the standard provider has no {record.operator}. Answer it first."
+                problem = f"the standard provider has no {record.operator}. Answer it first."
             elif not now:
-                status = "can be migrated with --now"
-            elif answers.convert_to_standard(
-                record, RequestState.removed(record.next_kwargs), state.defaults, state.deadline
-            ):
-                status = "migrated"
+                print(f"{request.task_key}: can be migrated with --now", file=out)
+                continue
             else:
-                status = "not migrated: the request has changed. Run the command again."
-            left += status.startswith("not migrated")
-            print(f"{request.task_key}: {status}", file=out)
-    raise SystemExit(bool(left))
+                kwargs = RequestState.removed(record.next_kwargs)
+                if answers.convert_to_standard(record, kwargs, state.defaults, state.deadline):
+                    print(f"{request.task_key}: migrated", file=out)
+                    continue
+                problem = "the request has changed. Run the command again."
+            failure_count += 1
+            print(f"{request.task_key}: not migrated: {problem}", file=out)
+    raise SystemExit(bool(failure_count))

@@ -116,23 +116,26 @@ class OpenRequest:
             return RequestStatus.ANSWERED
         return RequestStatus.OPEN if is_suspended else RequestStatus.BUSY
 
-    def settled_in(self, now: datetime, settle: timedelta) -> float:
+    def settled_in(self, now: datetime, resume_delay: timedelta) -> float:
         """Return the seconds to wait before checking again, or 0 if it is safe to answer.
 
         Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
-        process exit. The process exits within *settle* of suspending, and a scheduler loop must then run.
-        EdgeExecutor needs the exit on every version, and records it.
+        process exit. The process exits within *resume_delay* of suspending, and a scheduler loop must then
+        run. EdgeExecutor needs the exit on every version, and records it.
         """
         suspended_at = self.record.updated_at
         if suspended_at and self.record.edge_job_unfinished and now - suspended_at < _EDGE_REPORTS_WITHIN:
             return HEARTBEAT_POLL
-        if suspended_at is None or not settle:
+        if suspended_at is None or not resume_delay:
             return 0.0
-        young = (suspended_at + settle - now).total_seconds()
-        if young > 0:
-            return young
-        seen = self.record.scheduler_seen_at
-        if seen is None or now - seen > DEAD_AFTER or seen >= suspended_at + settle - min(settle / 8, _EARLY):
+        remaining_seconds = (suspended_at + resume_delay - now).total_seconds()
+        if remaining_seconds > 0:
+            return remaining_seconds
+        heartbeat_at = self.record.scheduler_seen_at
+        if heartbeat_at is None or now - heartbeat_at > DEAD_AFTER:
+            return 0.0
+        tolerance = min(resume_delay / 8, _EARLY)
+        if heartbeat_at >= suspended_at + resume_delay - tolerance:
             return 0.0
         return HEARTBEAT_POLL
 
@@ -147,9 +150,11 @@ class OpenRequest:
             if is_same or other.status is not RequestStatus.BUSY:
                 return is_same
         # Each upsert updates created_at. Suspending again after a timer does not.
-        mine = self.record.row
-        theirs = other.record.row
-        return (mine and mine.created_at) == (theirs and theirs.created_at)
+        row = self.record.row
+        other_row = other.record.row
+        if row is None or other_row is None:
+            return row is None and other_row is None
+        return row.created_at == other_row.created_at
 
     @property
     def has_defaults_applied(self) -> bool:
@@ -164,9 +169,9 @@ class OpenRequest:
         if state is None or not (state.deadline and state.wakes_at) or state.wakes_at < state.deadline:
             return False
         event = unwrapped(self.record.next_kwargs).get("event")
-        return bool(event) and isinstance(
-            events.parse(event, state), events.TimerFired | events.DefaultsApplied
-        )
+        if not event:
+            return False
+        return isinstance(events.parse(event, state), events.TimerFired | events.DefaultsApplied)
 
     @property
     def vote_being_counted(self) -> Decision | None:
@@ -182,38 +187,43 @@ class OpenRequest:
             return None
         answer = Answer(
             chosen_options=row.chosen_options,
-            params_input={k: v for k, v in row.params_input.items() if k in (COMMENT, *state.question.form)},
+            params_input={
+                name: value
+                for name, value in row.params_input.items()
+                if name in (COMMENT, *state.question.form)
+            },
             respondent=Respondent.of(row.responded_by),
         )
-        decided = decide(state, answer, row.responded_at)
+        decision = decide(state, answer, row.responded_at)
         # Revised is a subclass of Rejected, and is followed by a different question.
-        goes_on = isinstance(decided, Refused | Counted) and not isinstance(decided, Approved | Rejected)
-        return decided if goes_on else None
+        will_reopen = isinstance(decision, Refused | Counted) and not isinstance(
+            decision, Approved | Rejected
+        )
+        return decision if will_reopen else None
 
     def once_counted(self) -> OpenRequest:
         """Return the request as it will be once the vote in its row is counted."""
-        decided = self.vote_being_counted
+        decision = self.vote_being_counted
         row = self.record.row
         state = self.state
-        if decided is None or row is None or row.responded_at is None or state is None:
+        if decision is None or row is None or row.responded_at is None or state is None:
             return self
-        if isinstance(decided, Counted):
-            state = after(state, decided, row.responded_at)
-        return OpenRequest(
-            replace(self.record, row=replace(row, responded_at=None, responded_by=None)), state
-        )
+        if isinstance(decision, Counted):
+            state = after(state, decision, row.responded_at)
+        unanswered_row = replace(row, responded_at=None, responded_by=None)
+        return OpenRequest(replace(self.record, row=unanswered_row), state)
 
-    def can_refresh_assignees(self, at: datetime) -> bool:
+    def can_refresh_assignees(self, now: datetime) -> bool:
         """Return whether the task can run its resolver again now to find new assignees."""
         return (
-            self.state is not None and approvers.can_refresh_assignees(self.state, at) and answers.can_wake()
+            self.state is not None and approvers.can_refresh_assignees(self.state, now) and answers.can_wake()
         )
 
     @property
     def deadline(self) -> datetime | None:
         """The response deadline, or the timeout of the Dag run if that is earlier."""
-        own = self.state.deadline if self.state else self.record.times_out_at
-        return min(filter(None, (own, self.run_deadline)), default=None)
+        response_deadline = self.state.deadline if self.state else self.record.times_out_at
+        return min(filter(None, (response_deadline, self.run_deadline)), default=None)
 
     @property
     def run_deadline(self) -> datetime | None:
@@ -227,11 +237,15 @@ class OpenRequest:
     @property
     def digest(self) -> str:
         """The digest of the open question."""
-        return (self.state.digest or self.state.question.digest) if self.state else self.question.digest
+        if self.state and self.state.digest:
+            return self.state.digest
+        return self.question.digest
 
     def content(self, formats: Formats = ENGLISH) -> str:
         """Return the body and any result in Markdown."""
-        return (in_full(self.state, formats) if self.state else self.question.body) or ""
+        if self.state is None:
+            return self.question.body or ""
+        return in_full(self.state, formats) or ""
 
     @property
     def question(self) -> Question:
@@ -248,7 +262,11 @@ class OpenRequest:
             multiple=row.multiple,
             form={
                 name: FormField(
-                    name, field.get("schema") or {}, field.get("description"), True, field["value"]
+                    name,
+                    field.get("schema") or {},
+                    field.get("description"),
+                    has_default=True,
+                    value=field["value"],
                 )
                 for name, field in row.fields.items()
             },
@@ -260,8 +278,11 @@ def _invalid_fields(error: ValueError) -> str:
     """List the invalid fields of a state. Values are omitted because they may be confidential."""
     if not isinstance(error, ValidationError):
         return type(error).__name__
-    found = error.errors(include_input=False, include_url=False, include_context=False)
-    return "; ".join(f"{'.'.join(map(str, item['loc'][:3]))}: {item['type']}" for item in found[:3])
+    descriptions = []
+    for problem in error.errors(include_input=False, include_url=False, include_context=False)[:3]:
+        location = ".".join(map(str, problem["loc"][:3]))
+        descriptions.append(f"{location}: {problem['type']}")
+    return "; ".join(descriptions)
 
 
 def is_managed(record: RequestRecord) -> bool:

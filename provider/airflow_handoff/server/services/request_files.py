@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any
 from urllib.parse import quote
 
 from starlette.responses import Response
@@ -49,18 +48,21 @@ def keep(record: RequestRecord, name: str, content: bytes) -> File:
     return file
 
 
-def keep_pushed(record: RequestRecord, sha256: str, pushed: Any) -> None:
+def keep_pushed(record: RequestRecord, sha256: str, xcom_value: object) -> None:
     """Copy a file that a task has pushed to the audit log, if it is a table or a small attachment."""
-    if not settings.switch("audit_snapshots") or not isinstance(pushed, Mapping):
+    if not settings.switch("audit_snapshots") or not isinstance(xcom_value, Mapping):
         return
-    if "is_table" not in pushed:  # The task pushes the first part, which has this key, after the others.
+    # The task pushes the first part, which has this key, after the others.
+    if "is_table" not in xcom_value:
         return
-    if not pushed["is_table"] and "name" in pushed:
+    if not xcom_value["is_table"] and "name" in xcom_value:
         # Without this entry, a backup could not tell that it lacks the attachment of an unanswered request.
-        name = str(pushed["name"])[:_MAX_NAME_CHARS]
+        name = str(xcom_value["name"])[:_MAX_NAME_CHARS]
         audit_log.append(entries.FilePart(sha256=sha256, name=name, part=-1, data=""), record, "handoff")
-    data = file_contents.from_xcom(record, sha256) if "parts" in pushed else str(pushed.get("data"))
-    if (pushed["is_table"] or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
+    data = str(xcom_value.get("data"))
+    if "parts" in xcom_value:
+        data = file_contents.from_xcom(record, sha256)
+    if (xcom_value["is_table"] or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
         _copy_once(record, sha256, data)
 
 
@@ -71,10 +73,12 @@ def _copy_once(record: RequestRecord, sha256: str, data: str) -> None:
 
 def download(name: str, content: bytes) -> Response:
     """Return a response that browsers save, and never display or run."""
-    name = re.sub(r"[/\\]", "_", "".join(char if char.isprintable() else "_" for char in name))
-    plain = re.sub(r"[^\w. -]", "_", name, flags=re.ASCII)
+    name = "".join(char if char.isprintable() else "_" for char in name)
+    name = re.sub(r"[/\\]", "_", name)
+    encoded_name = quote(name, safe="")
+    ascii_name = re.sub(r"[^\w. -]", "_", name, flags=re.ASCII)
     headers = {
-        "content-disposition": f"attachment; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}",
+        "content-disposition": f"attachment; filename=\"{ascii_name}\"; filename*=UTF-8''{encoded_name}",
         "x-content-type-options": "nosniff",
         "cache-control": "no-store",
     }

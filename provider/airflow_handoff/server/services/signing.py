@@ -30,5 +30,7 @@ def serializer(salt: str) -> itsdangerous.URLSafeTimedSerializer | None:
     :param salt: Separates uses of the key. A value signed with one salt is invalid for another.
     """
     key = secrets.api_secret()
+    if not key:
+        return None
     options = {"digest_method": hashlib.sha256, "key_derivation": "hmac"}
-    return itsdangerous.URLSafeTimedSerializer(key, salt=salt, signer_kwargs=options) if key else None
+    return itsdangerous.URLSafeTimedSerializer(key, salt=salt, signer_kwargs=options)

@@ -36,14 +36,17 @@ OLDEST = "handoff.oldest_pending"
 ABANDONED = "handoff.abandoned"
 
 
-def accepted(request: OpenRequest, given: Submission, decided: Decision | None) -> None:
+def accepted(request: OpenRequest, submission: Submission, decision: Decision | None) -> None:
     """Count an answer that was written."""
-    outcome = _outcome(request, given.chosen_options, decided)
-    metrics.incr(ANSWERS, {"channel": given.channel, "outcome": outcome})
+    outcome = _outcome(request, submission.chosen_options, decision)
+    metrics.incr(ANSWERS, {"channel": submission.channel, "outcome": outcome})
     state = request.state
     row = request.record.row
     # Prefer asked_at, because each vote updates the row's created_at.
-    if asked_at := (state and state.asked_at) or (row and row.created_at):
+    asked_at = state.asked_at if state else None
+    if asked_at is None and row is not None:
+        asked_at = row.created_at
+    if asked_at is not None:
         waited = datetime.now(timezone.utc) - asked_at
         metrics.timing(WAITED, waited, {"kind": state.kind if state else "foreign"})
 
@@ -53,9 +56,9 @@ def refused(code: str) -> None:
     metrics.incr(REFUSED, {"reason": code})
 
 
-def held(why: str) -> None:
+def held(cause: str) -> None:
     """Count a delayed answer."""
-    metrics.incr(HELD, {"why": why})
+    metrics.incr(HELD, {"why": cause})
 
 
 def record_answer_error(request: OpenRequest, code: str) -> None:
@@ -70,52 +73,57 @@ def record_answer_error(request: OpenRequest, code: str) -> None:
         log.warning("Could not add the invalid answer to the trace of %s", record.task_id, exc_info=True)
 
 
-def _outcome(request: OpenRequest, chosen: tuple[str, ...], decided: Decision | None) -> str:
-    if isinstance(decided, Counted):
-        ends = {Approved: "approved", Rejected: "rejected", Revised: "revised"}
-        return ends.get(type(decided), "voted")
+def _outcome(request: OpenRequest, chosen_options: tuple[str, ...], decision: Decision | None) -> str:
+    if isinstance(decision, Counted):
+        final_outcomes = {Approved: "approved", Rejected: "rejected", Revised: "revised"}
+        return final_outcomes.get(type(decision), "voted")
     if request.state is not None and request.state.kind == "approval":
-        return "approved" if APPROVE in chosen else "rejected"
+        return "approved" if APPROVE in chosen_options else "rejected"
     return "answered"
 
 
 @functools.cache
 def start_gauges() -> threading.Thread | None:
     """Start the thread that sets the gauges, unless metrics or gauges are off."""
-    interval = settings.number("metrics_interval")
-    if interval <= 0 or not metrics.are_on():
+    interval_seconds = settings.number("metrics_interval")
+    if interval_seconds <= 0 or not metrics.are_on():
         return None
-    thread = threading.Thread(target=_gauge_for_ever, args=(interval,), name="handoff-gauges", daemon=True)
+    thread = threading.Thread(
+        target=_gauge_for_ever, args=(interval_seconds,), name="handoff-gauges", daemon=True
+    )
     thread.start()
     return thread
 
 
-def _gauge_for_ever(interval: float) -> None:
+def _gauge_for_ever(interval_seconds: float) -> None:
     pause = threading.Event()
-    known = frozenset[str]()
-    while not pause.wait(interval):
+    reported_dags = frozenset[str]()
+    while not pause.wait(interval_seconds):
         try:
-            known = gauge(known)
+            reported_dags = gauge(reported_dags)
         except Exception:
             log.warning("Could not update the pending request gauges", exc_info=True)
 
 
-def gauge(known: frozenset[str]) -> frozenset[str]:
+def gauge(reported_dags: frozenset[str]) -> frozenset[str]:
     """Set the gauges once. Blocks on the database.
 
-    :param known: The previous result. Dags that no longer have pending requests are reset to 0.
+    :param reported_dags: The previous result. Dags that no longer have pending requests are reset to 0.
     :returns: The Dags with pending requests.
     """
     now = datetime.now(timezone.utc)
-    found = inbox.waiting_by_dag()
-    ages = {dag_id: max((now - oldest).total_seconds(), 0.0) for dag_id, (_, oldest) in found.items()}
-    metrics.gauge(PENDING, sum(number for number, _ in found.values()), {})
+    pending_by_dag = inbox.waiting_by_dag()
+    ages = {
+        dag_id: max((now - oldest).total_seconds(), 0.0) for dag_id, (_, oldest) in pending_by_dag.items()
+    }
+    counts = {dag_id: count for dag_id, (count, _) in pending_by_dag.items()}
+    metrics.gauge(PENDING, sum(counts.values()), {})
     metrics.gauge(OLDEST, max(ages.values(), default=0.0), {})
-    left = Counter(key.dag_id for key in assignees.abandoned())
-    metrics.gauge(ABANDONED, sum(left.values()), {})
-    for dag_id in {*found, *known}:
+    abandoned_counts = Counter(key.dag_id for key in assignees.abandoned())
+    metrics.gauge(ABANDONED, sum(abandoned_counts.values()), {})
+    for dag_id in {*pending_by_dag, *reported_dags}:
         tags = {"dag_id": dag_id}
-        metrics.gauge(PENDING, found[dag_id][0] if dag_id in found else 0, tags)
+        metrics.gauge(PENDING, counts.get(dag_id, 0), tags)
         metrics.gauge(OLDEST, ages.get(dag_id, 0.0), tags)
-        metrics.gauge(ABANDONED, left.get(dag_id, 0), tags)
-    return frozenset(found)
+        metrics.gauge(ABANDONED, abandoned_counts.get(dag_id, 0), tags)
+    return frozenset(pending_by_dag)

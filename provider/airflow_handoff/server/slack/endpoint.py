@@ -27,7 +27,8 @@ async def receive(request: Request) -> Response:
     body = await request.body()
     await asyncio.to_thread(_verify, body, dict(request.headers))
     try:
-        interaction = interactions.parse(json.loads(parse_qs(body.decode()).get("payload", ["{}"])[0]))
+        payload = parse_qs(body.decode()).get("payload", ["{}"])[0]
+        interaction = interactions.parse(json.loads(payload))
     except (ValueError, LookupError, TypeError, AttributeError):
         raise ApiError(400, "The Slack payload is malformed.") from None
     if interaction is None:  # Link buttons must be acknowledged too.

@@ -81,7 +81,7 @@ class Interaction:
 
 
 class InvalidFields(ApiError):
-    """Raised for invalid modal input. ``facts`` has the error of each block."""
+    """Raised for invalid modal input. Its extra fields have the error of each block."""
 
 
 def parse(payload: Mapping[str, Any]) -> Interaction | None:
@@ -91,12 +91,16 @@ def parse(payload: Mapping[str, Any]) -> Interaction | None:
     if payload.get("type") == "view_submission" and view.get("callback_id") == slack.OPEN_MODAL:
         click = Click.model_validate_json(view["private_metadata"])
         return Interaction(team, payload["user"]["id"], click, inputs=modal.inputs_of(view))
-    action = payload["actions"][0] if payload.get("type") == "block_actions" else {}
+    if payload.get("type") != "block_actions":
+        return None
+    action = payload["actions"][0]
     if not action.get("action_id", "").startswith((slack.ANSWER, slack.OPEN_MODAL)):
         return None
     button = slack.Button.model_validate_json(action["value"])
     click = Click(**dict(button), channel=payload["channel"]["id"], at=action["action_ts"])
-    trigger_id = payload["trigger_id"] if action["action_id"].startswith(slack.OPEN_MODAL) else None
+    trigger_id = None
+    if action["action_id"].startswith(slack.OPEN_MODAL):
+        trigger_id = payload["trigger_id"]
     return Interaction(team, payload["user"]["id"], click, trigger_id)
 
 
@@ -104,83 +108,91 @@ def _installation_of(payload: Mapping[str, Any]) -> str | None:
     """In a Slack Connect channel, ``team`` is the user's workspace. An organization-wide app gets none."""
     if payload.get("is_enterprise_install") in (True, "true"):
         return (payload.get("enterprise") or {}).get("id")
-    installed = (payload.get("view") or {}).get("app_installed_team_id")
-    return installed or (payload.get("team") or {}).get("id") or (payload.get("user") or {}).get("team_id")
+    installed_team_id = (payload.get("view") or {}).get("app_installed_team_id")
+    return (
+        installed_team_id
+        or (payload.get("team") or {}).get("id")
+        or (payload.get("user") or {}).get("team_id")
+    )
 
 
 def modal_errors(interaction: Interaction) -> dict[str, str]:
     """Validate a modal without storing anything, so that it can stay open with the user's input."""
-    if interaction.team not in connect()[1]:
+    _, teams = connect()
+    if interaction.team not in teams:
         return {modal.OPTION: _OTHER_WORKSPACE}
     try:
-        request, given = _submission(interaction)
-        evaluate_answer(Viewer(given.user).access(request), given)
+        request, submission = _submission(interaction)
+        evaluate_answer(Viewer(submission.user).access(request), submission)
     except InvalidFields as error:
         return error.facts
     except ApiError as error:
         is_about_comment = error.status == 400 and COMMENT in (interaction.inputs or ())
-        return {COMMENT if is_about_comment else modal.OPTION: sentence(error.detail)}
+        block_id = COMMENT if is_about_comment else modal.OPTION
+        return {block_id: sentence(error.detail)}
     return {}
 
 
 async def process(interaction: Interaction) -> None:
     """Act on an acknowledged interaction. The user is told of success only after the commit."""
 
-    async def reply(text: str) -> None:
-        to = {"channel": interaction.click.channel, "user": interaction.member}
-        await run_in_threadpool(client.chat_postEphemeral, text=slack.escaped(text), **to)
+    async def send_reply(text: str) -> None:
+        recipient = {"channel": interaction.click.channel, "user": interaction.member}
+        await run_in_threadpool(client.chat_postEphemeral, text=slack.escaped(text), **recipient)
 
     try:
         client, teams = await run_in_threadpool(connect)
         if interaction.team not in teams:
             log.warning("Refusing a Slack interaction from workspace %r", interaction.team)
-            await reply(_OTHER_WORKSPACE)
+            await send_reply(_OTHER_WORKSPACE)
         elif not interaction.trigger_id:
-            await reply(await _answer(interaction, reply))
+            await send_reply(await _answer(interaction, send_reply))
         elif text := await run_in_threadpool(_try_modal, client, interaction):
-            await reply(text)
+            await send_reply(text)
     except Exception:
         log.exception("Could not respond to Slack member %s", interaction.member)
 
 
-async def _answer(interaction: Interaction, reply: Callable[[str], Awaitable[None]]) -> str:
+async def _answer(interaction: Interaction, send_reply: Callable[[str], Awaitable[None]]) -> str:
     """Submit the answer until it is saved or refused, and return the final message."""
     arrived_at = datetime.now(timezone.utc)
-    give_up = time.monotonic() + RETRY_FOR
+    give_up_at = time.monotonic() + RETRY_FOR
     is_delayed = False
     while True:
         try:
-            request, given = await run_in_threadpool(_submission, interaction)
-            given = replace(given, arrived_at=arrived_at)
-            accepted = await AnswerService.configured().answer(request.task_key, given)
+            request, submission = await run_in_threadpool(_submission, interaction)
+            submission = replace(submission, arrived_at=arrived_at)
+            accepted_answer = await AnswerService.configured().answer(request.task_key, submission)
         except ApiError as error:
             if error.code not in ("busy", "paused"):
                 return f"Your answer was not saved. {sentence(error.detail)}"
-            if not isinstance(error, NotSavedYet) or time.monotonic() >= give_up:
-                return f"{error.detail}{_entered(request, given)}"
+            if not isinstance(error, NotSavedYet) or time.monotonic() >= give_up_at:
+                return f"{error.detail}{_entered(request, submission)}"
             if not is_delayed:
                 with contextlib.suppress(Exception):  # The answer matters more than this message.
-                    await reply(
-                        f"Your answer is not saved yet. {error.reason} {_TRYING}{_entered(request, given)}"
-                    )
+                    text = f"Your answer is not saved yet. {error.reason} {_TRYING}"
+                    await send_reply(text + _entered(request, submission))
         except Exception:
             log.exception("Could not store the answer of Slack member %s", interaction.member)
             return "Airflow could not confirm your answer. Try again in a few seconds."
         else:
-            saved = describe_answer(request, given.chosen_options)
-            return f"Answer saved. {saved}\n{accepted.progress or ''}".strip()
+            description = describe_answer(request, submission.chosen_options)
+            return f"Answer saved. {description}\n{accepted_answer.progress or ''}".strip()
         is_delayed = True
         await asyncio.sleep(_RETRY_AFTER)
 
 
-def _entered(request: OpenRequest, given: Submission) -> str:
+def _entered(request: OpenRequest, submission: Submission) -> str:
     """Repeat a modal's input, because it closed when it was submitted."""
     form = request.question.form
-    values = given.params_input
+    values = submission.params_input
     changes = display.changes(form, display.defaults(form), values, slack.FORMATS)
     lines = [f"{change.label}: {change.after}" for change in changes]
-    lines += [f"Comment: {values[COMMENT]}"] if values.get(COMMENT) else []
-    return "\n".join(["\nYou entered:", *lines]) if lines else ""
+    if values.get(COMMENT):
+        lines.append(f"Comment: {values[COMMENT]}")
+    if not lines:
+        return ""
+    return "\n".join(["\nYou entered:", *lines])
 
 
 def _try_modal(client: Any, interaction: Interaction) -> str | None:
@@ -195,19 +207,20 @@ def _try_modal(client: Any, interaction: Interaction) -> str | None:
 
 def _open_modal(client: Any, interaction: Interaction) -> None:
     # The trigger expires after three seconds, so use it before reading the request.
-    opened = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
+    open_response = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
     try:
         request, user = _authorize(interaction)
-        denied = obstacle(request, Viewer(user))
+        restriction = obstacle(request, Viewer(user))
         click = interaction.click
-        if set(denied.options) >= set(request.question.options):
-            raise ApiError(403, denied.why)
+        if set(restriction.options) >= set(request.question.options):
+            raise ApiError(403, restriction.why)
         if slack.shows_secret(request.question, secrets.redacted_on_server):
             raise ApiError(409, "This form contains a secret. Open the request to answer it.")
         rules = request.state and request.state.policy
         needs_comment = bool(rules and rules.comment == "required")
         row = request.record.row
-        has_comment = comment_box(request.question, request.state, row.fields if row else ()) == "shown"
+        row_fields = row.fields if row else ()
+        has_comment = comment_box(request.question, request.state, row_fields) == "shown"
         view = modal.build(
             request.question,
             click.option,
@@ -217,7 +230,7 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
         )
     except ApiError as error:
         view = modal.message(error.detail)
-    client.views_update(view_id=opened["view"]["id"], view=view)
+    client.views_update(view_id=open_response["view"]["id"], view=view)
 
 
 def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
@@ -228,12 +241,9 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
     request = OpenRequest.of(record).once_counted()
     state = request.state
     if state is None or record.row is None:
-        raise ApiError(
-            409,
-            "The request is not open yet. Try again in a few seconds."
-            if record.state == "running"
-            else _OUTDATED,
-        )
+        if record.state == "running":
+            raise ApiError(409, "The request is not open yet. Try again in a few seconds.")
+        raise ApiError(409, _OUTDATED)
     # A click has the same authority as a signed link from when the request opened, and is revoked like one.
     approver = _user_of(interaction.member, state)
     now = datetime.now(timezone.utc)
@@ -253,13 +263,15 @@ def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
 
 
 def _user_of(member: str, state: RequestState) -> Respondent:
-    names = [name for known, name in state.slack_members if known == member]
-    matches = (
-        [one for one in open_to(state) if name in one.known_by] or [Respondent.of(name)] for name in names
-    )
-    users = {user for found in matches for user in found}
+    users: set[Respondent] = set()
+    for member_id, name in state.slack_members:
+        if member_id == member:
+            assignees = [assignee for assignee in open_to(state) if name in assignee.known_by]
+            users.update(assignees or [Respondent.of(name)])
     if len(users) != 1:
-        problem = "is mapped to several Airflow users" if users else "is not mapped to an Airflow user"
+        problem = "is not mapped to an Airflow user"
+        if users:
+            problem = "is mapped to several Airflow users"
         raise ApiError(403, f"Your Slack account {problem} for this request. Open the request to log in.")
     return users.pop()
 
@@ -270,13 +282,13 @@ def _submission(interaction: Interaction) -> tuple[OpenRequest, Submission]:
     inputs = interaction.inputs or {}
     question = request.question
     index = inputs.get(modal.OPTION, str(click.option))
-    chosen = tuple(option for number, option in enumerate(question.options) if str(number) == index)
+    chosen_options = tuple(option for number, option in enumerate(question.options) if str(number) == index)
     values, errors = modal.read(question, inputs) if inputs else ({}, {})
-    if errors and not (chosen == (REJECT,) and request.state and request.state.kind == "approval"):
-        facts: dict[str, Any] = errors
-        raise InvalidFields(400, ". ".join(errors.values()), **facts)
+    if errors and not (chosen_options == (REJECT,) and request.state and request.state.kind == "approval"):
+        block_errors: dict[str, Any] = errors
+        raise InvalidFields(400, ". ".join(errors.values()), **block_errors)
     if comment := inputs.get(COMMENT, "").strip():
         values[COMMENT] = comment
     return request, Submission(
-        user, chosen, values, "slack", {"ti_id": str(click.ti_id), "digest": click.digest}
+        user, chosen_options, values, "slack", {"ti_id": str(click.ti_id), "digest": click.digest}
     )

@@ -52,25 +52,33 @@ def build(
 
 
 def _field(control: Control) -> dict[str, Any]:
-    kind = control.kind
+    field_type = control.kind
     text = control.kind.edit(control.current, FORMATS)
     if control.widget == "fixed":
-        return section(f"{control.label}: {kind.display(kind.schema['const'], FORMATS)}")
-    if isinstance(kind, Choice):
-        values, labels = zip(*kind.choices(), strict=True)
-        element = _select(labels, values.index(text) if text in values else None)
+        return section(f"{control.label}: {field_type.display(field_type.schema['const'], FORMATS)}")
+    if isinstance(field_type, Choice):
+        values, labels = zip(*field_type.choices(), strict=True)
+        selected_index = values.index(text) if text in values else None
+        element = _select(labels, selected_index)
     else:
         element = {"type": "plain_text_input", "multiline": control.widget == "long"}
-        element |= {"initial_value": text} if text else {}
-        element |= {"placeholder": plain(kind.example(FORMATS))} if kind.checked else {}
+        if text:
+            element["initial_value"] = text
+        if field_type.checked:
+            element["placeholder"] = plain(field_type.example(FORMATS))
     hint = " ".join(filter(None, (control.description, control.hint)))
-    return _input(control.id, control.label, element) | ({"hint": plain(hint, _MAX_HINT)} if hint else {})
+    block = _input(control.id, control.label, element)
+    if hint:
+        block["hint"] = plain(hint, _MAX_HINT)
+    return block
 
 
-def _select(labels: Sequence[str], chosen: int | None) -> dict[str, Any]:
+def _select(labels: Sequence[str], selected_index: int | None) -> dict[str, Any]:
     options = [{"text": plain(label, MAX_LABEL), "value": str(index)} for index, label in enumerate(labels)]
-    initial = {} if chosen is None else {"initial_option": options[chosen]}
-    return {"type": "static_select", "options": options, **initial}
+    element: dict[str, Any] = {"type": "static_select", "options": options}
+    if selected_index is not None:
+        element["initial_option"] = options[selected_index]
+    return element
 
 
 def _input(block_id: str, label: str, element: dict[str, Any], *, optional: bool = True) -> dict[str, Any]:
@@ -81,8 +89,12 @@ def _input(block_id: str, label: str, element: dict[str, Any], *, optional: bool
 
 def inputs_of(view: Mapping[str, Any]) -> dict[str, str]:
     """Return the text or selected index of each block in a submitted modal."""
-    states = {block: actions[_INPUT] for block, actions in view["state"]["values"].items()}
-    return {block: (one.get("selected_option") or one).get("value") or "" for block, one in states.items()}
+    inputs = {}
+    for block_id, actions in view["state"]["values"].items():
+        state = actions[_INPUT]
+        source = state.get("selected_option") or state
+        inputs[block_id] = source.get("value") or ""
+    return inputs
 
 
 def read(question: Question, inputs: Mapping[str, str]) -> tuple[dict[str, Any], dict[str, str]]:
@@ -93,4 +105,6 @@ def read(question: Question, inputs: Mapping[str, str]) -> tuple[dict[str, Any],
             values = {str(index): value for index, (value, _) in enumerate(control.kind.choices())}
             texts[control.id] = values.get(inputs.get(control.id, ""), "")
     form = Form(question.form, FORMATS, QueryParams(texts))
-    return form.values(), {one.id: one.errors[0] for one in form.controls.values() if one.errors}
+    return form.values(), {
+        control.id: control.errors[0] for control in form.controls.values() if control.errors
+    }

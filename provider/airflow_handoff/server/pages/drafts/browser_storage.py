@@ -6,13 +6,17 @@ It has only row keys and what the user has entered. The digest tells which value
 from __future__ import annotations
 
 import hashlib
-from typing import Any
+from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.question import json_problems
 from airflow_handoff.server.errors import ApiError
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 
 class Saved(BaseModel):
@@ -45,12 +49,12 @@ class Saved(BaseModel):
         :raises ApiError: If it is damaged, or belongs to another user or request.
         """
         try:
-            found = cls.model_validate_json(text)
+            draft = cls.model_validate_json(text)
         except ValidationError:
-            found = None
-        if found is None or found.version != 1 or found.owner != owner or json_problems(found.model_dump()):
+            draft = None
+        if draft is None or draft.version != 1 or draft.owner != owner or json_problems(draft.model_dump()):
             raise ApiError(400, "The unsent changes in this browser could not be read. Enter them again.")
-        return found
+        return draft
 
 
 def request_key(record: RequestRecord) -> str:
@@ -58,10 +62,10 @@ def request_key(record: RequestRecord) -> str:
     return f"handoff-draft:{_hashed([*record.coordinates[:4], record.iteration])}:"
 
 
-def storage_key(record: RequestRecord, user: Any) -> str:
+def storage_key(record: RequestRecord, user: BaseUser | SignedUser) -> str:
     """Return the storage key for one user, who may be logged in or have a signed link."""
     return request_key(record) + _hashed([str(user.get_id()), *record.coordinates[:4]])
 
 
-def _hashed(parts: list[Any]) -> str:
+def _hashed(parts: list[object]) -> str:
     return hashlib.sha256(ascii(parts).encode()).hexdigest()[:20]

@@ -8,7 +8,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.presentation.result import editing_fields, too_long_to_edit
@@ -17,12 +17,16 @@ from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.drafts.browser_storage import Saved
-from airflow_handoff.server.pages.drafts.table_draft import Draft, Texts
+from airflow_handoff.server.pages.drafts.table_draft import Draft, DraftResult, Texts
 from airflow_handoff.server.pages.localization import submitted_formats
 from airflow_handoff.server.pages.request.controls import Form, Table, quoted
 from airflow_handoff.server.pages.table import index, selection
 from airflow_handoff.server.services.answers.validation import Submission, asked_again, require_answerable
 from airflow_handoff.server.services.request import OpenRequest
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 
 class Unconfirmed(ApiError):
@@ -51,62 +55,72 @@ class Entered:
     @classmethod
     def initial(cls, request: OpenRequest, formats: Formats) -> Entered:
         """Return the untouched form of a request."""
-        shown = request.state.table if request.state else None
-        table = index.load(request.record, shown) if shown else None
+        shown_table = request.state.table if request.state else None
+        table = index.load(request.record, shown_table) if shown_table else None
         return cls(request, Form(_fields(request, request.question), formats), table)
 
     @classmethod
-    def of(cls, request: OpenRequest, sent: forms.Sent) -> Entered:
+    def of(cls, request: OpenRequest, form_data: forms.Sent) -> Entered:
         """Read a submitted form."""
-        found = cls.initial(request, submitted_formats(sent))
-        if sent.get("go") == "discard":
-            found.sent = forms.Sent(selection.carried(sent))
-            return found
-        found._read(sent, Draft.of(sent))
-        return found
+        user_input = cls.initial(request, submitted_formats(form_data))
+        if form_data.get("go") == "discard":
+            user_input.sent = forms.Sent(selection.carried(form_data))
+            return user_input
+        user_input._read(form_data, Draft.of(form_data))
+        return user_input
 
     @classmethod
-    def restored(cls, request: OpenRequest, saved: Saved) -> Entered:
+    def restored(cls, request: OpenRequest, browser_draft: Saved) -> Entered:
         """Read the changes that a browser has kept, as if the page on which they were made was submitted."""
-        origin = forms.Sent(saved.model_dump(include={"ti_id", "digest", "locale", "zone"}))
+        origin = forms.Sent(browser_draft.model_dump(include={"ti_id", "digest", "locale", "zone"}))
         formats = submitted_formats(origin)
-        found = cls.initial(request, formats)
-        seen = _seen(request, origin) if saved.ti_id == request.record.ti_id else None
-        if seen is None:
-            found.conflicts += Draft.restored(saved, None, Patch(), formats).described()
-            found.conflicts += [f"You entered {quoted(texts)}" for texts in saved.fields.values()]
-            return found
-        inputs = _by_name(Form(_fields(request, seen), formats).inputs())
-        inputs |= {name: texts for name, texts in saved.fields.items() if name.startswith("field-")}
+        user_input = cls.initial(request, formats)
+        displayed_question = None
+        if browser_draft.ti_id == request.record.ti_id:
+            displayed_question = _seen(request, origin)
+        if displayed_question is None:
+            user_input.conflicts += Draft.restored(browser_draft, None, Patch(), formats).described()
+            user_input.conflicts += [
+                f"You entered {quoted(texts)}" for texts in browser_draft.fields.values()
+            ]
+            return user_input
+        inputs = _by_name(Form(_fields(request, displayed_question), formats).inputs())
+        inputs |= {name: texts for name, texts in browser_draft.fields.items() if name.startswith("field-")}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
         draft = Draft()
-        if found.review is not None:
-            draft = Draft.restored(saved, found.review, Patch.of(display.defaults(seen.form)), formats)
-        found._read(forms.Sent([*origin.multi_items(), *pairs]), draft, is_trusted=False)
-        draft.restore_replaced_cells(saved)
-        return found
+        if user_input.review is not None:
+            draft = Draft.restored(
+                browser_draft, user_input.review, Patch.of(display.defaults(displayed_question.form)), formats
+            )
+        user_input._read(forms.Sent([*origin.multi_items(), *pairs]), draft, is_trusted=False)
+        draft.restore_replaced_cells(browser_draft)
+        return user_input
 
-    def _read(self, sent: forms.Sent, draft: Draft, *, is_trusted: bool = True) -> None:
+    def _read(self, form_data: forms.Sent, draft: Draft, *, is_trusted: bool = True) -> None:
         """Take over the input, and remove what conflicts with changes that the user has not seen.
 
         :param is_trusted: Whether the draft was signed, so that it can only have cells that are editable.
         """
         request = self.request
         formats = self.form.formats
-        seen = _seen(self.request, sent)
-        self.sent = sent
+        displayed_question = _seen(self.request, form_data)
+        self.sent = form_data
         self.draft = draft
-        self.is_kept = seen is not None
-        self.is_current = (sent.get("ti_id"), sent.get("digest")) == (request.record.ti_id, request.digest)
-        if seen is not None:
-            form = Form(_fields(request, seen), formats, sent)
-            if sent.get("digest") == request.digest:
+        self.is_kept = displayed_question is not None
+        self.is_current = (form_data.get("ti_id"), form_data.get("digest")) == (
+            request.record.ti_id,
+            request.digest,
+        )
+        if displayed_question is not None:
+            form = Form(_fields(request, displayed_question), formats, form_data)
+            if form_data.get("digest") == request.digest:
                 self.form = form
             else:
                 self.conflicts += self.form.take_over(form)
         if self.review is not None and not (self.is_current and is_trusted):
-            earlier = Patch.of(display.defaults(seen.form) if seen else {})
-            self.conflicts += draft.drop_conflicts(self.review, earlier, self.current, formats)
+            displayed_values = display.defaults(displayed_question.form) if displayed_question else {}
+            earlier_patch = Patch.of(displayed_values)
+            self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current, formats)
 
     def saved(self, owner: str) -> Saved | None:
         """Return the changes for the browser to keep. Only a request with rows has any."""
@@ -115,9 +129,11 @@ class Entered:
         has_list = any(isinstance(control, Table) for control in form.controls.values())
         if self.table is None and not (has_list and request.state and request.state.result):
             return None
-        untouched = _by_name(Form(form.fields, form.formats).inputs())
+        initial_inputs = _by_name(Form(form.fields, form.formats).inputs())
         inputs = _by_name(form.inputs())
-        edited = (name for name in {**untouched, **inputs} if untouched.get(name) != inputs.get(name))
+        edited_names = (
+            name for name in {**initial_inputs, **inputs} if initial_inputs.get(name) != inputs.get(name)
+        )
         return Saved(
             owner=owner,
             ti_id=request.record.ti_id,
@@ -128,7 +144,7 @@ class Entered:
             replaced=_collect_entered_texts(self.draft.replaced_cells),
             excluded=self.draft.excluded,
             included=self.draft.included,
-            fields={name: inputs.get(name, []) for name in edited},
+            fields={name: inputs.get(name, []) for name in edited_names},
         )
 
     @property
@@ -142,10 +158,10 @@ class Entered:
         return Patch.of(display.defaults(self.request.question.form))
 
     @functools.cached_property
-    def applied(self) -> tuple[Patch, dict[tuple[str, str], str]]:
+    def applied(self) -> DraftResult:
         """The patch with the draft, and the errors in its cells."""
         if self.review is None or not self.draft:
-            return self.current, {}
+            return DraftResult(self.current, {})
         return self.draft.applied(self.review, self.current, self.form.formats)
 
     @functools.cached_property
@@ -156,12 +172,10 @@ class Entered:
     def cell_errors(self) -> list[str]:
         """Return the errors in the draft, each with its row and column."""
         review = self.review
-        errors = self.applied[1].items()
-        return (
-            [f"{review.name(key)}, {review.labels[name]}: {text}" for (key, name), text in errors]
-            if review
-            else []
-        )
+        if review is None:
+            return []
+        errors = self.applied.errors
+        return [f"{review.name(key)}, {review.labels[name]}: {text}" for (key, name), text in errors.items()]
 
     @property
     def options(self) -> tuple[str, ...]:
@@ -177,14 +191,18 @@ class Entered:
     @property
     def is_valid(self) -> bool:
         """Whether the input is good enough for the chosen option."""
-        return self.rejects or not (len(self.values) < len(self.form.fields) or self.applied[1])
+        if self.rejects:
+            return True
+        return len(self.values) == len(self.form.fields) and not self.applied.errors
 
     @property
     def needs_summary(self) -> bool:
         """Whether the answer is about a table, or the user has corrected the result."""
         state = self.request.state
-        edited = editing_fields(state) if state else ()
-        is_touched = any(control.touched for name, control in self.form.controls.items() if name in edited)
+        edited_names = editing_fields(state) if state else ()
+        is_touched = any(
+            control.touched for name, control in self.form.controls.items() if name in edited_names
+        )
         return len(self.options) == 1 and (self.review is not None or is_touched)
 
 
@@ -193,63 +211,78 @@ def _collect_entered_texts(edits: dict[str, dict[str, tuple[Texts, Texts]]]) -> 
 
 
 def _by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+    texts_by_name: dict[str, list[str]] = {}
     for name, text in inputs:
-        found.setdefault(name, []).append(text)
-    return found
+        texts_by_name.setdefault(name, []).append(text)
+    return texts_by_name
 
 
 def _fields(request: OpenRequest, question: Question) -> Mapping[str, FormField]:
     """Return the fields that have controls. The others keep their defaults, or are the table's patch."""
     state = request.state
-    omitted = {*too_long_to_edit(state), *(PATCH_FIELDS if state.table else ())} if state else ()
-    return {name: one for name, one in question.form.items() if name not in omitted}
+    omitted: set[str] = set()
+    if state is not None:
+        omitted.update(too_long_to_edit(state))
+        if state.table:
+            omitted.update(PATCH_FIELDS)
+    return {name: form_field for name, form_field in question.form.items() if name not in omitted}
 
 
-def _seen(request: OpenRequest, sent: forms.Sent) -> Question | None:
+def _seen(request: OpenRequest, form_data: forms.Sent) -> Question | None:
     """Return the question that a form was rendered for, if at most corrections have changed it since."""
     state = request.state
     question = request.question
     digest = request.digest
-    for vote in reversed((*state.earlier, *state.votes) if state else ()):
-        if state and vote.changed and digest != sent.get("digest"):
-            question = question.filled_in({name: old for name, (old, _) in vote.changed.items()})
-            digest = state.asking(question).digest
-    return question if digest == sent.get("digest") else None
+    displayed_digest = form_data.get("digest")
+    if state is not None:
+        # Undo the corrections, latest first, until the question is the one that was displayed.
+        for vote in reversed((*state.earlier, *state.votes)):
+            if vote.changed and digest != displayed_digest:
+                question = question.filled_in({name: old for name, (old, _) in vote.changed.items()})
+                digest = state.asking(question).digest
+    return question if digest == displayed_digest else None
 
 
-def submission(user: Any, sent: forms.Sent, asked: OpenRequest, channel: str) -> Submission:
+def submission(
+    user: BaseUser | SignedUser, form_data: forms.Sent, request: OpenRequest, channel: str
+) -> Submission:
     """Convert a form to an answer to the question that the user saw.
 
     :raises InvalidForm: If a field is invalid, unless the user rejects an approval.
     :raises Unconfirmed: If the form is not the summary, and the answer needs one.
     """
-    current = asked.once_counted()
-    require_answerable(current)
-    entered = Entered.of(current, sent)
-    if not entered.is_current and (current.question.form or entered.review):
-        raise asked_again(current)  # The controls belong to other fields or rows.
-    if not entered.is_valid:
+    current_request = request.once_counted()
+    require_answerable(current_request)
+    user_input = Entered.of(current_request, form_data)
+    if not user_input.is_current and (current_request.question.form or user_input.review):
+        raise asked_again(current_request)  # The controls belong to other fields or rows.
+    if not user_input.is_valid:
         raise forms.InvalidForm(400, "The form has errors.")
-    if entered.needs_summary and sent.get("confirmed") != entered.options[0]:
+    if user_input.needs_summary and form_data.get("confirmed") != user_input.options[0]:
         raise Unconfirmed(200, "")
-    values = dict(entered.values)
-    if entered.review and not entered.rejects:
-        values |= entered.applied[0].values(current.question.form)
-    if comment := comment_in(sent):
+    values = dict(user_input.values)
+    if user_input.review and not user_input.rejects:
+        values |= user_input.applied.patch.values(current_request.question.form)
+    if comment := comment_in(form_data):
         values[COMMENT] = comment
-    expected = {"ti_id": sent.get("ti_id", ""), "digest": sent.get("digest", "")}
-    return Submission(user, entered.options, values, channel, expected)
+    expected = {"ti_id": form_data.get("ti_id", ""), "digest": form_data.get("digest", "")}
+    return Submission(user, user_input.options, values, channel, expected)
 
 
-def comment_in(sent: forms.Sent) -> str:
+def comment_in(form_data: forms.Sent) -> str:
     """Return the comment in a form."""
-    return sent.get("comment", "").replace("\r\n", "\n").strip()
+    return form_data.get("comment", "").replace("\r\n", "\n").strip()
 
 
-def unsent(request: OpenRequest | None, sent: forms.Sent) -> list[str]:
+def unsent(request: OpenRequest | None, form_data: forms.Sent) -> list[str]:
     """List a user's changes without revealing the current question."""
-    seen = _seen(request, sent) if request and request.state else None
-    edits = Form(_fields(request, seen), submitted_formats(sent), sent).edits() if request and seen else ()
-    comment = [f"Comment: {text}"] if (text := sent.get("comment", "").strip()) else []
-    return [*edits, *Draft.of(sent).described(), *comment]
+    lines: list[str] = []
+    if request and request.state:
+        displayed_question = _seen(request, form_data)
+        if displayed_question:
+            fields = _fields(request, displayed_question)
+            lines += Form(fields, submitted_formats(form_data), form_data).edits()
+    lines += Draft.of(form_data).described()
+    if comment := form_data.get("comment", "").strip():
+        lines.append(f"Comment: {comment}")
+    return lines

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.text import visible
@@ -38,7 +38,14 @@ def is_editable(review: Review, key: str, column: str) -> bool:
 def cell(review: Review, key: str, column: str, value: Any, formats: Formats, name: str = "") -> Control:
     """Return the control for a cell whose current value is *value*."""
     label = f"{review.name(key)}, {review.labels[column]}"
-    return controls.create(name, label, review.columns[column], value, True, formats)
+    return controls.create(name, label, review.columns[column], value, required=True, formats=formats)
+
+
+class DraftResult(NamedTuple):
+    """The patch with a draft's valid changes, and the error of each invalid cell by row key and column."""
+
+    patch: Patch
+    errors: dict[tuple[str, str], str]
 
 
 @dataclass
@@ -69,110 +76,119 @@ class Draft:
     just_edited: set[tuple[str, str | None]] = field(default_factory=set)
 
     @classmethod
-    def of(cls, sent: forms.Sent) -> Draft:
+    def of(cls, form_data: forms.Sent) -> Draft:
         """Read the draft in a form, and merge the form's inputs into it."""
-        if "draft" not in sent:
+        if "draft" not in form_data:
             return cls()
-        if (stored := forms.unsealed(sent["draft"], _SEALED_AS)) is None:
+        if (fields := forms.unsealed(form_data["draft"], _SEALED_AS)) is None:
             raise ApiError(403, "This page has expired, and its changes were not saved. Reload it.")
-        page = cls(**stored)
-        draft = cls(page.cells, page.excluded, page.included)
-        draft.replaced_cells = page.replaced_cells
-        draft.replaced_reasons = page.replaced_reasons
+        page_draft = cls(**fields)
+        draft = cls(page_draft.cells, page_draft.excluded, page_draft.included)
+        draft.replaced_cells = page_draft.replaced_cells
+        draft.replaced_reasons = page_draft.replaced_reasons
         # A page that is still loading lacks its last rows, whose checkboxes would count as not checked.
-        is_partial = sent.getlist("grid") == ["start"]
-        for name, (key, column, seen) in page.controls.items():
-            if is_partial and name not in sent:
+        is_partial = form_data.getlist("grid") == ["start"]
+        for name, (key, column, displayed_texts) in page_draft.controls.items():
+            if is_partial and name not in form_data:
                 continue
-            texts = [controls.newlines(text) for text in sent.getlist(name)]
+            texts = [controls.newlines(text) for text in form_data.getlist(name)]
             if column is None:
-                draft._read_checkbox(key, was=bool(seen), now=bool(texts))
-            elif texts or column in page.checkboxes:
-                draft._read_cell(key, column, seen, texts)
-        for name, keys in page.reasons.items():
-            if name not in sent:
+                draft._read_checkbox(key, was_excluded=bool(displayed_texts), is_checked=bool(texts))
+            elif texts or column in page_draft.checkboxes:
+                draft._read_cell(key, column, displayed_texts, texts)
+        for name, keys in page_draft.reasons.items():
+            if name not in form_data:
                 continue
-            reason = " ".join(sent[name].split())
-            draft.excluded.update(dict.fromkeys([keys] if isinstance(keys, str) else keys, reason))
+            reason = " ".join(form_data[name].split())
+            row_keys = [keys] if isinstance(keys, str) else keys
+            draft.excluded.update(dict.fromkeys(row_keys, reason))
         return draft
 
-    def _read_cell(self, key: str, column: str, seen: Texts, texts: Texts) -> None:
-        if texts != self.cells.get(key, {}).get(column, (seen, seen))[1]:
+    def _read_cell(self, key: str, column: str, displayed_texts: Texts, texts: Texts) -> None:
+        _, previous_texts = self.cells.get(key, {}).get(column, (displayed_texts, displayed_texts))
+        if texts != previous_texts:
             self.just_edited.add((key, column))
             self.replaced_cells.get(key, {}).pop(column, None)
-        self.edit(key, column, seen, texts)
+        self.edit(key, column, displayed_texts, texts)
 
-    def _read_checkbox(self, key: str, *, was: bool, now: bool) -> None:
-        is_excluded = key in self.excluded or (was and key not in self.included)
-        if now == is_excluded:
+    def _read_checkbox(self, key: str, *, was_excluded: bool, is_checked: bool) -> None:
+        is_excluded = key in self.excluded or (was_excluded and key not in self.included)
+        if is_checked == is_excluded:
             return
         self.just_edited.add((key, None))
         self.replaced_reasons.pop(key, None)
         self._reset_row(key)
-        if now and not was:
+        if is_checked and not was_excluded:
             self.excluded[key] = ""
-        elif was and not now:
+        elif was_excluded and not is_checked:
             self.included.append(key)
 
     @classmethod
-    def between(cls, review: Review, current: Patch, wanted: Patch, formats: Formats) -> Draft:
+    def between(cls, review: Review, current_patch: Patch, target_patch: Patch, formats: Formats) -> Draft:
         """Return the draft that turns one patch into another."""
         draft = cls()
-        for change in review.changes(current, wanted):
+        for change in review.changes(current_patch, target_patch):
             key = change.key
             column = change.column
-            if column is None and key in wanted.excluded:
-                draft.exclude(key, current, wanted.excluded[key])
+            if column is None and key in target_patch.excluded:
+                draft.exclude(key, current_patch, target_patch.excluded[key])
             elif column is None:
-                draft.include(key, current)
+                draft.include(key, current_patch)
             elif key in review.proposed:
-                versions = (review.row(key, current).get(column), change.after)
-                seen, texts = (cell(review, key, column, value, formats).texts for value in versions)
-                draft.edit(key, column, seen, texts)
+                current_value = review.row(key, current_patch).get(column)
+                displayed_texts = cell(review, key, column, current_value, formats).texts
+                texts = cell(review, key, column, change.after, formats).texts
+                draft.edit(key, column, displayed_texts, texts)
         return draft
 
     @classmethod
-    def restored(cls, saved: Saved, review: Review | None, seen: Patch, formats: Formats) -> Draft:
+    def restored(
+        cls, browser_draft: Saved, review: Review | None, displayed_patch: Patch, formats: Formats
+    ) -> Draft:
         """Return the draft that a browser has kept. Call :meth:`drop_conflicts` before using it.
 
-        :param seen: The patch of the request when the user made the changes.
+        :param displayed_patch: The patch of the request when the user made the changes.
         """
-        included = [key for key in dict.fromkeys(saved.included) if key not in saved.excluded]
-        draft = cls(excluded=dict(saved.excluded), included=included)
-        for key, row in saved.cells.items():
-            for column, entered in row.items():
-                texts = [controls.newlines(text) for text in entered[-1:]]
+        included = [key for key in dict.fromkeys(browser_draft.included) if key not in browser_draft.excluded]
+        draft = cls(excluded=dict(browser_draft.excluded), included=included)
+        for key, row in browser_draft.cells.items():
+            for column, entered_texts in row.items():
+                texts = [controls.newlines(text) for text in entered_texts[-1:]]
                 if review is None or not is_editable(review, key, column):
                     draft.edit(key, column, [], texts)
                     continue
-                control = cell(review, key, column, review.row(key, seen).get(column), formats)
+                control = cell(review, key, column, review.row(key, displayed_patch).get(column), formats)
                 if texts or control.widget == "boolean":
                     draft.edit(key, column, control.texts, texts)
         return draft
 
-    def restore_replaced_cells(self, saved: Saved) -> None:
+    def restore_replaced_cells(self, browser_draft: Saved) -> None:
         """Take over the edits that Undo brings back, for the cells that this draft still has."""
         for key, row in self.cells.items():
-            for column, (seen, _) in row.items():
-                if texts := saved.replaced.get(key, {}).get(column):
-                    self.replaced_cells.setdefault(key, {})[column] = (seen, [controls.newlines(texts[-1])])
+            for column, (displayed_texts, _) in row.items():
+                if texts := browser_draft.replaced.get(key, {}).get(column):
+                    self.replaced_cells.setdefault(key, {})[column] = (
+                        displayed_texts,
+                        [controls.newlines(texts[-1])],
+                    )
 
-    def edit(self, key: str, column: str, seen: Texts, texts: Texts) -> None:
+    def edit(self, key: str, column: str, displayed_texts: Texts, texts: Texts) -> None:
         """Record the content of a cell. It is no change if it is what the user saw."""
-        row = {**self.cells.pop(key, {}), column: (seen, texts)}
-        if row := {name: pair for name, pair in row.items() if pair[0] != pair[1]}:
+        row = {**self.cells.pop(key, {}), column: (displayed_texts, texts)}
+        row = {name: (old, new) for name, (old, new) in row.items() if old != new}
+        if row:
             self.cells[key] = row
 
-    def exclude(self, key: str, current: Patch, reason: str) -> None:
+    def exclude(self, key: str, current_patch: Patch, reason: str) -> None:
         """Exclude a row. If the request has already excluded it, it keeps that reason."""
         self._reset_row(key)
-        if key not in current.excluded:
+        if key not in current_patch.excluded:
             self.excluded[key] = reason
 
-    def include(self, key: str, current: Patch) -> None:
+    def include(self, key: str, current_patch: Patch) -> None:
         """Include a row that the user or the request has excluded."""
         self._reset_row(key)
-        if key in current.excluded:
+        if key in current_patch.excluded:
             self.included.append(key)
 
     def _reset_row(self, key: str) -> None:
@@ -194,7 +210,8 @@ class Draft:
     def undo(self, key: str, column: str | None) -> None:
         """Remove the user's change to a cell or an exclusion, and bring back the one that it replaced."""
         if column is not None:
-            self.edit(key, column, *self.replaced_cells.get(key, {}).pop(column, ([], [])))
+            displayed_texts, texts = self.replaced_cells.get(key, {}).pop(column, ([], []))
+            self.edit(key, column, displayed_texts, texts)
             return
         self._reset_row(key)
         if key not in self.replaced_reasons:
@@ -216,67 +233,76 @@ class Draft:
 
     def sealed(self) -> str:
         """Return the value of the hidden field."""
-        stored = {name: value for name, value in vars(self).items() if name != "just_edited"}
-        return forms.sealed(stored, _SEALED_AS)
+        fields = {name: value for name, value in vars(self).items() if name != "just_edited"}
+        return forms.sealed(fields, _SEALED_AS)
 
     def __bool__(self) -> bool:
         return bool(self.cells or self.excluded or self.included)
 
-    def drop_conflicts(self, review: Review, earlier: Patch, current: Patch, formats: Formats) -> list[str]:
+    def drop_conflicts(
+        self, review: Review, earlier_patch: Patch, current_patch: Patch, formats: Formats
+    ) -> list[str]:
         """Remove the changes to cells and rows that are no longer as the user saw them, and describe them."""
         conflicts = []
         self.replaced_cells.clear()
         self.replaced_reasons.clear()
         for key, row in list(self.cells.items()):
-            for column, (seen, texts) in row.items():
-                if key in current.excluded and key not in earlier.excluded:
-                    gone = f"{review.name(key)} is now excluded: {controls.quoted([current.excluded[key]])}."
-                    conflicts.append(f"{gone} You entered {controls.quoted(texts)}, which was not kept.")
+            for column, (displayed_texts, texts) in row.items():
+                if key in current_patch.excluded and key not in earlier_patch.excluded:
+                    reason = controls.quoted([current_patch.excluded[key]])
+                    conflicts.append(
+                        f"{review.name(key)} is now excluded: {reason}. "
+                        f"You entered {controls.quoted(texts)}, which was not kept."
+                    )
                 elif is_editable(review, key, column):
-                    now = cell(review, key, column, review.row(key, current).get(column), formats)
-                    if now.texts != seen and now.texts != texts:
-                        conflicts.append(controls.conflict(now.label, texts, now.texts))
-                    if now.texts == seen:
+                    control = cell(review, key, column, review.row(key, current_patch).get(column), formats)
+                    if control.texts != displayed_texts and control.texts != texts:
+                        conflicts.append(controls.conflict(control.label, texts, control.texts))
+                    if control.texts == displayed_texts:
                         continue
                 else:
                     conflicts.append(controls.conflict(f"{visible(key)}, {column}", texts, None))
-                self.edit(key, column, seen, seen)
+                self.edit(key, column, displayed_texts, displayed_texts)
         for key in list(self.excluded):
-            if key in current.excluded or not review.can_exclude(key):
-                why = "is already excluded" if key in current.excluded else "can no longer be excluded"
-                conflicts.append(f"{visible(key)} {why}.")
+            if key in current_patch.excluded:
+                conflicts.append(f"{visible(key)} is already excluded.")
                 del self.excluded[key]
-        self.included = [key for key in self.included if key in current.excluded]
+            elif not review.can_exclude(key):
+                conflicts.append(f"{visible(key)} can no longer be excluded.")
+                del self.excluded[key]
+        self.included = [key for key in self.included if key in current_patch.excluded]
         return conflicts
 
-    def applied(
-        self, review: Review, current: Patch, formats: Formats
-    ) -> tuple[Patch, dict[tuple[str, str], str]]:
-        """Return the patch with the valid changes, and the error of each invalid cell by key and column."""
-        changes = {key: dict(row) for key, row in current.changes.items()}
+    def applied(self, review: Review, current_patch: Patch, formats: Formats) -> DraftResult:
+        """Add the valid changes to the request's patch, and report the invalid ones."""
+        changes = {key: dict(row) for key, row in current_patch.changes.items()}
         errors = {}
         for key, row in self.cells.items():
             for column, (_, texts) in row.items():
-                control = cell(review, key, column, review.row(key, current).get(column), formats)
+                control = cell(review, key, column, review.row(key, current_patch).get(column), formats)
                 control.texts = texts
                 value = control.value()
-                found = control.errors or [
-                    text for _, text in input_errors(review.field(key, column), value, formats)
-                ]
-                if found:
-                    errors[key, column] = found[0][:1].upper() + found[0][1:]
+                messages = control.errors
+                if not messages:
+                    messages = [text for _, text in input_errors(review.field(key, column), value, formats)]
+                if messages:
+                    errors[key, column] = messages[0][:1].upper() + messages[0][1:]
                 else:
                     changes.setdefault(key, {})[column] = value
         included = set(self.included)
-        excluded = {key: reason for key, reason in current.excluded.items() if key not in included}
-        return review.checked(Patch(changes, excluded | self.excluded).values())[0], errors
+        excluded = {key: reason for key, reason in current_patch.excluded.items() if key not in included}
+        patch, _ = review.checked(Patch(changes, excluded | self.excluded).values())
+        return DraftResult(patch, errors)
 
     def described(self) -> Iterator[str]:
         """List the changes without the table, for a user who can no longer see it."""
         for key, row in self.cells.items():
-            yield from (
-                f"{visible(key)}, {column}: {controls.quoted(pair[1])}" for column, pair in row.items()
-            )
+            for column, (_, texts) in row.items():
+                yield f"{visible(key)}, {column}: {controls.quoted(texts)}"
         for key, reason in self.excluded.items():
-            yield f"{visible(key)} excluded: {reason}" if reason else f"{visible(key)} excluded"
-        yield from (f"{visible(key)} included again" for key in self.included)
+            if reason:
+                yield f"{visible(key)} excluded: {reason}"
+            else:
+                yield f"{visible(key)} excluded"
+        for key in self.included:
+            yield f"{visible(key)} included again"

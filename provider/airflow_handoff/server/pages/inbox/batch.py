@@ -13,7 +13,7 @@ import textwrap
 import time
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timezone
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from uuid import UUID
 
 from pydantic import TypeAdapter
@@ -32,6 +32,9 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answers.answer import AcceptedAnswer, AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import OpenRequest
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 #: The maximum size of a batch, and the number of answers that are processed concurrently.
 MAX_BATCH = 200
@@ -71,17 +74,17 @@ class Summary(NamedTuple):
 
     def plus(self, results: Sequence[Result]) -> Summary:
         """Count the saved answers, and list the first of the others."""
-        saved = [one for one in results if one.saved]
-        errors = [*self.errors, *(one.text for one in results if not (one.saved or one.page))]
-        skipped = [*self.skipped, *((one.text, one.page) for one in results if one.page)]
+        saved_results = [result for result in results if result.saved]
+        errors = [*self.errors, *(result.text for result in results if not (result.saved or result.page))]
+        skipped = [*self.skipped, *((result.text, result.page) for result in results if result.page)]
         total = len(errors) + len(skipped)
         errors = errors[:_MAX_LISTED]
         skipped = skipped[: _MAX_LISTED - len(errors)]
-        votes = sum(bool(one.text) for one in saved)
+        votes = sum(bool(result.text) for result in saved_results)
         unlisted = total - len(errors) - len(skipped)
         return Summary(
             self.option,
-            self.saved + len(saved),
+            self.saved + len(saved_results),
             self.votes + votes,
             errors,
             skipped,
@@ -104,120 +107,145 @@ class Selection(NamedTuple):
 _SELECTION = TypeAdapter(Selection)
 
 
-def needs_review(asked: OpenRequest, option: str = "") -> str:
+def needs_review(request: OpenRequest, option: str = "") -> str:
     """Return why a request cannot be answered in a batch, or an empty string."""
-    if asked.state and asked.state.files:
-        return "has a table" if asked.state.table else "has attachments"
-    if asked.question.form:
+    if request.state and request.state.files:
+        return "has a table" if request.state.table else "has attachments"
+    if request.question.form:
         return "has a form"
-    comment = asked.state.policy.comment if asked.state and asked.state.policy else None
+    policy = request.state.policy if request.state else None
+    comment = policy.comment if policy else None
     if comment == "required" or (comment == "required_on_reject" and option == REJECT):
         return "requires a comment"
-    body = asked.content()
-    if asked.state and asked.state.result and asked.state.result.value is None:
+    body = request.content()
+    if request.state and request.state.result and request.state.result.value is None:
         return "has a result that is too large to show"
     words = (word for word in as_text(body[:MAX_SOURCE]).split() if word.strip("-"))
-    return "" if len(body) <= MAX_SOURCE and len(" ".join(words)) <= MAX_BODY else "has a long description"
+    if len(body) > MAX_SOURCE or len(" ".join(words)) > MAX_BODY:
+        return "has a long description"
+    return ""
 
 
 def pack(request: OpenRequest) -> str:
     """Encode a request and the question that was read as the value of a checkbox."""
     record = request.record
-    facts = Selection(*record.coordinates[:4], record.ti_id, request.digest, record.iteration)
-    return base64.urlsafe_b64encode(json.dumps(facts).encode()).decode().rstrip("=")
+    selection = Selection(*record.coordinates[:4], record.ti_id, request.digest, record.iteration)
+    return base64.urlsafe_b64encode(json.dumps(selection).encode()).decode().rstrip("=")
 
 
 def unpack(text: str) -> tuple[TaskKey, dict[str, Any]]:
     """Decode the value of a checkbox."""
     try:
-        facts = _SELECTION.validate_json(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), strict=True)
-        UUID(facts.ti_id)
+        selection = _SELECTION.validate_json(
+            base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), strict=True
+        )
+        UUID(selection.ti_id)
     except ValueError:
         raise ApiError(400, "The selection cannot be read. Reload the inbox.") from None
-    return TaskKey(*facts[:4], facts.iteration), {"ti_id": facts.ti_id, "digest": facts.digest}
+    return TaskKey(*selection[:4], selection.iteration), {
+        "ti_id": selection.ti_id,
+        "digest": selection.digest,
+    }
 
 
 def _load(
-    selected: Sequence[str], user: Any
+    checkbox_values: Sequence[str], user: BaseUser
 ) -> tuple[dict[str, tuple[OpenRequest, dict[str, Any]]], dict[str, bool]]:
     """Load the selected requests with their expected questions. Invalid values are reported later.
 
     :returns: The requests, and whether *user* may answer requests of each Dag.
     """
-    seen = {}
-    for packed in selected:
+    selections = {}
+    for checkbox_value in checkbox_values:
         with contextlib.suppress(ApiError):
-            seen[packed] = unpack(packed)
+            selections[checkbox_value] = unpack(checkbox_value)
     # Look up by attempt ID, because finding many map indexes of a large mapped task takes seconds.
-    read = {task_key: records.read_attempt(expected["ti_id"]) for task_key, expected in seen.values()}
-    rows = [record for record in read.values() if record]
-    rows += records.read_requests([task_key for task_key, record in read.items() if record is None])
-    found = {one.task_key: one for one in (OpenRequest.leniently(record) for record in rows if record.row)}
-    dag_ids = {task_key.dag_id for task_key, _ in seen.values()}
-    may = {dag_id: apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id) for dag_id in dag_ids}
-    return {
-        packed: (found[task_key], expected)
-        for packed, (task_key, expected) in seen.items()
-        if task_key in found
-    }, may
+    records_by_key = {
+        task_key: records.read_attempt(expected["ti_id"]) for task_key, expected in selections.values()
+    }
+    rows = [record for record in records_by_key.values() if record]
+    rows += records.read_requests([task_key for task_key, record in records_by_key.items() if record is None])
+    requests_by_key = {
+        request.task_key: request
+        for request in (OpenRequest.leniently(record) for record in rows if record.row)
+    }
+    dag_ids = {task_key.dag_id for task_key, _ in selections.values()}
+    may_answer = {dag_id: apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id) for dag_id in dag_ids}
+    requests = {
+        checkbox_value: (requests_by_key[task_key], expected)
+        for checkbox_value, (task_key, expected) in selections.items()
+        if task_key in requests_by_key
+    }
+    return requests, may_answer
 
 
 async def answer(
-    sent: forms.Sent, user: Any, airflow: AirflowClient, url_of: Callable[[OpenRequest], str]
+    form_data: forms.Sent, user: BaseUser, airflow: AirflowClient, build_url: Callable[[OpenRequest], str]
 ) -> dict[str, Result]:
     """Answer the selected requests, and return the result of each. A failure affects only its own request."""
     arrived_at = datetime.now(timezone.utc)
-    since = time.monotonic()
-    selected = list(dict.fromkeys(sent.getlist("request")))
-    option = sent.get("option", "")
-    comment = sent.get("comment", "").strip()
-    if not selected or not option:
+    started_at = time.monotonic()
+    checkbox_values = list(dict.fromkeys(form_data.getlist("request")))
+    option = form_data.get("option", "")
+    comment = form_data.get("comment", "").strip()
+    if not checkbox_values or not option:
         raise ApiError(400, "Select at least one request and choose an answer.")
-    if len(selected) > MAX_BATCH:
-        raise ApiError(400, f"{len(selected)} requests are selected: answer at most {MAX_BATCH} at once.")
-    asked, may = await run_in_threadpool(_load, selected, user)
+    if len(checkbox_values) > MAX_BATCH:
+        raise ApiError(
+            400, f"{len(checkbox_values)} requests are selected: answer at most {MAX_BATCH} at once."
+        )
+    requests, may_answer = await run_in_threadpool(_load, checkbox_values, user)
     service = AnswerService.configured()
-    at_once = asyncio.Semaphore(_CONCURRENCY)
+    semaphore = asyncio.Semaphore(_CONCURRENCY)
 
-    def given(expected: Mapping[str, Any]) -> Submission:
+    def build_submission(expected: Mapping[str, Any]) -> Submission:
         values = {COMMENT: comment} if comment else {}
         return Submission(user, (option,), values, "inbox", expected, arrived_at=arrived_at)
 
-    together = {
-        packed: (known, given(expected))
-        for packed, (known, expected) in asked.items()
-        if may[known.record.dag_id] and not needs_review(known, option)
+    ready_answers = {
+        checkbox_value: (request, build_submission(expected))
+        for checkbox_value, (request, expected) in requests.items()
+        if may_answer[request.record.dag_id] and not needs_review(request, option)
     }
-    accepted = dict(zip(together, await service.answer_together(list(together.values())), strict=True))
+    accepted_answers = dict(
+        zip(ready_answers, await service.answer_together(list(ready_answers.values())), strict=True)
+    )
 
-    async def one(packed: str) -> Result:
-        if done := accepted.get(packed):
-            return _saved(done, option)
+    async def answer_request(checkbox_value: str) -> Result:
+        if accepted_answer := accepted_answers.get(checkbox_value):
+            return _saved(accepted_answer, option)
         name = ""
         try:
-            task_key, expected = unpack(packed)
-            if not may[task_key.dag_id]:
+            task_key, expected = unpack(checkbox_value)
+            if not may_answer[task_key.dag_id]:
                 raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
-            known, _ = asked.get(packed, (None, None))
-            name = f"{known.record.row.subject if known and known.record.row else ''} ({task_key})"
-            if known and (needs := needs_review(known, option)):
-                return Result(False, f"{name} {needs}", url_of(known))
-            async with at_once:
-                alone = await service.answer(task_key, given(expected), airflow, since=since)
+            request, _ = requests.get(checkbox_value, (None, None))
+            subject = request.record.row.subject if request and request.record.row else ""
+            name = f"{subject} ({task_key})"
+            if request and (review_reason := needs_review(request, option)):
+                return Result(saved=False, text=f"{name} {review_reason}", page=build_url(request))
+            async with semaphore:
+                accepted_answer = await service.answer(
+                    task_key, build_submission(expected), airflow, since=started_at
+                )
         except NotSavedYet as error:
-            return Result(False, error.reason, is_delayed=True)
+            return Result(saved=False, text=error.reason, is_delayed=True)
         except HandoffError as error:
             reason = textwrap.shorten(str(error), _MAX_REASON, placeholder=" …")
-            return Result(False, f"{name}: {reason}" if name else reason)
-        return _saved(alone, option)
+            text = f"{name}: {reason}" if name else reason
+            return Result(saved=False, text=text)
+        return _saved(accepted_answer, option)
 
-    return dict(zip(selected, await asyncio.gather(*map(one, selected)), strict=True))
+    results = await asyncio.gather(*map(answer_request, checkbox_values))
+    return dict(zip(checkbox_values, results, strict=True))
 
 
-def _saved(accepted: AcceptedAnswer, option: str) -> Result:
+def _saved(accepted_answer: AcceptedAnswer, option: str) -> Result:
     """Return the result of a saved answer, with its progress only if *option* needs several votes."""
-    rules = accepted.request.state and accepted.request.state.policy
+    rules = accepted_answer.request.state and accepted_answer.request.state.policy
     if not rules:
-        return Result(True, "")
+        return Result(saved=True, text="")
     needed = rules.required_rejections if option == REJECT else needed_approvals(rules)
-    return Result(True, (accepted.progress or "") if needed > 1 else "")
+    if needed <= 1:
+        return Result(saved=True, text="")
+    return Result(saved=True, text=accepted_answer.progress or "")

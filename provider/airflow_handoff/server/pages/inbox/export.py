@@ -7,7 +7,7 @@ import logging
 import tempfile
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING
 
 from fastapi import Request, Response
 from fastapi.routing import APIRouter
@@ -22,6 +22,9 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.inbox import lists
 from airflow_handoff.server.services.audit import decisions, effects, history, reading
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 log = logging.getLogger(__name__)
 router = APIRouter()
 _CHUNK_BYTES = 1 << 16
@@ -32,7 +35,7 @@ def export(request: Request, user: User) -> Response:
     """Start the download. The first batch is written beforehand, so that errors get an error page."""
     content = _write_workbook(user, lists.history_query(request).filters)
     try:
-        first = next(content)
+        first_chunk = next(content)
     except ConnectionError:
         raise
     except OSError as error:
@@ -41,37 +44,38 @@ def export(request: Request, user: User) -> Response:
         raise ApiError(503, f"{text} Ask an Airflow administrator to check its TMPDIR.") from None
     name = f"decisions-{datetime.now(timezone.utc):%Y-%m-%d}.xlsx"
     return StreamingResponse(
-        itertools.chain([first], content),
+        itertools.chain([first_chunk], content),
         media_type=workbook.MEDIA_TYPE,
         headers={"content-disposition": f'attachment; filename="{name}"'},
     )
 
 
-def _write_workbook(user: Any, filters: Filters) -> Iterator[bytes]:
+def _write_workbook(user: BaseUser, filters: Filters) -> Iterator[bytes]:
     with tempfile.TemporaryFile() as file:
         with workbook.writing(file) as book:
-            progress = _Progress(user, book)
+            writer = _Progress(user, book)
             for batch in history.exported(user, filters):
-                progress.write(batch)
+                writer.write(batch)
                 yield b""  # The browser shows the download, and cancelling it ends the export here.
-            progress.finish(filters)
+            writer.finish(filters)
         file.seek(0)
         yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
 
 
-def _with_several_attempts(lines: Iterable[Line]) -> set[Task]:
-    first: dict[Task, str | None] = {}
-    return {
-        line.task
-        for line in lines
-        if first.setdefault(line.task, line.details.ti_id) != line.details.ti_id or line.try_number != 1
-    }
+def _with_several_attempts(log_entries: Iterable[Line]) -> set[Task]:
+    first_attempts: dict[Task, str | None] = {}
+    tasks = set()
+    for entry in log_entries:
+        first_ti_id = first_attempts.setdefault(entry.task, entry.details.ti_id)
+        if entry.details.ti_id != first_ti_id or entry.try_number != 1:
+            tasks.add(entry.task)
+    return tasks
 
 
 class _Progress:
     """Writes each decision once, and counts what the About sheet reports."""
 
-    def __init__(self, user: Any, book: workbook.Export) -> None:
+    def __init__(self, user: BaseUser, book: workbook.Export) -> None:
         self._user = user
         self._name = str(user.get_name())
         self._book = book
@@ -87,29 +91,38 @@ class _Progress:
 
     def write(self, batch: history.Batch) -> None:
         self._authorize({dag_id for dag_id, _ in batch.requests})
-        lines = {
-            line.id: line for _, entries in batch.requests for line in entries if line.event in effects.EVENTS
+        log_entries = {
+            entry.id: entry
+            for _, entries in batch.requests
+            for entry in entries
+            if entry.event in effects.EVENTS
         }
-        visible = reading.visible(lines.values(), self._name, self._audited, self._withheld)
-        new = [line for line in visible if line.id not in self._repeatable]
-        repeated = _with_several_attempts(batch.related)
-        written = {line.id for line in visible if line.id in self._repeatable}
-        for line, row in decisions.described(new, effects.of_tasks(batch.related), self._withheld, rows=True):
+        visible_entries = reading.visible(log_entries.values(), self._name, self._audited, self._withheld)
+        new_entries = [entry for entry in visible_entries if entry.id not in self._repeatable]
+        repeated_tasks = _with_several_attempts(batch.related)
+        written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable}
+        for entry, row in decisions.described(
+            new_entries, effects.of_tasks(batch.related), self._withheld, rows=True
+        ):
             if row is not None:
                 self._book.add([row])
-                written.add(line.id)
+                written_ids.add(entry.id)
                 if row["decision"] == "unreadable":
-                    self._unreadable.append(line)
-        self._repeatable |= {line.id for line in new if line.id in written and line.task in repeated}
+                    self._unreadable.append(entry)
+        self._repeatable |= {
+            entry.id for entry in new_entries if entry.id in written_ids and entry.task in repeated_tasks
+        }
         self._requests += len(batch.requests)
-        self._undecided += sum(written.isdisjoint(line.id for line in own) for _, own in batch.requests)
+        for _, request_entries in batch.requests:
+            if written_ids.isdisjoint(entry.id for entry in request_entries):
+                self._undecided += 1
 
     def _authorize(self, dag_ids: set[str]) -> None:
-        if new := dag_ids - self._checked:
-            audited, others = reading.readable(self._user, new)
-            self._checked |= new
-            self._audited |= audited
-            self._withheld |= others
+        if new_dags := dag_ids - self._checked:
+            audited_dags, restricted_dags = reading.readable(self._user, new_dags)
+            self._checked |= new_dags
+            self._audited |= audited_dags
+            self._withheld |= restricted_dags
 
     def finish(self, filters: Filters) -> None:
         about = {

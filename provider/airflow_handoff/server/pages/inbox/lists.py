@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone, tzinfo
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from fastapi import Request, Response
@@ -40,6 +40,9 @@ from airflow_handoff.server.services.lists import inbox
 from airflow_handoff.server.services.lists.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.users.access import Viewer
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 router = APIRouter()
 
@@ -94,9 +97,9 @@ class ListQuery:
         """The number of requests before this page."""
         return (self.page - 1) * self.per_page
 
-    def encode(self, **changed: Any) -> str:
+    def encode(self, **overrides: Any) -> str:
         """Return the query of this list, with some values changed."""
-        values = {**vars(self), **changed}
+        values = {**vars(self), **overrides}
         del values["zone"]
         # The order is always included, because the history has a different default.
         retained = {name for name in values if name == "order" or values[name] != getattr(ListQuery, name)}
@@ -129,45 +132,52 @@ def show_history(request: Request, user: User) -> Response:
 
 def history_query(request: Request) -> ListQuery:
     """Parse the history's query string. Without a first day, it covers the last :data:`_HISTORY_DAYS`."""
-    given = request.query_params
+    parameters = request.query_params
     zone = formats_of(request).zone
-    query = _read(given, view="history", zone=zone)
-    until = given.get("until", "")
-    recent = datetime.now(zone).date() - timedelta(days=_HISTORY_DAYS)
-    return replace(query, since=given.get("since", "" if query.run_id or until else str(recent)), until=until)
+    query = _read(parameters, view="history", zone=zone)
+    until = parameters.get("until", "")
+    default_since = ""
+    if not query.run_id and not until:
+        default_since = str(datetime.now(zone).date() - timedelta(days=_HISTORY_DAYS))
+    return replace(query, since=parameters.get("since", default_since), until=until)
 
 
 @router.get("/next")
 def show_next(request: Request, user: User, sent: str = "") -> Response:
     """Redirect to the request at a position in a list, or to the list if there are no more."""
-    asked = _read(QueryParams(request.query_params.get("list", "")))
-    more = f"&{urlencode({'sent': sent})}" if sent else ""
-    found = _found(user, replace(asked, per_page=1)).requests
-    if not found:
-        return RedirectResponse(f"{home(request)}/inbox?{asked.encode(per_page=25, page=1)}{more}", 303)
-    return RedirectResponse(f"{page_of(request, found[0].record)}&{asked.at(asked.page)}{more}", 303)
+    list_query = _read(QueryParams(request.query_params.get("list", "")))
+    notice_query = f"&{urlencode({'sent': sent})}" if sent else ""
+    requests = _found(user, replace(list_query, per_page=1)).requests
+    if not requests:
+        return RedirectResponse(
+            f"{home(request)}/inbox?{list_query.encode(per_page=25, page=1)}{notice_query}", 303
+        )
+    return RedirectResponse(
+        f"{page_of(request, requests[0].record)}&{list_query.at(list_query.page)}{notice_query}", 303
+    )
 
 
-def navigation(request: Request, answered: OpenRequest | None = None) -> dict[str, str]:
+def navigation(request: Request, answered_request: OpenRequest | None = None) -> dict[str, str]:
     """Return the Back and Skip links of a request page that was opened from a list.
 
-    :param answered: The page's request, if the user has answered it. The next one may then have its position.
+    :param answered_request: The page's request, if the user has answered it. The next may take its place.
     """
     if (query := request.query_params.get("list")) is None:
         return {}
-    asked = _read(QueryParams(query))
-    is_listed = answered is None or (asked.view == "all" and inbox.is_pending(answered))
+    list_query = _read(QueryParams(query))
+    is_listed = answered_request is None or (list_query.view == "all" and inbox.is_pending(answered_request))
+    next_position = list_query.page + 1 if is_listed else list_query.page
     return {
         "list": urlencode({"list": query}),
-        "back": f"{home(request)}/inbox?{asked.encode(per_page=25, page=1)}",
-        "skip": f"{home(request)}/next?{asked.at(asked.page + 1 if is_listed else asked.page)}",
-        "skip_label": "Next request" if answered else "Skip to next",
+        "back": f"{home(request)}/inbox?{list_query.encode(per_page=25, page=1)}",
+        "skip": f"{home(request)}/next?{list_query.at(next_position)}",
+        "skip_label": "Next request" if answered_request else "Skip to next",
     }
 
 
-def _read(query: QueryParams, **fixed: Any) -> ListQuery:
+def _read(query: QueryParams, **overrides: Any) -> ListQuery:
     """Parse the query string of a list, ignoring invalid values."""
-    values: dict[str, Any] = {"order": "newest"} if fixed else {}
+    values: dict[str, Any] = {"order": "newest"} if overrides else {}
     for name, raw in query.items():
         value = raw.replace("\0", "").strip()[:1000]
         if (
@@ -177,22 +187,27 @@ def _read(query: QueryParams, **fixed: Any) -> ListQuery:
         ):
             values[name] = value
         elif name in ("page", "per_page") and value.isascii() and value.isdecimal() and len(value) < 7:
-            values[name] = max(1, min(int(value), 200 if name == "per_page" else 10**6))
-    return ListQuery(**{**values, **fixed})
+            maximum = 200 if name == "per_page" else 10**6
+            values[name] = max(1, min(int(value), maximum))
+    return ListQuery(**{**values, **overrides})
 
 
-def _found(user: Any, query: ListQuery) -> inbox.Listed:
+def _found(user: BaseUser, query: ListQuery) -> inbox.Listed:
     return inbox.listed(user, query.view, query.filters, query.order, query.per_page, query.offset)
 
 
-def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Response:
+def _list(request: Request, user: BaseUser, query: ListQuery, **content: Any) -> Response:
     if query.view == "history" and query.since is None:
         query = history_query(request)
-    content |= _closed(request, user, query) if query.view == "history" else _current(request, user, query)
+    if query.view == "history":
+        content |= _closed(request, user, query)
+    else:
+        content |= _current(request, user, query)
+    status = 400 if content.get("invalid") else 200
     return render(
         request,
         "list.html",
-        400 if content.get("invalid") else 200,
+        status,
         **users.header(user),
         titles=TITLES,
         orders=_ORDERS,
@@ -204,50 +219,54 @@ def _list(request: Request, user: Any, query: ListQuery, **content: Any) -> Resp
     )
 
 
-def _closed(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
+def _closed(request: Request, user: BaseUser, query: ListQuery) -> dict[str, Any]:
     try:
         filters = query.filters
     except ApiError as error:
         return {"rows": [], "total": 0, "invalid": True, "notice": {"kind": "bad", "title": error.detail}}
-    found = history.listed(user, filters, query.order, query.per_page, query.offset)
+    page = history.listed(user, filters, query.order, query.per_page, query.offset)
     return {
-        "rows": list(history_rows(request, found.attempts, users.Names(user))),
-        "total": found.total,
-        "capped": found.capped,
+        "rows": list(history_rows(request, page.attempts, users.Names(user))),
+        "total": page.total,
+        "capped": page.capped,
         "is_auditor": apiserver.may_access(user, "GET", "AUDIT_LOG", None),
     }
 
 
-def _current(request: Request, user: Any, query: ListQuery) -> dict[str, Any]:
-    found = _found(user, query)
-    first = query.offset + 1
-    selectable = query.view != "asked"
+def _current(request: Request, user: BaseUser, query: ListQuery) -> dict[str, Any]:
+    page = _found(user, query)
+    first_position = query.offset + 1
+    is_selectable = query.view != "asked"
     formats = formats_of(request)
-    outcomes = {} if selectable else outcomes_of(found.requests)
-    abandoned = have_left([one.record.row.assignees if one.record.row else () for one in found.requests])
-    out_of_reach = quorum.warnings(found.requests)
+    outcomes = {} if is_selectable else outcomes_of(page.requests)
+    hitl_rows = [stored_request.record.row for stored_request in page.requests]
+    abandoned = have_left([hitl_row.assignees if hitl_row else () for hitl_row in hitl_rows])
+    quorum_warnings = quorum.warnings(page.requests)
     rows = []
     viewer = Viewer(user)
-    shown = {one.record.dag_id for one in found.requests if selectable}
-    viewer.assume_permission(permitted_dags(user, shown, inbox.READ, inbox.ANSWER))
+    dag_ids = {stored_request.record.dag_id for stored_request in page.requests if is_selectable}
+    viewer.assume_permission(permitted_dags(user, dag_ids, inbox.READ, inbox.ANSWER))
     names = users.Names(user)
-    requesters = requesters_of(found.requests)
-    for index, one in enumerate(found.requests):
-        row = _row(one.once_counted(), formats, abandoned[index], names)
-        row |= {"url": page_of(request, one.record), "requester": names[requesters[index]]}
-        if out_of_reach[index] and row["status"].kind == "pending":
-            row |= {"warning": row["warning"] or "Quorum cannot be met", "notes": [out_of_reach[index]]}
-        if selectable:
-            row |= _selection(one, viewer, formats) | {"url": f"{row['url']}&{query.at(first + index)}"}
+    requesters = requesters_of(page.requests)
+    for index, stored_request in enumerate(page.requests):
+        row = _row(stored_request.once_counted(), formats, abandoned[index], names)
+        row |= {"url": page_of(request, stored_request.record), "requester": names[requesters[index]]}
+        if quorum_warnings[index] and row["status"].kind == "pending":
+            row |= {"warning": row["warning"] or "Quorum cannot be met", "notes": [quorum_warnings[index]]}
+        if is_selectable:
+            row |= _selection(stored_request, viewer, formats)
+            row["url"] += f"&{query.at(first_position + index)}"
         elif row["status"].kind != "pending":
-            row |= _answer(one, outcomes.get(one.record.ti_id), names)
+            row |= _answer(stored_request, outcomes.get(stored_request.record.ti_id), names)
         rows.append(row)
-    uses = Counter(option for one in found.requests for option in one.question.options)
-    options = [option for option, _ in uses.most_common()]
-    return {"rows": rows, "total": found.total, "capped": found.capped, "options": options}
+    option_counts = Counter(
+        option for stored_request in page.requests for option in stored_request.question.options
+    )
+    options = [option for option, _ in option_counts.most_common()]
+    return {"rows": rows, "total": page.total, "capped": page.capped, "options": options}
 
 
-def _batch_of(user: Any) -> str:
+def _batch_of(user: BaseUser) -> str:
     return f"batch:{user.get_id()}"
 
 
@@ -262,12 +281,16 @@ def _row(request: OpenRequest, formats: Formats, abandoned: bool, names: users.N
     }
     if status.kind != "pending":
         return row
-    undelivered = "No one was notified" if state and state.undelivered and state.undelivered.nobody else ""
+    warning = ""
+    if abandoned:
+        warning = "No active assignee"
+    elif state and state.undelivered and state.undelivered.nobody:
+        warning = "No one was notified"
     return row | {
         "preview": _preview(request, formats),
         "deadline": request.deadline,
         "urgent": request.deadline is not None and request.deadline - datetime.now(timezone.utc) < _URGENT,
-        "warning": "No active assignee" if abandoned else undelivered,
+        "warning": warning,
     }
 
 
@@ -277,31 +300,37 @@ def _preview(request: OpenRequest, formats: Formats) -> str:
     result = request.state.result if request.state else None
     # After a correction, a body still has the original values.
     is_outdated = state is not None and result is None and authors.described(state)
+    parts = []
     if state is not None and state.files:
-        parts = [counts(state.table, formats)] if state.table else []
-        number = len(state.attachments)
-        parts += [f"{number} attachment{'s' if number > 1 else ''}"] if number else []
-        text = f"{description(state)}\n\n{rendered(result, formats) if result else ''}"
+        if state.table:
+            parts.append(counts(state.table, formats))
+        if state.attachments:
+            noun = "attachments" if len(state.attachments) > 1 else "attachment"
+            parts.append(f"{len(state.attachments)} {noun}")
+        text = f"{description(state)}\n\n"
+        if result:
+            text += rendered(result, formats)
     else:
-        parts = []
         text = request.content(formats)
-    parts += [] if is_outdated else [preview(text[: batch.MAX_SOURCE])]
-    shown = editing_fields(state) if state and result and not result.is_outdated else ()
+    if not is_outdated:
+        parts.append(preview(text[: batch.MAX_SOURCE]))
+    result_fields = editing_fields(state) if state and result and not result.is_outdated else ()
     for name, field in question.form.items():
-        if name not in shown and isinstance(field.value, str | int | float) and field.value != "":
+        if name not in result_fields and isinstance(field.value, str | int | float) and field.value != "":
             kind = field_type(field)
             parts.append(f"{kind.label(name)}: {kind.display(field.value, formats)}")
     return shortened(" · ".join(filter(None, parts)), batch.MAX_BODY)
 
 
 def _selection(request: OpenRequest, viewer: Viewer, formats: Formats) -> dict[str, Any]:
-    denied = obstacle(request, viewer)
+    restriction = obstacle(request, viewer)
     reason = batch.needs_review(request)
+    is_denied = set(restriction.options) >= set(request.question.options)
     return {
         "selection": batch.pack(request),
         "needs_review": reason,
         "body": "" if reason else markdown(request.content(formats)),
-        "denied": denied.why if set(denied.options) >= set(request.question.options) else "",
+        "denied": restriction.why if is_denied else "",
     }
 
 
@@ -321,24 +350,32 @@ def _answer(request: OpenRequest, outcome: Outcome | None, names: users.Names) -
 @router.post("/inbox")
 async def answer_many(request: Request, user: User, airflow: Client) -> Response:
     """Answer the selected requests, then redirect so that a reload does not submit them again."""
-    sent = await forms.sent_by(request)
+    form_data = await forms.sent_by(request)
     query = _read(request.query_params)
-    forms.check_mark(sent, _batch_of(user))
+    forms.check_mark(form_data, _batch_of(user))
     results = await batch.answer(
-        sent, user, airflow, lambda one: f"{page_of(request, one.record)}&{query.at(1)}"
+        form_data,
+        user,
+        airflow,
+        lambda stored_request: f"{page_of(request, stored_request.record)}&{query.at(1)}",
     )
-    earlier = forms.unsealed(sent.get("results", ""), _batch_of(user)) or [sent["option"]]
-    summary = batch.Summary(*earlier).plus([one for one in results.values() if not one.is_delayed])
+    earlier_summary = forms.unsealed(form_data.get("results", ""), _batch_of(user)) or [form_data["option"]]
+    summary = batch.Summary(*earlier_summary).plus(
+        [result for result in results.values() if not result.is_delayed]
+    )
     url = f"{home(request)}/inbox?{query.encode()}"
-    sealed = forms.sealed(summary, _batch_of(user))
-    if not (delayed := [packed for packed, one in results.items() if one.is_delayed]):
-        return RedirectResponse(f"{url}&results={sealed}", 303)
-    fields = [(name, sent.get(name, "")) for name in ("mark", "option", "comment")]
-    fields += [("results", sealed), *(("request", packed) for packed in delayed)]
-    title = f"{len(delayed)} {'answers are' if delayed[1:] else 'answer is'} not saved yet."
-    retry = Retry(title, results[delayed[0]].text, url, fields)
-    so_far = summary if summary.saved or summary.errors or summary.skipped else None
-    response = await run_in_threadpool(_list, request, user, query, retry=retry, results=so_far)
+    signed_summary = forms.sealed(summary, _batch_of(user))
+    delayed_values = [checkbox_value for checkbox_value, result in results.items() if result.is_delayed]
+    if not delayed_values:
+        return RedirectResponse(f"{url}&results={signed_summary}", 303)
+    fields = [(name, form_data.get(name, "")) for name in ("mark", "option", "comment")]
+    fields += [("results", signed_summary), *(("request", packed) for packed in delayed_values)]
+    title = "1 answer is not saved yet."
+    if len(delayed_values) > 1:
+        title = f"{len(delayed_values)} answers are not saved yet."
+    retry = Retry(title, results[delayed_values[0]].text, url, fields)
+    partial_summary = summary if summary.saved or summary.errors or summary.skipped else None
+    response = await run_in_threadpool(_list, request, user, query, retry=retry, results=partial_summary)
     response.status_code = 425
     return response
 

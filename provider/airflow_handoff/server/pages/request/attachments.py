@@ -44,45 +44,56 @@ class Preview(NamedTuple):
 
 def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
     """Yield each attachment, with a preview if it is an image or text."""
-    budget = _IMAGE_BYTES
+    remaining_bytes = _IMAGE_BYTES
     for file in attachments:
         data = request_files.read(record, file)
-        found = Preview(file, visible(file.name))
-        kind = next(
-            (kind for kind, start in _IMAGES.items() if re.match(start, data or b"", re.DOTALL)), None
-        )
+        preview = Preview(file, visible(file.name))
+        image_type = _detect_image_type(data or b"")
         if data is None:
-            yield found._replace(is_missing=True)
-        elif kind and file.size <= budget:
-            budget -= file.size
-            yield found._replace(image=f"data:image/{kind};base64,{base64.b64encode(data).decode()}")
+            yield preview._replace(is_missing=True)
+        elif image_type and file.size <= remaining_bytes:
+            remaining_bytes -= file.size
+            yield preview._replace(image=f"data:image/{image_type};base64,{base64.b64encode(data).decode()}")
         else:
-            yield _with_text(found, data)
+            yield _with_text(preview, data)
+
+
+def _detect_image_type(data: bytes) -> str | None:
+    for image_type, signature in _IMAGES.items():
+        if re.match(signature, data, re.DOTALL):
+            return image_type
+    return None
 
 
 def _encoding(data: bytes) -> str:
     """Return the encoding that a byte order mark names, or else UTF-8."""
     if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
         return "utf-32"
-    return "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
+    return "utf-8-sig"
 
 
-def _with_text(found: Preview, data: bytes) -> Preview:
-    name = found.file.name.lower()
+def _with_text(preview: Preview, data: bytes) -> Preview:
+    name = preview.file.name.lower()
     try:
         text = data.decode(_encoding(data))
     except ValueError:
-        return found
+        return preview
     if not text or "\0" in text or _DOCUMENT.match(text) or name.endswith((".svg", ".html", ".htm")):
-        return found
+        return preview
     is_diff = name.endswith((".diff", ".patch"))
-    # In a diff, a line ending may be the only change.
-    start = text[:_TEXT_CHARS] if is_diff else text[:_TEXT_CHARS].replace("\r\n", "\n")
-    lines = start.removesuffix("\n").split("\n")
-    shown = [
-        (line[:1] + visible(line[1:], block=True), _DIFF_LINES.get(line[:1], ""))
-        if is_diff and line[:1] in "+-@ "
-        else (visible(line, block=True), "")
-        for line in lines[:_TEXT_LINES]
-    ]
-    return found._replace(lines=shown, is_partial=len(lines) > _TEXT_LINES or len(text) > _TEXT_CHARS)
+    excerpt = text[:_TEXT_CHARS]
+    if not is_diff:  # In a diff, a line ending may be the only change.
+        excerpt = excerpt.replace("\r\n", "\n")
+    lines = excerpt.removesuffix("\n").split("\n")
+    styled_lines = []
+    for line in lines[:_TEXT_LINES]:
+        marker = line[:1]
+        if is_diff and marker in "+-@ ":
+            styled_lines.append((marker + visible(line[1:], block=True), _DIFF_LINES.get(marker, "")))
+        else:
+            styled_lines.append((visible(line, block=True), ""))
+    return preview._replace(
+        lines=styled_lines, is_partial=len(lines) > _TEXT_LINES or len(text) > _TEXT_CHARS
+    )

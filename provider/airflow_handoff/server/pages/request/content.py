@@ -41,15 +41,15 @@ def stored(request: OpenRequest) -> Stored:
     state = request.state
     row = request.record.row
     if state is None:
-        snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
+        snapshot = _outcome_snapshot(request)
         if snapshot is None:
             return Stored(None, [])
         table = snapshots.shown_table(snapshot.table) if snapshot.table else None
-        return Stored(table, [snapshots.as_file(one) for one in snapshot.attachments])
-    approved = row.params_input if row and row.responded_at and APPROVE in row.chosen_options else {}
-    return Stored(
-        state.table, state.attachments, Patch.of(display.defaults(state.question.form) | dict(approved))
-    )
+        return Stored(table, [snapshots.as_file(file) for file in snapshot.attachments])
+    values = display.defaults(state.question.form)
+    if row and row.responded_at and APPROVE in row.chosen_options:
+        values = values | row.params_input
+    return Stored(state.table, state.attachments, Patch.of(values))
 
 
 def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: bool) -> dict[str, Any]:
@@ -60,42 +60,57 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
     if row is None:
         return {}
     is_pending = status.kind == "pending"
-    values = display.defaults(form) | ({} if status.kind == "closed" else dict(row.params_input))
+    values = dict(display.defaults(form))
+    if status.kind != "closed":
+        values.update(row.params_input)
     values.pop(COMMENT, None)
-    listed = {name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)}
-    page: dict[str, Any] = {
-        "submitted": "" if is_pending else markdown(display.as_markdown(form, listed, formats, numbered=True))
+    listed_values = {
+        name: value for name, value in values.items() if not (has_table and name in PATCH_FIELDS)
     }
-    if state is not None and (shown := state.result) is not None:
+    page: dict[str, Any] = {"submitted": ""}
+    if not is_pending:
+        page["submitted"] = markdown(display.as_markdown(form, listed_values, formats, numbered=True))
+    if state is not None and state.result is not None:
+        shown_result = state.result
         if not is_pending and values != display.defaults(form):
-            shown = shown.model_copy(update={"is_outdated": True})
-        return page | _of_result(state, shown, formats, is_pending=is_pending)
-    return _of_snapshot(request, formats) or page | _of_body(request, row.body, is_pending=is_pending)
+            shown_result = shown_result.model_copy(update={"is_outdated": True})
+        return page | _of_result(state, shown_result, formats, is_pending=is_pending)
+    if snapshot_content := _of_snapshot(request, formats):
+        return snapshot_content
+    return page | _of_body(request, row.body, is_pending=is_pending)
 
 
 def _of_result(
-    state: RequestState, shown: ShownResult, formats: Formats, *, is_pending: bool
+    state: RequestState, shown_result: ShownResult, formats: Formats, *, is_pending: bool
 ) -> dict[str, Any]:
-    calculated = _calculated_columns(shown, state.question.form, formats) if is_pending else {}
-    in_form = (*shown.in_form, *(key for key in shown.edited if field_name(key) in calculated))
-    too_long = result.too_long_to_edit(state) if is_pending else set()
-    in_form = tuple(key for key in in_form if field_name(key) not in too_long)
+    calculated_columns = {}
+    oversized_fields = set()
+    if is_pending:
+        calculated_columns = _calculated_columns(shown_result, state.question.form, formats)
+        oversized_fields = result.too_long_to_edit(state)
+    keys_in_form = (
+        *shown_result.in_form,
+        *(key for key in shown_result.edited if field_name(key) in calculated_columns),
+    )
+    keys_in_form = tuple(key for key in keys_in_form if field_name(key) not in oversized_fields)
     return {
-        "too_long": too_long,
-        "not_recalculated": _stored_numbers(shown),
-        "calculated": calculated,
+        "too_long": oversized_fields,
+        "not_recalculated": _stored_numbers(shown_result),
+        "calculated": calculated_columns,
         "body": markdown(result.description(state)),
-        "released": markdown(result.rendered(shown, formats, in_form, numbered=True), None),
-        "recalculated": is_pending and shown.is_correctable and '"readOnly"' in shown.types,
+        "released": markdown(result.rendered(shown_result, formats, keys_in_form, numbered=True), None),
+        "recalculated": is_pending and shown_result.is_correctable and '"readOnly"' in shown_result.types,
         "is_current": True,
     }
 
 
 def _of_snapshot(request: OpenRequest, formats: Formats) -> dict[str, Any]:
     """Return the content of a finished task's request, if the audit log has all of it."""
-    snapshot = _outcome_snapshot(request) if request.status is RequestStatus.OVER else None
-    snapshot = snapshot and snapshots.complete(request.record, snapshot)
-    if not snapshot or snapshot.types is None or snapshot.truncated:
+    snapshot = _outcome_snapshot(request)
+    if snapshot is None:
+        return {}
+    snapshot = snapshots.complete(request.record, snapshot)
+    if snapshot.types is None or snapshot.truncated:
         return {}
     submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
     return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
@@ -103,57 +118,73 @@ def _of_snapshot(request: OpenRequest, formats: Formats) -> dict[str, Any]:
 
 def _of_body(request: OpenRequest, row_body: str | None, *, is_pending: bool) -> dict[str, Any]:
     state = request.state
-    # For a callback, the row's body includes the latest progress update.
-    body = (row_body if state and state.callback else request.question.body) or ""
+    body = request.question.body or ""
+    if state and state.callback:
+        body = row_body or ""  # It includes the latest progress update.
     limit = MAX_CHARS if is_pending else _MAX_ROW_CHARS
-    shown = body if state or is_pending else _VOTE_COUNT.sub("", body)
-    return {"body": markdown(shown, limit), "truncated": len(body) > limit}
+    is_truncated = len(body) > limit
+    if state is None and not is_pending:
+        body = _VOTE_COUNT.sub("", body)
+    return {"body": markdown(body, limit), "truncated": is_truncated}
 
 
-def _stored_numbers(shown: ShownResult) -> list[str]:
+def _stored_numbers(shown_result: ShownResult) -> list[str]:
     """Return the labels of the numbers next to a table that could be taken for its totals, but are fixed."""
-    values, types = result.by_field(shown, {}) if shown.table else ({}, {})
+    if not shown_result.table:
+        return []
+    values, types = result.by_field(shown_result, {})
     kinds = {
         key: type_of(types.get(key), value)
         for key, value in values.items()
-        if key not in result.computed(shown)
+        if key not in result.computed(shown_result)
     }
     return [kind.label(key) for key, kind in kinds.items() if kind.control == "number"]
 
 
 def _calculated_columns(
-    shown: ShownResult, form: display.Form, formats: Formats
+    shown_result: ShownResult, form: display.Form, formats: Formats
 ) -> dict[str, dict[str, list[str]]]:
     """Return the calculated cells of each editable list, by field and label, so that it is shown once."""
-    if shown.value is None or shown.is_outdated or set(shown.edited) <= set(shown.in_form):
+    if (
+        shown_result.value is None
+        or shown_result.is_outdated
+        or set(shown_result.edited) <= set(shown_result.in_form)
+    ):
         return {}
-    value = json.loads(shown.value)
-    types = json.loads(shown.types).get("properties", {})
-    found = {}
-    for key in shown.edited:
+    value = json.loads(shown_result.value)
+    types = json.loads(shown_result.types).get("properties", {})
+    cells_by_field = {}
+    for key in shown_result.edited:
         name = field_name(key)
         kind = type_of(types.get(key))
         if not (isinstance(kind, ListOf) and isinstance(kind.item, Record) and None not in value[key]):
             continue
-        columns = {column: one for column, one in kind.item.members.items() if one.schema.get("readOnly")}
+        columns = {
+            column: column_type
+            for column, column_type in kind.item.members.items()
+            if column_type.schema.get("readOnly")
+        }
         rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
         if _shows_rows(form[name], rows, formats):
-            found[name] = {
+            cells_by_field[name] = {
                 label: [rendering.cell_text(columns[column], row.get(column), formats) for row in value[key]]
                 for column, label in rendering.labels(columns).items()
             }
-    return found
+    return cells_by_field
 
 
 def _shows_rows(field: FormField, rows: list[dict[str, Any]], formats: Formats) -> bool:
     """Return whether a field's controls are a table that shows exactly these rows."""
     is_table = isinstance(Form({field.name: field}, formats).controls[field.name], Table)
-    nested = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
-    return is_table and rows == field.value and rendering.fits_control(nested)
+    nested_cells = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
+    return is_table and rows == field.value and rendering.fits_control(nested_cells)
 
 
 def _outcome_snapshot(request: OpenRequest) -> entries.Snapshot | None:
     """Return the snapshot of a finished task's request, which includes the last correction."""
-    lines = reading.read_kind(request.task_key, entries.Outcome, limit=1000)
-    own = (one.details.question for one in reversed(lines) if one.details.ti_id == request.record.ti_id)
-    return next(own, None)
+    if request.status is not RequestStatus.OVER:
+        return None
+    for entry in reversed(reading.read_kind(request.task_key, entries.Outcome, limit=1000)):
+        if entry.details.ti_id == request.record.ti_id:
+            return entry.details.question
+    return None

@@ -24,7 +24,7 @@ from airflow_handoff.hitl.presentation.text import cut, visible
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
 from airflow_handoff.hitl.values import input_errors
 
-#: A list with more rows than the first limit is edited as JSON if it is too large to be an answer.
+#: A list that is too large to be an answer is edited as JSON, unless it has at most this many rows.
 _FEW_ROWS = 200
 MAX_ROWS = 1_000
 #: Strings that may be longer than this get a text area.
@@ -81,15 +81,22 @@ class Control:
         if not isinstance(value, str) or self.kind.control == "choice" or fits_control(value):
             return ""
         if self.widget in _PICKERS:
-            return "".join(f"+ 0{fraction} s" for fraction in re.findall(r"\.\d+", value)[:1])
-        shown = visible(value)
-        return "" if shown == value else _ORDINARY_TEXT.sub(r"\1…\2", shown)
+            fraction = re.search(r"\.\d+", value)
+            return f"+ 0{fraction[0]} s" if fraction else ""
+        visible_text = visible(value)
+        if visible_text == value:
+            return ""
+        return _ORDINARY_TEXT.sub(r"\1…\2", visible_text)
 
     @property
     def has_picker(self) -> bool:
         """Whether to use the browser's date or time picker, which discards text that it cannot represent."""
         pattern = _PICKERS.get(self.widget)
-        return bool(pattern and (self.blank or (not self.errors and re.fullmatch(pattern, self.texts[-1]))))
+        if pattern is None:
+            return False
+        if self.blank:
+            return True
+        return not self.errors and re.fullmatch(pattern, self.texts[-1]) is not None
 
     @property
     def current(self) -> Any:
@@ -116,11 +123,11 @@ class Control:
         """Whether nothing is entered."""
         return self.widget == "fixed" or not "".join(self.texts).strip()
 
-    def bind(self, sent: QueryParams) -> None:
+    def bind(self, form_data: QueryParams) -> None:
         """Load the submitted content."""
         # Browsers omit checkboxes that are not checked.
-        if self.widget != "fixed" and (self.id in sent or self.widget in ("boolean", "choices")):
-            self.texts = [newlines(text) for text in sent.getlist(self.id)]
+        if self.widget != "fixed" and (self.id in form_data or self.widget in ("boolean", "choices")):
+            self.texts = [newlines(text) for text in form_data.getlist(self.id)]
 
     def fill(self, value: Any) -> None:
         """Show *value* as if the user had entered it."""
@@ -175,8 +182,10 @@ class Control:
         return self.kind.parse(text, self.formats)
 
     def _empty(self) -> Any:
-        if self.widget in ("fixed", "boolean"):
-            return self.kind.schema["const"] if self.widget == "fixed" else False
+        if self.widget == "fixed":
+            return self.kind.schema["const"]
+        if self.widget == "boolean":
+            return False
         if self.kind.nullable or (self.original is None and self.widget == "json"):
             return None
         if isinstance(self.kind, ListOf):
@@ -213,10 +222,16 @@ class ScalarList(Control):
         return items if self.widget == "choices" else ["\n".join(items)]
 
     def _parse(self) -> list[Any]:
-        item = self.kind.item
-        known = {item.edit(value, self.formats): value for value in self.current or ()}
+        item_type = self.kind.item
+        values_by_text = {item_type.edit(value, self.formats): value for value in self.current or ()}
         lines = (line for text in self.texts for line in text.split("\n") if line.strip())
-        return [known[line] if line in known else item.parse(line.strip(), self.formats) for line in lines]
+        values = []
+        for line in lines:
+            if line in values_by_text:
+                values.append(values_by_text[line])
+            else:
+                values.append(item_type.parse(line.strip(), self.formats))
+        return values
 
 
 class Group(Control):
@@ -227,11 +242,12 @@ class Group(Control):
     def __post_init__(self) -> None:
         self.children: dict[str, Control] = {}
         for index, (name, kind) in enumerate(self.kind.members.items()):
-            value = (
-                kind.schema.get("default", UNSET if kind.schema else None)
-                if self.current is None
-                else self.current.get(name, UNSET)
-            )
+            if self.current is not None:
+                value = self.current.get(name, UNSET)
+            elif kind.schema:
+                value = kind.schema.get("default", UNSET)
+            else:
+                value = None
             required = name in self.kind.schema.get("required", ())
             label = f"{self.label}, {kind.label(name)}"
             self.children[name] = create(f"{self.id}-{index}", label, kind, value, required, self.formats)
@@ -247,15 +263,16 @@ class Group(Control):
         is_left_out = self.current is None and not self.touched
         return self.kind.nullable and (is_left_out or all(child.blank for child in self.children.values()))
 
-    def bind(self, sent: QueryParams) -> None:
+    def bind(self, form_data: QueryParams) -> None:
         """Load the submitted content of each member."""
         for child in self.children.values():
-            child.bind(sent)
+            child.bind(form_data)
 
     def fill(self, value: Any) -> None:
         """Fill in each member."""
+        members = value if isinstance(value, Mapping) else {}
         for name, child in self.children.items():
-            child.fill(value.get(name) if isinstance(value, Mapping) else None)
+            child.fill(members.get(name))
 
     def walk(self) -> Iterator[Control]:
         """Yield this control and all controls in it."""
@@ -265,7 +282,9 @@ class Group(Control):
 
     def find(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
-        return self.children[str(path[0])].find(path[1:]) if path and path[0] in self.children else self
+        if path and path[0] in self.children:
+            return self.children[str(path[0])].find(path[1:])
+        return self
 
     def edits(self) -> Iterator[str]:
         """Describe the changes to each member."""
@@ -300,8 +319,8 @@ class Table(Control):
     @property
     def remaining(self) -> list[Control]:
         """The rows that make up the value, which excludes removed rows and unused new ones."""
-        used = (row for row in self.rows if row.original is not UNSET or row.touched)
-        return [row for row in used if row.id not in self.removed]
+        used_rows = (row for row in self.rows if row.original is not UNSET or row.touched)
+        return [row for row in used_rows if row.id not in self.removed]
 
     @property
     def touched(self) -> bool:
@@ -313,14 +332,14 @@ class Table(Control):
         """Whether there are no rows."""
         return not self.remaining
 
-    def bind(self, sent: QueryParams) -> None:
+    def bind(self, form_data: QueryParams) -> None:
         """Load the submitted rows, and append one if the user pressed "Add row"."""
-        for _ in sent.getlist(f"{self.id}-new")[: MAX_ROWS - len(self.rows)]:
+        for _ in form_data.getlist(f"{self.id}-new")[: MAX_ROWS - len(self.rows)]:
             self._append(UNSET)
         for row in self.rows:
-            row.bind(sent)
-        self.removed = set(sent.getlist(f"{self.id}-remove"))
-        if sent.get("add") == self.id and self.can_grow:
+            row.bind(form_data)
+        self.removed = set(form_data.getlist(f"{self.id}-remove"))
+        if form_data.get("add") == self.id and self.can_grow:
             self._append(UNSET)
             self.added = self.rows[-1].id
 
@@ -346,7 +365,9 @@ class Table(Control):
 
     def find(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
-        return self.remaining[int(path[0])].find(path[1:]) if path else self
+        if not path:
+            return self
+        return self.remaining[int(path[0])].find(path[1:])
 
     @property
     def is_long(self) -> bool:
@@ -362,36 +383,45 @@ class Table(Control):
     def edits(self) -> Iterator[str]:
         """Describe the changes to each row."""
         for row in self.rows:
-            yield from [f"{row.label} removed"] if row.id in self.removed else row.edits()
+            if row.id in self.removed:
+                yield f"{row.label} removed"
+            else:
+                yield from row.edits()
 
     def take_over(self, old: Control) -> Iterator[str]:
         """Copy the changes to each row that is still there, and the new rows."""
         if not isinstance(old, Table):
             yield from super().take_over(old)
             return
-        for was, now in aligned(old.current or (), self.current or ()):
-            if was is None:
+        for old_index, new_index in aligned(old.current or (), self.current or ()):
+            if old_index is None:
                 continue
-            before = old.rows[was]
-            row = None if now is None else self.rows[now]
-            if before.id not in old.removed:
-                yield from (
-                    row.take_over(before)
-                    if row
-                    else (f"{edit} was not kept, because the row was removed." for edit in before.edits())
-                )
-            elif row and row.kind.same(row.current, before.current):
-                self.removed.add(row.id)
-            elif row:
-                yield f"{row.label} was not removed, because it has been corrected."
-        for before in (row for row in old.remaining if row.original is UNSET):
-            self._append(UNSET)
-            yield from self.rows[-1].take_over(before)
+            old_row = old.rows[old_index]
+            was_removed = old_row.id in old.removed
+            if new_index is not None:
+                yield from self._copy_row_edits(self.rows[new_index], old_row, was_removed=was_removed)
+            elif not was_removed:
+                for edit in old_row.edits():
+                    yield f"{edit} was not kept, because the row was removed."
+        for old_row in old.remaining:
+            if old_row.original is UNSET:
+                self._append(UNSET)
+                yield from self.rows[-1].take_over(old_row)
+
+    def _copy_row_edits(self, row: Control, old_row: Control, *, was_removed: bool) -> Iterator[str]:
+        if not was_removed:
+            yield from row.take_over(old_row)
+        elif row.kind.same(row.current, old_row.current):
+            self.removed.add(row.id)
+        else:
+            yield f"{row.label} was not removed, because it has been corrected."
 
     def _append(self, item: Any) -> None:
         index = len(self.rows)
         label = f"{self.label}, row {index + 1}"
-        self.rows.append(create(f"{self.id}-{index}", label, self.kind.item, item, True, self.formats))
+        self.rows.append(
+            create(f"{self.id}-{index}", label, self.kind.item, item, required=True, formats=self.formats)
+        )
 
     def _parse(self) -> list[Any]:
         return [row.value() for row in self.remaining]
@@ -399,13 +429,18 @@ class Table(Control):
 
 def quoted(texts: Sequence[str]) -> str:
     """Format the content of a control for a message."""
-    return f"“{visible(cut(text, 200))}”" if (text := ", ".join(texts)) else "nothing"
+    text = ", ".join(texts)
+    if not text:
+        return "nothing"
+    return f"“{visible(cut(text, 200))}”"
 
 
-def conflict(label: str, entered: Sequence[str], current: Sequence[str] | None) -> str:
-    """Explain that a change was not kept, because the value is now *current* or is gone."""
-    now = "can no longer be changed" if current is None else f"is now {quoted(current)}"
-    return f"{label} {now}. You entered {quoted(entered)}, which was not kept."
+def conflict(label: str, entered_texts: Sequence[str], current_texts: Sequence[str] | None) -> str:
+    """Explain that a change was not kept, because the value is now *current_texts* or is gone."""
+    status = "can no longer be changed"
+    if current_texts is not None:
+        status = f"is now {quoted(current_texts)}"
+    return f"{label} {status}. You entered {quoted(entered_texts)}, which was not kept."
 
 
 def newlines(text: str) -> str:
@@ -416,34 +451,39 @@ def newlines(text: str) -> str:
 def create(name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats) -> Control:
     """Return the control for a value, which may be ``UNSET``."""
     current = None if value is UNSET else value
-    kind = kind if current is None else replace(kind, sample=current)
-    cls: type[Control] = Control
+    if current is not None:
+        kind = replace(kind, sample=current)
+    control_class: type[Control] = Control
     if isinstance(kind, Record) and isinstance(current, Mapping | None):
-        cls = Group
+        control_class = Group
     elif isinstance(kind, ListOf) and isinstance(current, list | tuple | None):
-        cls = _list_class(kind.item, current or ())
-    if cls is Control and isinstance(kind, Record | ListOf):
+        control_class = _list_class(kind.item, current or ())
+    if control_class is Control and isinstance(kind, Record | ListOf):
         kind = FieldType(kind.schema, kind.nullable)
-    return cls(name, label, kind, value, required, formats, kind.schema.get("description"))
+    return control_class(name, label, kind, value, required, formats, kind.schema.get("description"))
 
 
-def _list_class(item: FieldType, values: Sequence[Any]) -> type[Control]:
-    if "enum" in item.schema:
-        is_scalar_list = all(value is not None and value in item.schema["enum"] for value in values)
+def _list_class(item_type: FieldType, values: Sequence[Any]) -> type[Control]:
+    if "enum" in item_type.schema:
+        is_scalar_list = all(value is not None and value in item_type.schema["enum"] for value in values)
     else:
-        fits = all(value is not None and str(value).splitlines() == [str(value).strip()] for value in values)
-        is_scalar_list = fits and item.control in ("text", "number", "code")
+        are_single_lines = all(
+            value is not None and str(value).splitlines() == [str(value).strip()] for value in values
+        )
+        is_scalar_list = are_single_lines and item_type.control in ("text", "number", "code")
     if is_scalar_list:
         return ScalarList
-    fits = len(values) <= MAX_ROWS and len(to_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
-    return Table if fits or len(values) <= _FEW_ROWS else Control
+    fits_in_answer = (
+        len(values) <= MAX_ROWS and len(to_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
+    )
+    return Table if fits_in_answer or len(values) <= _FEW_ROWS else Control
 
 
 class Form:
     """The controls for the fields of a request, optionally filled in with a submission."""
 
     def __init__(
-        self, fields: Mapping[str, FormField], formats: Formats, sent: QueryParams | None = None
+        self, fields: Mapping[str, FormField], formats: Formats, form_data: QueryParams | None = None
     ) -> None:
         self.fields = fields
         self.formats = formats
@@ -451,21 +491,26 @@ class Form:
         for index, (name, spec) in enumerate(fields.items()):
             kind = field_type(spec)
             value = spec.value if spec.has_default else UNSET
-            control = create(f"field-{index}", kind.label(name), kind, value, True, formats)
-            if isinstance(control, Group | Table) and control.id in (sent or ()):
+            control = create(f"field-{index}", kind.label(name), kind, value, required=True, formats=formats)
+            if isinstance(control, Group | Table) and control.id in (form_data or ()):
                 # A page from an earlier version edits this field as JSON.
                 control = Control(
-                    control.id, control.label, FieldType({}, kind.nullable), value, True, formats
+                    control.id,
+                    control.label,
+                    FieldType({}, kind.nullable),
+                    value,
+                    required=True,
+                    formats=formats,
                 )
             control.is_comment = name == COMMENT
             control.description = spec.description or control.description
-            if sent is not None:
-                control.bind(sent)
+            if form_data is not None:
+                control.bind(form_data)
             self.controls[name] = control
 
     def values(self) -> dict[str, Any]:
         """Return the valid values, and attach an error to each invalid control. Call this only once."""
-        valid = {}
+        valid_values = {}
         for name, control in self.controls.items():
             value = control.value()
             if any(part.errors for part in control.walk()):
@@ -474,8 +519,8 @@ class Form:
             for path, message in errors:
                 control.find(path).errors.append(message[:1].upper() + message[1:])
             if not errors:
-                valid[name] = value
-        return valid
+                valid_values[name] = value
+        return valid_values
 
     def errors(self) -> list[tuple[str, str]]:
         """Return each error found by :meth:`values`, with a link to its control."""
@@ -484,7 +529,12 @@ class Form:
 
     def inputs(self) -> list[tuple[str, str]]:
         """Return the names and values that a browser would submit."""
-        return [one for control in self.controls.values() for part in control.walk() for one in part.inputs()]
+        return [
+            name_and_value
+            for control in self.controls.values()
+            for part in control.walk()
+            for name_and_value in part.inputs()
+        ]
 
     def edits(self) -> list[str]:
         """Describe what the user has changed."""
@@ -498,5 +548,10 @@ class Form:
 
     def row_id(self, path: Path) -> str | None:
         """Return the ID of a table's row, given its field and index."""
-        control = self.controls.get(str(path[0])) if len(path) == 2 else None
-        return f"{control.id}-{path[1]}" if isinstance(control, Table) else None
+        if len(path) != 2:
+            return None
+        field_name, row_index = path
+        control = self.controls.get(str(field_name))
+        if not isinstance(control, Table):
+            return None
+        return f"{control.id}-{row_index}"

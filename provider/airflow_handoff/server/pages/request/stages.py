@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 from datetime import datetime, timezone
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
@@ -26,6 +26,10 @@ from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.tasks import starts
 from airflow_handoff.server.services.users.identity import account_of, find_account
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+    from airflow_handoff.server.services.users.identity import SignedUser
 
 #: Only the latest stages are shown, because a mapped task can have thousands.
 MAX_STAGES = 5
@@ -51,19 +55,29 @@ class Stages(NamedTuple):
     needs_login: bool = False
 
 
-def earlier(request: OpenRequest, user: Any, formats: Formats, at: datetime | None = None) -> Stages:
+def earlier(
+    request: OpenRequest, user: BaseUser | SignedUser, formats: Formats, asked_at: datetime | None = None
+) -> Stages:
     """Return the requests that finished before this one was asked.
 
     A signed link grants access to one request only, so its user needs an account that may read the others.
 
-    :param at: When it is asked, if it has no row yet.
+    :param asked_at: When it is asked, if it has no row yet.
     """
     record = request.record
-    at = at or (record.row.created_at if record.row else None)
-    if at is None or not (finished := stages.finished_before(record, at)):
+    if asked_at is None and record.row:
+        asked_at = record.row.created_at
+    if asked_at is None:
         return Stages()
-    same_item = _same_item(record) if record.map_index >= 0 else {}
-    finished = [one for one in finished if same_item.get(one[1], one[2]) == one[2]]
+    finished = stages.finished_before(record, asked_at)
+    if not finished:
+        return Stages()
+    matching_indexes = _same_item(record) if record.map_index >= 0 else {}
+    finished = [
+        (ti_id, task_id, index)
+        for ti_id, task_id, index in finished
+        if task_id not in matching_indexes or matching_indexes[task_id] == index
+    ]
     account = account_of(user)
     if account is None or not apiserver.may_access(account, "GET", "HITL_DETAIL", record.dag_id):
         return Stages(total=len(finished), needs_login=True)
@@ -71,39 +85,45 @@ def earlier(request: OpenRequest, user: Any, formats: Formats, at: datetime | No
     ti_ids = [
         ti_id
         for ti_id, task_id, index in finished
-        if min(index, record.map_index) < 0 or task_id in same_item
+        if index < 0 or record.map_index < 0 or task_id in matching_indexes
     ]
-    found = map(OpenRequest.leniently, inbox.load(ti_ids[-MAX_STAGES:]).values())
+    earlier_requests = map(OpenRequest.leniently, inbox.load(ti_ids[-MAX_STAGES:]).values())
     names = Names(user)
-    return Stages([_stage(one, formats, names) for one in found], len(finished))
+    return Stages(
+        [_stage(earlier_request, formats, names) for earlier_request in earlier_requests], len(finished)
+    )
 
 
 def in_words(record: RequestRecord, recipient: Respondent) -> list[str]:
     """Describe the earlier requests for an email."""
     lines = []
     account = find_account(recipient)
+    if not account:
+        return []
     now = datetime.now(timezone.utc)
     names = Names(account)
-    for stage in earlier(OpenRequest(record, None), account, ENGLISH, now).shown if account else ():
+    for stage in earlier(OpenRequest(record, None), account, ENGLISH, now).shown:
         lines.append(f"{cut(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
         if changes := [str(change) for entry in stage.entries for change in entry.changes]:
-            shown = changes[:_MAX_CHANGES] if _is_in_messages(stage.task_key) else []
-            lines += [f"Changed: {cut(one, 200)}" for one in shown]
-            if shown != changes:
-                lines.append(f"Changes not shown here: {len(changes) - len(shown):,}")
+            listed_changes = changes[:_MAX_CHANGES] if _is_in_messages(stage.task_key) else []
+            lines += [f"Changed: {cut(change, 200)}" for change in listed_changes]
+            if listed_changes != changes:
+                lines.append(f"Changes not shown here: {len(changes) - len(listed_changes):,}")
         for entry in stage.entries[-MAX_STAGES:]:
-            if entry.comment and not entry.is_void and entry.action != timeline.INVALID:
+            if entry.comment and not entry.is_void and not entry.is_invalid:
                 lines.append(f"Comment by {names[entry.user]}: {cut(entry.comment, 300)}")
     return lines
 
 
 def _is_in_messages(task_key: TaskKey) -> bool:
     """Return whether a closed request is known to have no result that its own messages withheld."""
-    last = reading.read_entries(task_key, Event.OUTCOME, limit=1_000)[-1:]
-    outcome = last[0].details if last else None
+    last_entries = reading.read_entries(task_key, Event.OUTCOME, limit=1_000)[-1:]
+    outcome = last_entries[0].details if last_entries else None
     if not isinstance(outcome, entries.Outcome) or (snapshot := outcome.question) is None:
         return False
-    return not snapshot.truncated if snapshot.body_is_result is None else snapshot.body_is_result
+    if snapshot.body_is_result is None:  # The request has no result.
+        return not snapshot.truncated
+    return snapshot.body_is_result
 
 
 def _same_item(record: RequestRecord) -> dict[str, int]:
@@ -113,34 +133,40 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
     """
     task_id = record.task_id
     index = record.map_index
-    found = {task_id: index}
+    indexes_by_task = {task_id: index}
     graph = None
-    nodes = {}
     with contextlib.suppress(approval_keys.DagVersionNotFound, UnreadableDag):
         graph = approval_keys.read_graph(record.dag_id, record.dag_version_id)
-        nodes = graph.nodes if graph else {}
+    if graph is None or task_id not in graph.nodes:
+        return indexes_by_task
+    nodes = graph.nodes
     requests = [node for node in nodes.values() if node.kind and node.is_mapped]
-    items = starts.recorded_items(graph, record, requests) if graph and task_id in nodes else {}
+    items = starts.recorded_items(graph, record, requests)
+    # Follow the tasks whose results each one expands over.
     while task_id in nodes:
-        own = nodes[task_id]
+        current_node = nodes[task_id]
         for node in requests:
             is_matched = node.task_id in items and task_id in items[node.task_id].same
-            if is_matched or own.is_in_group_of(node) or (own.source and own.source == node.source):
-                found[node.task_id] = index
-        source = nodes.get(own.source[0]) if own.source else None
-        if own.source is None or source is None or not source.is_mapped or source.loop:
+            if (
+                is_matched
+                or current_node.is_in_group_of(node)
+                or (current_node.source and current_node.source == node.source)
+            ):
+                indexes_by_task[node.task_id] = index
+        source = nodes.get(current_node.source[0]) if current_node.source else None
+        if current_node.source is None or source is None or not source.is_mapped or source.loop:
             break
-        task_id, key = own.source
+        task_id, key = current_node.source
         indexes = xcoms.read_indexes(record.dag_id, record.run_id, task_id, key)
         if index >= len(indexes):
             break
-        found[task_id] = index = indexes[index]
-    return found
+        index = indexes[index]
+        indexes_by_task[task_id] = index
+    return indexes_by_task
 
 
 def _stage(request: OpenRequest, formats: Formats, names: Names) -> Stage:
     query = request_query(*request.record.coordinates[:4], request.record.iteration)
     status = final_status(request, status_of(request, names), names)
-    return Stage(
-        request.question.subject, query, status, timeline.answers(request, formats)[0], request.task_key
-    )
+    answers, _ = timeline.answers(request, formats)
+    return Stage(request.question.subject, query, status, answers, request.task_key)

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries as kinds
@@ -24,13 +24,14 @@ from airflow_handoff.server.services.audit import corrected_cells, effects, mask
 from airflow_handoff.server.services.lists.runs import Outcome, outcomes_of
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
 _NOTICEABLE = timedelta(seconds=10)
 #: Describes the old and new value of each form field.
 Compare = Callable[[Mapping[str, Any]], Sequence[display.Change]]
-INVALID = "sent an invalid answer"
-_ASKED_AGAIN = "asked again after a change"
 _WITHHELD = "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
 
 
@@ -53,29 +54,30 @@ class Entry:
     sent_at: datetime | None = None
     #: The chosen options, if it is a valid answer.
     options: Sequence[str] | None = None
-
-    @property
-    def is_void(self) -> bool:
-        """Whether it is a vote that no longer counts."""
-        return not {"not counted", _ASKED_AGAIN}.isdisjoint(self.notes)
+    #: Whether it is a vote that no longer counts.
+    is_void: bool = False
+    #: Whether it is an answer that the task did not accept. The comment then has the reasons.
+    is_invalid: bool = False
 
     def described(self, names: Mapping[str, str]) -> str:
         """Return the action, with the page's name for each user."""
         return " ".join([self.action, *(f"{phrase} {names[name]}" for phrase, name in self.others)])
 
-    def is_logged_as(self, line: LogEntry[kinds.Answer]) -> bool:
-        """Return whether *line* can be the audit log's record of this answer."""
-        answer = line.details
+    def is_logged_as(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+        """Return whether *log_entry* can be the audit log's record of this answer."""
+        answer = log_entry.details
         # A request may refer to the user by email address, but the audit log has the username.
-        names = (line.who, reading.respondent_of(line).name)
+        names = (log_entry.who, reading.respondent_of(log_entry).name)
         if self.user not in names or self.options is None or list(self.options) != answer.chosen_options:
             return False
         if self.at and answer.responded_at:
             return abs(answer.responded_at - self.at) < _CLOCK_SLACK
-        return self.at is None or line.when >= self.at - _CLOCK_SLACK
+        return self.at is None or log_entry.when >= self.at - _CLOCK_SLACK
 
 
-def timeline(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[list[Entry], str | None]:
+def timeline(
+    request: OpenRequest, formats: Formats, user: BaseUser | None = None
+) -> tuple[list[Entry], str | None]:
     """Return the events of a request. Blocks on the database.
 
     Everyone who can see a request sees its votes, both while it is pending and afterwards.
@@ -84,102 +86,121 @@ def timeline(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[
     :returns: The events, and a message if some are hidden from the user.
     """
     record = request.record
-    entries, withheld = answers(request, formats, user)
-    if (started := record.started_at) is None:
-        return entries, withheld
-    if entries and entries[0].at and entries[0].at < started:  # Clearing a finished run resets its start.
-        started = attempts.run_created_at(record.dag_id, record.run_id)
-    return [Entry(started, requester(request), "started the run"), *entries], withheld
+    entries, withheld_message = answers(request, formats, user)
+    if (started_at := record.started_at) is None:
+        return entries, withheld_message
+    # Clearing a finished run resets its start.
+    if entries and entries[0].at and entries[0].at < started_at:
+        started_at = attempts.run_created_at(record.dag_id, record.run_id)
+    return [Entry(started_at, requester(request), "started the run"), *entries], withheld_message
 
 
-def answers(request: OpenRequest, formats: Formats, user: Any = None) -> tuple[list[Entry], str | None]:
+def answers(
+    request: OpenRequest, formats: Formats, user: BaseUser | None = None
+) -> tuple[list[Entry], str | None]:
     """Like :func:`timeline`, but without the start of the run."""
     record = request.record
     # Entries of a deleted run with the same ID are not part of this request.
     since = attempts.run_created_at(record.dag_id, record.run_id)
-    lines = reading.read_entries(
+    log_entries = reading.read_entries(
         request.task_key, Event.REASSIGNED, *effects.EVENTS, since=since, limit=5_000
     )
-    outcome = {} if request.status is RequestStatus.OPEN else outcomes_of([request]).get(record.ti_id, {})
+    outcome: Outcome = {}
+    if request.status is not RequestStatus.OPEN:
+        outcome = outcomes_of([request]).get(record.ti_id, {})
     # Users can edit the outcome XCom, so it only annotates entries of the audit log.
-    compare = _comparison(request, lines, outcome, formats)
-    visible = _visible_answers(request, compare)
-    recorded = list(_stored_votes(outcome, compare))
-    remarks = _Remarks(request, lines)
+    describe_changes = _comparison(request, log_entries, outcome, formats)
+    visible_answers = _visible_answers(request, describe_changes)
+    recorded_votes = list(_stored_votes(outcome, describe_changes))
+    annotator = _Remarks(request, log_entries)
     is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
-    entries = list(_other_events(lines, user))
-    withheld = None
-    for line in audit_log.only(lines, kinds.Answer):
-        shown = _pop_match(visible, line)
-        match = _pop_match(recorded, line) or shown
-        is_own = user is not None and line.who == user.get_name()
-        if not (match or remarks.is_current_vote(line) or is_auditor or is_own):
-            withheld = _WITHHELD
+    entries = list(_other_events(log_entries, user))
+    withheld_message = None
+    for log_entry in audit_log.only(log_entries, kinds.Answer):
+        visible_match = _pop_match(visible_answers, log_entry)
+        match = _pop_match(recorded_votes, log_entry) or visible_match
+        is_own = user is not None and log_entry.who == user.get_name()
+        if not (match or annotator.is_current_vote(log_entry) or is_auditor or is_own):
+            if user is not None:
+                withheld_message = _WITHHELD
             continue
-        entry = logged(line)
-        found = _changes_of(line, (match, shown), compare, formats)
-        entries.append(replace(entry, changes=found, notes=[*entry.notes, *remarks.about(line, match)]))
-    return _sorted([*entries, *visible]), withheld if user is not None else None
+        entry = logged(log_entry)
+        changes = _changes_of(log_entry, (match, visible_match), describe_changes, formats)
+        notes = [*entry.notes, *annotator.about(log_entry, match)]
+        is_void = annotator.is_void(log_entry, match)
+        entries.append(replace(entry, changes=changes, notes=notes, is_void=is_void))
+    return _sorted([*entries, *visible_answers]), withheld_message
 
 
 def _changes_of(
-    line: LogEntry[kinds.Answer], matches: Sequence[Entry | None], compare: Compare, formats: Formats
+    log_entry: LogEntry[kinds.Answer],
+    matches: Sequence[Entry | None],
+    describe_changes: Compare,
+    formats: Formats,
 ) -> Sequence[display.Change]:
     """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
-    of_vote = next((match.changes for match in matches if match and match.changes), None)
-    return (
-        of_vote
-        or compare(line.details.changed or {})
-        or [one.shown(formats) for one in corrected_cells.corrections(line)]
-    )
+    for match in matches:
+        if match and match.changes:
+            return match.changes
+    if changes := describe_changes(log_entry.details.changed or {}):
+        return changes
+    return [correction.shown(formats) for correction in corrected_cells.corrections(log_entry)]
 
 
 class _Remarks:
     """Says whether the answers in the audit log still count for a request."""
 
-    def __init__(self, request: OpenRequest, lines: Sequence[Line]) -> None:
+    def __init__(self, request: OpenRequest, log_entries: Sequence[Line]) -> None:
         record = request.record
         self._request = request
-        self._effects = effects.within(lines)
+        self._effects = effects.within(log_entries)
         self._current = {record.ti_id}
         if record.try_number > 1:
-            self._current = {one.id for one in attempts.read(record).current}
+            self._current = {attempt.id for attempt in attempts.read(record).current}
         self._has_asked = request.state is not None or any(
-            one.try_number == record.try_number for one in lines
+            log_entry.try_number == record.try_number for log_entry in log_entries
         )
 
-    def is_current_vote(self, line: LogEntry[kinds.Answer]) -> bool:
+    def is_current_vote(self, log_entry: LogEntry[kinds.Answer]) -> bool:
         """Return whether an entry is a vote that was cast since the last clear."""
-        return line.details.is_vote and line.details.ti_id in self._current
+        return log_entry.details.is_vote and log_entry.details.ti_id in self._current
 
-    def about(self, line: LogEntry[kinds.Answer], match: Entry | None) -> list[str]:
+    def is_void(self, log_entry: LogEntry[kinds.Answer], match: Entry | None) -> bool:
+        """Return whether an answer no longer counts.
+
+        :param match: The same answer in the request's state or outcome.
+        """
+        if match and match.is_void:
+            return True
+        if log_entry.id in self._effects:
+            return self._effects[log_entry.id].counted is False
+        # A pending request has dropped a vote that was replaced or invalid.
+        return self._request.status is RequestStatus.OPEN and self.is_current_vote(log_entry) and not match
+
+    def about(self, log_entry: LogEntry[kinds.Answer], match: Entry | None) -> list[str]:
         """Return the notes for an answer.
 
         :param match: The same answer in the request's state or outcome.
         """
-        if line.id in self._effects:
-            is_void = self._effects[line.id].counted is False
-        else:  # A pending request has dropped a vote that was replaced or invalid.
-            is_void = self._request.status is RequestStatus.OPEN and self.is_current_vote(line) and not match
         notes = list(match.notes) if match else []
-        if is_void and not notes:
+        if self.is_void(log_entry, match) and not notes:
             notes.append("not counted")
         attempt = self._request.record.try_number
-        if not line.try_number or line.try_number >= attempt:
+        if not log_entry.try_number or log_entry.try_number >= attempt:
             return notes
         if notes:
-            return [*notes, f"attempt {line.try_number}"]
-        notes.append(f"attempt {line.try_number}")
-        if match or (line.id in self._effects and line.details.ti_id in self._current):
+            return [*notes, f"attempt {log_entry.try_number}"]
+        notes.append(f"attempt {log_entry.try_number}")
+        if match or (log_entry.id in self._effects and log_entry.details.ti_id in self._current):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")
         return notes
 
 
-def action(line: Line) -> str:
+def action(log_entry: Line) -> str:
     """Describe what the user of an audit log entry did."""
-    match line.details:
+    match log_entry.details:
         case kinds.Answer(chosen_options=options):
             return verb(options or ())
         case kinds.Withdrawn():
@@ -193,120 +214,148 @@ def action(line: Line) -> str:
     return ""
 
 
-def logged(line: Line) -> Entry:
+def logged(log_entry: Line) -> Entry:
     """Convert an audit log entry."""
-    entry = Entry(line.when, line.who or "", action(line))
-    match line.details:
+    entry = Entry(log_entry.when, log_entry.who or "", action(log_entry))
+    match log_entry.details:
         case kinds.Answer() as answer:
-            at = answer.responded_at or line.when
-            was_delayed = answer.arrived_at is not None and at - answer.arrived_at > _NOTICEABLE
-            return replace(
-                entry,
-                at=at,
-                comment=answer.comment or None,
-                notes=[f"via {channels.label(answer.channel)}"] if answer.channel else [],
-                others=[("on behalf of", answer.on_behalf_of.name)] if answer.on_behalf_of else [],
-                sent_at=answer.arrived_at if was_delayed else None,
-            )
+            return _add_answer_details(entry, answer, answered_at=answer.responded_at or log_entry.when)
         case kinds.Withdrawn(note=note):
             return replace(entry, comment=note)
         case kinds.Reassigned(note=note, delegator=delegator, receiver=receiver):
             return replace(entry, comment=note, others=[("from", str(delegator)), ("to", str(receiver))])
         case kinds.Unreadable(problem=problem):
-            return replace(entry, notes=[f"audit log entry {line.id}", problem])
+            return replace(entry, notes=[f"audit log entry {log_entry.id}", problem])
     return entry
 
 
-def _other_events(lines: Sequence[Line], user: Any) -> Iterator[Entry]:
+def _add_answer_details(entry: Entry, answer: kinds.Answer, answered_at: datetime) -> Entry:
+    notes = []
+    if answer.channel:
+        notes.append(f"via {channels.label(answer.channel)}")
+    other_users = []
+    if answer.on_behalf_of:
+        other_users.append(("on behalf of", answer.on_behalf_of.name))
+    sent_at = None
+    if answer.arrived_at is not None and answered_at - answer.arrived_at > _NOTICEABLE:
+        sent_at = answer.arrived_at
+    return Entry(
+        answered_at,
+        entry.user,
+        entry.action,
+        comment=answer.comment or None,
+        notes=notes,
+        others=other_users,
+        sent_at=sent_at,
+    )
+
+
+def _other_events(log_entries: Sequence[Line], user: BaseUser | None) -> Iterator[Entry]:
     """Yield withdrawals, marks and, for logged-in users, reassignments and unreadable entries."""
-    for line in lines:
-        is_public = isinstance(line.details, kinds.Withdrawn | kinds.Marked)
-        if is_public or (user is not None and isinstance(line.details, kinds.Reassigned | kinds.Unreadable)):
-            yield logged(line)
+    for log_entry in log_entries:
+        is_public = isinstance(log_entry.details, kinds.Withdrawn | kinds.Marked)
+        if is_public or (
+            user is not None and isinstance(log_entry.details, kinds.Reassigned | kinds.Unreadable)
+        ):
+            yield logged(log_entry)
 
 
 def _sorted(entries: list[Entry]) -> list[Entry]:
     return sorted(entries, key=lambda entry: entry.at or datetime.now(timezone.utc))
 
 
-def _pop_match(entries: list[Entry], line: LogEntry[kinds.Answer]) -> Entry | None:
-    index = next((index for index, entry in enumerate(entries) if entry.is_logged_as(line)), None)
-    return None if index is None else entries.pop(index)
+def _pop_match(entries: list[Entry], log_entry: LogEntry[kinds.Answer]) -> Entry | None:
+    for index, entry in enumerate(entries):
+        if entry.is_logged_as(log_entry):
+            return entries.pop(index)
+    return None
 
 
-def _visible_answers(request: OpenRequest, compare: Compare) -> list[Entry]:
+def _visible_answers(request: OpenRequest, describe_changes: Compare) -> list[Entry]:
     """Return the answers in the request's state and in its HITL row."""
     state = request.state
     row = request.record.row
     entries = list[Entry]()
     if state is not None:
-        entries += _stored_votes({"earlier": state.earlier, "votes": state.votes}, compare)
-        for invalid in state.refused:
-            name = invalid.respondent.name if invalid.respondent else "A user"
-            entries.append(Entry(invalid.at, name, INVALID, " ".join(invalid.reasons)))
+        entries += _stored_votes({"earlier": state.earlier, "votes": state.votes}, describe_changes)
+        for refusal in state.refused:
+            name = refusal.respondent.name if refusal.respondent else "A user"
+            reasons = " ".join(refusal.reasons)
+            entries.append(Entry(refusal.at, name, "sent an invalid answer", reasons, is_invalid=True))
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
         before = display.defaults(request.question.form)
         comment = comment_in(row.params_input)
-        changed = {name: (before[name], value) for name, value in row.params_input.items() if name in before}
-        found = [] if REJECT in row.chosen_options else compare(changed)
+        changed_fields = {
+            name: (before[name], value) for name, value in row.params_input.items() if name in before
+        }
+        changes = [] if REJECT in row.chosen_options else describe_changes(changed_fields)
         name = (row.responded_by or {}).get("name") or "The timeout default"
         entries.append(
             Entry(
-                row.responded_at, name, verb(row.chosen_options), comment, found, options=row.chosen_options
+                row.responded_at, name, verb(row.chosen_options), comment, changes, options=row.chosen_options
             )
         )
     return entries
 
 
-def _stored_votes(stored: Outcome, compare: Compare) -> Iterator[Entry]:
-    counted = stored.get("votes") or ([stored["answer"]] if stored.get("answer") else ())
-    votes = [Vote.model_validate(one) for one in counted]
-    rejecting = [vote.respondent for vote in votes if not vote.approved]
-    for vote in map(Vote.model_validate, stored.get("earlier") or ()):
-        is_replaced = vote.changed and vote.respondent in rejecting
-        yield _of_vote(vote, compare, ["not counted" if is_replaced else _ASKED_AGAIN])
+def _stored_votes(outcome: Outcome, describe_changes: Compare) -> Iterator[Entry]:
+    votes = [Vote.model_validate(vote) for vote in outcome.get("votes") or ()]
+    if not votes and outcome.get("answer"):
+        votes = [Vote.model_validate(outcome["answer"])]
+    rejecting_users = [vote.respondent for vote in votes if not vote.approved]
+    for vote in map(Vote.model_validate, outcome.get("earlier") or ()):
+        is_replaced = vote.changed and vote.respondent in rejecting_users
+        note = "not counted" if is_replaced else "asked again after a change"
+        yield replace(_of_vote(vote, describe_changes), notes=[note], is_void=True)
     for vote in votes:
-        yield _of_vote(vote, compare, [])
+        yield _of_vote(vote, describe_changes)
 
 
-def _of_vote(vote: Vote, compare: Compare, notes: Sequence[str]) -> Entry:
+def _of_vote(vote: Vote, describe_changes: Compare) -> Entry:
+    name = vote.respondent.name if vote.respondent else ""
+    other_users = []
+    if vote.on_behalf_of:
+        other_users.append(("on behalf of", vote.on_behalf_of.name))
     return Entry(
         vote.responded_at,
-        vote.respondent.name if vote.respondent else "",
+        name,
         verb(vote.chosen_options),
-        vote.comment,
-        compare(vote.changed),
-        notes,
-        [("on behalf of", vote.on_behalf_of.name)] if vote.on_behalf_of else (),
+        comment=vote.comment,
+        changes=describe_changes(vote.changed),
+        others=other_users,
         options=vote.chosen_options,
     )
 
 
-def _table_of(request: OpenRequest, lines: Sequence[Line], outcome: Outcome) -> ShownTable | None:
+def _table_of(request: OpenRequest, log_entries: Sequence[Line], outcome: Outcome) -> ShownTable | None:
     if request.state:
         return request.state.table
-    for details in (line.details for line in audit_log.only(lines, kinds.AboutRequest)):
+    for details in (log_entry.details for log_entry in audit_log.only(log_entries, kinds.AboutRequest)):
         if details.ti_id == request.record.ti_id and details.question and details.question.table:
             return snapshots.shown_table(details.question.table)
-    stored = (outcome.get("result") or {}).get("table")
-    return ShownTable.model_validate(stored) if stored else None
+    table_fields = (outcome.get("result") or {}).get("table")
+    return ShownTable.model_validate(table_fields) if table_fields else None
 
 
-def _comparison(request: OpenRequest, lines: Sequence[Line], outcome: Outcome, formats: Formats) -> Compare:
+def _comparison(
+    request: OpenRequest, log_entries: Sequence[Line], outcome: Outcome, formats: Formats
+) -> Compare:
     """Return a function that describes corrections. It reads the request's table once, if it needs it."""
-    table = _table_of(request, lines, outcome)
-    read = functools.cache(lambda: load_table(request.record, table) if table else None)
+    table = _table_of(request, log_entries, outcome)
+    read_table = functools.cache(lambda: load_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
-    redact = masking.for_result(request.state.result if request.state else None)
+    result = request.state.result if request.state else None
+    redact = masking.for_result(result)
 
-    def compare(changed: Mapping[str, Any]) -> list[display.Change]:
-        before, after = ({name: pair[side] for name, pair in changed.items()} for side in (0, 1))
-        old = Patch.of(before)
-        new = Patch.of(after)
-        others = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
-        found = display.changes(form, others, after, formats, redact)
-        if old != new and (rows := read()):
-            found += [correction.shown(formats) for correction in rows.review.changes(old, new)]
-        return found
+    def describe_changes(changed_fields: Mapping[str, Any]) -> list[display.Change]:
+        before = {name: pair[0] for name, pair in changed_fields.items()}
+        after = {name: pair[1] for name, pair in changed_fields.items()}
+        old_patch = Patch.of(before)
+        new_patch = Patch.of(after)
+        form_values = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
+        changes = display.changes(form, form_values, after, formats, redact)
+        if old_patch != new_patch and (rows := read_table()):
+            changes += [correction.shown(formats) for correction in rows.review.changes(old_patch, new_patch)]
+        return changes
 
-    return compare
+    return describe_changes

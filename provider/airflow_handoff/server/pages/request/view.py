@@ -6,7 +6,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from pydantic_core import to_jsonable_python
@@ -47,72 +47,74 @@ from airflow_handoff.server.services.users import delegations
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import SignedUser, respondent
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
 
 
 def build(
     request: OpenRequest,
-    user: Any,
+    user: BaseUser | SignedUser,
     formats: Formats,
     *,
-    only: Sequence[str] | None = None,
-    sent: forms.Sent | None = None,
+    allowed_options: Sequence[str] | None = None,
+    form_data: forms.Sent | None = None,
     error: ApiError | None = None,
     **page: Any,
 ) -> dict[str, Any]:
     """Return the content that both logged-in users and the users of signed links see.
 
-    :param only: The options that the user's link allows.
-    :param sent: The user's input, to display again.
+    :param allowed_options: The options that the user's link allows.
+    :param form_data: The user's input, to display again.
     :param error: Why the input was not accepted.
     :param page: The form's ``action`` and CSRF ``mark``, a link's ``token``, and a ``notice``.
     """
     page["counting"] = request.vote_being_counted is not None
     is_counting = receipt.has_latest_answer(request, user)
     request = _as_seen_by(request, user)
-    names = page["names"] = users.Names(None if isinstance(user, SignedUser) else user)
+    logged_in_user = None if isinstance(user, SignedUser) else user
+    names = users.Names(logged_in_user)
+    page["names"] = names
     row = request.record.row
     status = status_of(request, names)
     page |= {"request": request, "requester": names[requester(request)], "status": status}
-    login = None if isinstance(user, SignedUser) else user
-    page["timeline"], page["withheld"] = timeline.timeline(request, formats, login)
+    page["timeline"], page["withheld"] = timeline.timeline(request, formats, logged_in_user)
     page["stages"] = stages.earlier(request, user, formats)
-    page |= _feedback(page, user, sent, error, keeps_input=status.kind == "pending")
+    page |= _feedback(page, user, form_data, error, keeps_input=status.kind == "pending")
     if isinstance(error, Unconfirmed | NotSavedYet):
         error = None
     if row is None:
         return page
-    stored = content.stored(request)
-    page |= content.of(request, status, formats, has_table=stored.table is not None)
-    page["attachments"] = list(attachments.previews(request.record, stored.attachments))
+    files = content.stored(request)
+    page |= content.of(request, status, formats, has_table=files.table is not None)
+    page["attachments"] = list(attachments.previews(request.record, files.attachments))
     if status.kind == "pending":
         page["details"] = list(_details(request, names))
-        page |= _pending(request, user, only)
-        page |= _input(page, user, formats, sent, error)
+        page |= _pending(request, user, allowed_options)
+        page |= _input(page, user, formats, form_data, error)
     else:
         page |= _closed_status(request, status, names)
-        page |= _build_answered_table(page, stored, formats, sent or forms.Sent())
+        page |= _build_answered_table(page, files, formats, form_data or forms.Sent())
     if grid := page.get("grid"):
         rows = index.Rows(grid.index, grid.current)
         page["receipt"] = receipt.build_receipt(
             request, page["status"], user, rows, grid.formats, is_counting=is_counting
         )
-        page["comments"] = [
-            entry for entry in page["timeline"] if entry.comment and entry.action != timeline.INVALID
-        ]
+        page["comments"] = [entry for entry in page["timeline"] if entry.comment and not entry.is_invalid]
     return page
 
 
 def _build_answered_table(
-    page: dict[str, Any], stored: content.Stored, formats: Formats, sent: forms.Sent
+    page: dict[str, Any], files: content.Stored, formats: Formats, form_data: forms.Sent
 ) -> dict[str, Any]:
     """Return the table of a request that is not pending, and the description of its changes."""
-    table = index.load(page["request"].record, stored.table) if stored.table else None
+    table = index.load(page["request"].record, files.table) if files.table else None
     if table is None:
-        return {"lacks_rows": stored.table is not None}
-    patch = stored.patch or table.review.patch
-    grid = Grid(table, formats, patch, patch, sent=sent)
+        return {"lacks_rows": files.table is not None}
+    patch = files.patch or table.review.patch
+    grid = Grid(table, formats, patch, patch, sent=form_data)
     groups = corrections.describe_answered(grid.rows, page["timeline"], formats)
     return {"grid": grid, "has_rows": True, "formats": formats, "row_changes": groups} | _filter_errors(grid)
 
@@ -121,7 +123,7 @@ def outcome(
     request: OpenRequest,
     user: SignedUser,
     *,
-    sent: forms.Sent | None = None,
+    form_data: forms.Sent | None = None,
     error: ApiError | None = None,
     **page: Any,
 ) -> dict[str, Any]:
@@ -130,33 +132,43 @@ def outcome(
     names = users.Names()
     status = status_of(request, names)
     page |= {"request": request, "names": names, "status": status}
-    page |= _feedback(page, user, sent, error, keeps_input=False)
+    page |= _feedback(page, user, form_data, error, keeps_input=False)
     if status.kind != "pending":
         return page | _closed_status(request, status, names)
-    return page | {"comment": sent.get("comment", "") if sent else "", "comment_need": _comment_need(request)}
+    comment = form_data.get("comment", "") if form_data else ""
+    return page | {"comment": comment, "comment_need": _comment_need(request)}
 
 
-def _as_seen_by(request: OpenRequest, user: Any) -> OpenRequest:
+def _as_seen_by(request: OpenRequest, user: BaseUser | SignedUser) -> OpenRequest:
     """Count a waiting vote. A voter must not be told that their correction counts before it is checked."""
-    vote = counted.vote if isinstance(counted := request.vote_being_counted, Counted) else None
-    if vote and vote.changed and vote.respondent and vote.respondent.is_same_as(respondent(user)):
-        return request
+    decision = request.vote_being_counted
+    if isinstance(decision, Counted):
+        vote = decision.vote
+        if vote.changed and vote.respondent and vote.respondent.is_same_as(respondent(user)):
+            return request
     return request.once_counted()
 
 
 def _feedback(
-    page: dict[str, Any], user: Any, sent: forms.Sent | None, error: ApiError | None, *, keeps_input: bool
+    page: dict[str, Any],
+    user: BaseUser | SignedUser,
+    form_data: forms.Sent | None,
+    error: ApiError | None,
+    *,
+    keeps_input: bool,
 ) -> dict[str, Any]:
     """Return the notice for an error, or the form that sends a delayed answer again."""
-    if isinstance(error, NotSavedYet) and sent:
-        title = f"Your answer “{shortened(', '.join(sent.getlist('option')), 100)}” is not saved yet."
-        return {"retry": Retry(title, error.reason, page["action"], sent.multi_items())}
+    if isinstance(error, NotSavedYet) and form_data:
+        title = f"Your answer “{shortened(', '.join(form_data.getlist('option')), 100)}” is not saved yet."
+        return {"retry": Retry(title, error.reason, page["action"], form_data.multi_items())}
     if error is None or isinstance(error, Unconfirmed | NotSavedYet):
         return {}
     # After a double click, the first answer was saved.
     if receipt.has_latest_answer(page["request"], user) or error.code == "link_used":
-        sent = None
-    return {"notice": _error_notice(page["request"], error, sent, page["names"], keeps_input=keeps_input)}
+        form_data = None
+    return {
+        "notice": _error_notice(page["request"], error, form_data, page["names"], keeps_input=keeps_input)
+    }
 
 
 def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> dict[str, Any]:
@@ -164,88 +176,122 @@ def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> 
     row = request.record.row
     is_answered = request.status is RequestStatus.ANSWERED
     if row and row.responded_by and is_answered and receipt.needs_validation(request, row.chosen_options):
-        waited = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
+        waited_seconds = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
         checking = Status(
             "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
         )
-        return {"status": checking, "refresh": int(min(60, max(2, waited / 2)))}
+        return {"status": checking, "refresh": int(min(60, max(2, waited_seconds / 2)))}
     is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
     obsolete = browser_storage.request_key(request.record) if is_final else ""
     return {"status": final_status(request, status, names), "obsolete_drafts": obsolete}
 
 
 def _error_notice(
-    request: OpenRequest, error: ApiError, sent: forms.Sent | None, names: users.Names, *, keeps_input: bool
+    request: OpenRequest,
+    error: ApiError,
+    form_data: forms.Sent | None,
+    names: users.Names,
+    *,
+    keeps_input: bool,
 ) -> dict[str, Any]:
     """Explain an error. If the form of an answer is no longer shown, repeat what the user has entered."""
     # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
-    by = error.facts.get("answered_by")
+    answered_by = error.facts.get("answered_by")
     reason = error.detail
-    if by:
-        reason = f"This request has already been answered by {names[by]}."
-    elif sent and sent.get("ti_id") != request.record.ti_id and not keeps_input:
+    if answered_by:
+        reason = f"This request has already been answered by {names[answered_by]}."
+    elif form_data and form_data.get("ti_id") != request.record.ti_id and not keeps_input:
         reason = "The task was cleared or retried. Answer again when it has opened a new request."
-    if not sent or keeps_input:
+    if not form_data or keeps_input:
         return {"kind": "bad", "title": reason}
-    lines = [(line, "") for line in unsent(request, sent)]
+    lines = [(line, "") for line in unsent(request, form_data)]
     return {"kind": "bad", "title": "Your answer was not saved.", "text": reason, "lines": lines}
 
 
-def _after_refusal(request: OpenRequest, user: Any, entered: Entered) -> dict[str, Any]:
+def _after_refusal(request: OpenRequest, user: BaseUser | SignedUser, user_input: Entered) -> dict[str, Any]:
     """Show why the task refused the user's last answer, and restore the input from the audit log."""
     state = request.state
-    me = respondent(user, request.question.assigned_users)
-    own = [
-        one for one in (state.refused if state else ()) if one.respondent and one.respondent.is_same_as(me)
+    approver = respondent(user, request.question.assigned_users)
+    if state is None or state.vote_of(approver):
+        return {}
+    refusals = [
+        refusal for refusal in state.refused if refusal.respondent and refusal.respondent.is_same_as(approver)
     ]
-    if state is None or not own or state.vote_of(me):
+    if not refusals:
         return {}
-    logged = reading.read_kind(request.task_key, entries.Answer, limit=1000)
-    last = next((one.details for one in reversed(logged) if me.is_same_as(reading.respondent_of(one))), None)
-    if last is None or last.digest != request.digest:  # The question has changed since.
+    log_entries = reading.read_kind(request.task_key, entries.Answer, limit=1000)
+    own_answers = (
+        entry.details for entry in reversed(log_entries) if approver.is_same_as(reading.respondent_of(entry))
+    )
+    last_answer = next(own_answers, None)
+    if last_answer is None or last_answer.digest != request.digest:  # The question has changed since.
         return {}
-    form = entered.form
-    values = display.defaults(request.question.form) | (last.params_input or {})
-    if entered.review:
-        entered.draft = Draft.between(entered.review, entered.current, Patch.of(values), form.formats)
+    form = user_input.form
+    values = display.defaults(request.question.form) | (last_answer.params_input or {})
+    if user_input.review:
+        user_input.draft = Draft.between(
+            user_input.review, user_input.current, Patch.of(values), form.formats
+        )
     for name, value in values.items():
         if name in form.controls and value != form.controls[name].original:
             form.controls[name].fill(value)
-    lines = [(sentence(reason), "") for reason in own[-1].reasons]
+    lines = [(sentence(reason), "") for reason in refusals[-1].reasons]
     notice = {"kind": "bad", "title": "Your answer was not accepted.", "text": "Your input is kept below."}
-    return {"notice": {**notice, "lines": lines}, "comment": last.comment or ""}
+    return {"notice": {**notice, "lines": lines}, "comment": last_answer.comment or ""}
 
 
-def _pending(request: OpenRequest, user: Any, only: Sequence[str] | None) -> dict[str, Any]:
+def _pending(
+    request: OpenRequest, user: BaseUser | SignedUser, allowed_options: Sequence[str] | None
+) -> dict[str, Any]:
     question = request.question
     row = request.record.row
     now = datetime.now(timezone.utc)
-    offered = tuple(option for option in question.options if only is None or option in only)
-    pick = "checkbox" if question.multiple and only is None else "radio"
-    disabled = obstacle(request, Viewer(user))
-    newer = superseding.warning(request)
+    offered_options = tuple(
+        option for option in question.options if allowed_options is None or option in allowed_options
+    )
+    if question.multiple and allowed_options is None:
+        option_widget = "checkbox"
+    elif len(offered_options) <= MAX_BUTTONS:
+        option_widget = "buttons"
+    else:
+        option_widget = "radio"
+    restriction = obstacle(request, Viewer(user))
+    newer_request = superseding.warning(request)
     state = request.state
-    defaults = state.defaults if state else row and row.defaults
+    defaults: Sequence[str] | None = None
+    if state:
+        defaults = state.defaults
+    elif row:
+        defaults = row.defaults
+    newer_query = None
+    if newer_request:
+        newer_record = newer_request.record
+        newer_query = links.request_query(*newer_record.coordinates[:4], newer_record.iteration)
+    row_fields = row.fields if row else ()
     return {
-        "newer": newer,
-        "newer_query": newer and links.request_query(*newer.record.coordinates[:4], newer.record.iteration),
+        "newer": newer_request,
+        "newer_query": newer_query,
         "abandoned": row is not None and have_left([row.assignees])[0],
         "out_of_reach": quorum.warnings([request])[0],
-        "disabled": disabled,
-        "read_only": set(offered) <= set(disabled.options),
+        "disabled": restriction,
+        "read_only": set(offered_options) <= set(restriction.options),
         "delay": math.ceil(request.settled_in(now, AnswerService.configured().settle)),
-        "pick": "buttons" if pick == "radio" and len(offered) <= MAX_BUTTONS else pick,
-        "options": offered,
-        "defaults": [option for option in defaults or () if option in offered],
-        "comment_box": comment_box(question, state, row.fields if row else ()),
+        "pick": option_widget,
+        "options": offered_options,
+        "defaults": [option for option in defaults or () if option in offered_options],
+        "comment_box": comment_box(question, state, row_fields),
         "comment_need": _comment_need(request),
         "at_deadline": _at_deadline(request),
     }
 
 
 def _comment_need(request: OpenRequest) -> str:
-    rule = request.state.policy.comment if request.state and request.state.policy else None
-    return "required to reject" if rule == "required_on_reject" else rule or "optional"
+    if not (request.state and request.state.policy):
+        return "optional"
+    rule = request.state.policy.comment
+    if rule == "required_on_reject":
+        return "required to reject"
+    return rule or "optional"
 
 
 def _at_deadline(request: OpenRequest) -> str:
@@ -254,66 +300,79 @@ def _at_deadline(request: OpenRequest) -> str:
     deadline = request.deadline
     if state is not None:
         return deadlines.consequence(state, deadline)
-    is_own = deadline is not None and deadline == request.record.times_out_at
-    return deadlines.of_defaults(row.defaults) if row and is_own else ""
+    if row and deadline is not None and deadline == request.record.times_out_at:
+        return deadlines.of_defaults(row.defaults)
+    return ""
 
 
 def _input(
-    page: dict[str, Any], user: Any, formats: Formats, sent: forms.Sent | None, error: ApiError | None
+    page: dict[str, Any],
+    user: BaseUser | SignedUser,
+    formats: Formats,
+    form_data: forms.Sent | None,
+    error: ApiError | None,
 ) -> dict[str, Any]:
     """Return the form and the table with the user's input, or the summary of it."""
     request = page["request"]
     owner = browser_storage.storage_key(request.record, user)
-    if sent and sent.get("go") == "restore":
-        entered, found = _restored(request, formats, sent, owner)
-    elif sent:
-        entered = Entered.of(request, sent)
-        found = _input_notice(entered, error) | actions.perform(entered, read_only=page["read_only"])
+    if form_data and form_data.get("go") == "restore":
+        user_input, section = _restored(request, formats, form_data, owner)
+    elif form_data:
+        user_input = Entered.of(request, form_data)
+        section = _input_notice(user_input, error) | actions.perform(user_input, read_only=page["read_only"])
+    elif error:
+        user_input = Entered.initial(request, formats)
+        section = _input_notice(user_input, error)
     else:
-        entered = Entered.initial(request, formats)
-        found = _input_notice(entered, error) if error else _after_refusal(request, user, entered)
-    found.setdefault("comment", entered.sent.get("comment", ""))
-    if not entered.is_current:
-        found["retry"] = None  # After a correction, the user must confirm again.
-    elif sent:
-        found["chosen"] = entered.sent.getlist("option")
-    found |= {"form": entered.form, "formats": entered.form.formats, "has_rows": entered.table is not None}
-    found |= corrections.describe_pending(entered, respondent(user))
-    found["lacks_rows"] = bool(request.state and request.state.table and entered.table is None)
-    found["is_unsent"] = bool(entered.draft or entered.form.edits())
-    if entered.needs_summary and entered.is_kept and entered.is_valid:
-        found |= {"summary": summary.of(entered, respondent(user)), "is_refused": error is not None}
-    elif entered.table:
-        found["grid"] = _grid(page | found, entered, entered.table)
-        found = _filter_errors(found["grid"]) | found
-    if not page["read_only"] and (copy := entered.saved(owner)):
-        found["saved"] = copy.model_dump()
-        found["submission"] = sent.get("submission", "") if sent else ""
-        found["offers_restore"] = not sent
-    return found | {"draft": entered.draft.sealed() if entered.table else ""}
+        user_input = Entered.initial(request, formats)
+        section = _after_refusal(request, user, user_input)
+    section.setdefault("comment", user_input.sent.get("comment", ""))
+    if not user_input.is_current:
+        section["retry"] = None  # After a correction, the user must confirm again.
+    elif form_data:
+        section["chosen"] = user_input.sent.getlist("option")
+    section |= {
+        "form": user_input.form,
+        "formats": user_input.form.formats,
+        "has_rows": user_input.table is not None,
+    }
+    section |= corrections.describe_pending(user_input, respondent(user))
+    section["lacks_rows"] = bool(request.state and request.state.table and user_input.table is None)
+    section["is_unsent"] = bool(user_input.draft or user_input.form.edits())
+    if user_input.needs_summary and user_input.is_kept and user_input.is_valid:
+        section |= {"summary": summary.of(user_input, respondent(user)), "is_refused": error is not None}
+    elif user_input.table:
+        section["grid"] = _grid(page | section, user_input, user_input.table)
+        section = _filter_errors(section["grid"]) | section
+    if not page["read_only"] and (browser_draft := user_input.saved(owner)):
+        section["saved"] = browser_draft.model_dump()
+        section["submission"] = form_data.get("submission", "") if form_data else ""
+        section["offers_restore"] = not form_data
+    section["draft"] = user_input.draft.sealed() if user_input.table else ""
+    return section
 
 
 def _restored(
-    request: OpenRequest, formats: Formats, sent: forms.Sent, owner: str
+    request: OpenRequest, formats: Formats, form_data: forms.Sent, owner: str
 ) -> tuple[Entered, dict[str, Any]]:
     """Return the input that the browser has kept, and its announcement."""
     try:
-        entered = Entered.restored(request, browser_storage.Saved.parse(sent.get("saved", ""), owner))
+        user_input = Entered.restored(request, browser_storage.Saved.parse(form_data.get("saved", ""), owner))
     except ApiError as error:
         return Entered.initial(request, formats), {"notice": {"kind": "bad", "title": error.detail}}
-    return entered, actions.restored(entered)
+    return user_input, actions.restored(user_input)
 
 
-def _grid(page: dict[str, Any], entered: Entered, table: index.TableIndex) -> Grid:
-    patch, errors = entered.applied
+def _grid(page: dict[str, Any], user_input: Entered, table: index.TableIndex) -> Grid:
+    patch, errors = user_input.applied
     return Grid(
         table,
-        entered.form.formats,
-        entered.current,
+        user_input.form.formats,
+        user_input.current,
         patch,
-        entered.draft,
+        user_input.draft,
         errors,
-        entered.sent,
+        user_input.sent,
         _list_authors(page),
         read_only=page["read_only"],
         is_refused=page.get("is_action_refused", False),
@@ -343,25 +402,28 @@ def _filter_errors(grid: Grid) -> dict[str, Any]:
     return {"notice": notice, "http_status": 400}
 
 
-def _input_notice(entered: Entered, error: ApiError | None) -> dict[str, Any]:
+def _input_notice(user_input: Entered, error: ApiError | None) -> dict[str, Any]:
     """Explain why an answer was not saved, and what has become of the input."""
-    if not entered.is_current and (error is None or error.code == "asked_again"):
+    if not user_input.is_current and (error is None or error.code == "asked_again"):
         title = "The request changed after you opened it."
-        if entered.options:
+        if user_input.options:
             title = "Your answer was not saved because the request changed after you opened it."
         text = "Review it again."
-        if entered.form.fields and not entered.is_kept:
+        if user_input.form.fields and not user_input.is_kept:
             text += " What you entered in the form was not kept."
-        elif entered.draft or entered.form.edits():
-            text += " Your other changes were kept." if entered.conflicts else " Your changes were kept."
-        lines = [(line, "") for line in entered.conflicts]
+        elif user_input.draft or user_input.form.edits():
+            kept_changes = "other changes" if user_input.conflicts else "changes"
+            text += f" Your {kept_changes} were kept."
+        lines = [(line, "") for line in user_input.conflicts]
         return {"notice": {"kind": "bad", "title": title, "text": text, "lines": lines}}
     if error is None or error.status != 400:
         return {}
     lines = []
-    if isinstance(error, forms.InvalidForm) and not entered.is_valid:
-        lines = entered.form.errors() + [(text, "") for text in entered.cell_errors()]
-    lines = lines or [(sentence(reason), "") for reason in error.facts.get("reasons") or [error.detail]]
+    if isinstance(error, forms.InvalidForm) and not user_input.is_valid:
+        lines = user_input.form.errors() + [(text, "") for text in user_input.cell_errors()]
+    if not lines:
+        reasons = error.facts.get("reasons") or [error.detail]
+        lines = [(sentence(reason), "") for reason in reasons]
     return {"notice": {"kind": "bad", "title": "Your answer was not saved.", "lines": lines}}
 
 
@@ -369,8 +431,8 @@ def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, st
     state = request.state
     now = datetime.now(timezone.utc)
     assignees = open_to(state, now) if state else request.question.assigned_users
-    shown = ", ".join(names[user.name] for user in assignees)
-    yield "Assignees", shown or "Any user with permission on the Dag"
+    assignee_names = ", ".join(names[user.name] for user in assignees)
+    yield "Assignees", assignee_names or "Any user with permission on the Dag"
     if state is None or (votes := progress(state, now)) is None:
         return
     if state.policy and state.policy.groups and votes.missing:
@@ -386,28 +448,32 @@ def template(page: dict[str, Any]) -> str:
     return "summary.html" if "summary" in page else "answer.html"
 
 
-def for_account(page: dict[str, Any], user: Any) -> dict[str, Any]:
+def for_account(page: dict[str, Any], user: BaseUser) -> dict[str, Any]:
     """Return the additional content that a logged-in user has permission to see."""
     request = page["request"]
     record = request.record
-    recorded = None if page["status"].kind == "pending" else outcomes_of([request]).get(record.ti_id)
-    visible = {"result": task_result(request, recorded)}
+    recorded_outcome = None
+    if page["status"].kind != "pending":
+        recorded_outcome = outcomes_of([request]).get(record.ti_id)
+    account_content = {"result": task_result(request, recorded_outcome)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
-        return visible
-    task = links.task_path(*record.coordinates[:4])
-    query = f"?{urlencode(record.region.query)}" if record.region and record.iteration else ""
+        return account_content
+    task_path = links.task_path(*record.coordinates[:4])
+    query = ""
+    if record.region and record.iteration:
+        query = f"?{urlencode(record.region.query)}"
     conf = records.read_conf(record.dag_id, record.run_id)
-    own, others = delegations.reassignable(request, user)
+    own_assignments, other_assignments = delegations.reassignable(request, user)
     plain_conf = to_jsonable_python(conf, fallback=str)
     return {
-        **visible,
+        **account_content,
         "airflow": {
             "run": links.run_path(record.dag_id, record.run_id),
-            "task": f"{task}/details{query}",
-            "log": f"{task}{query}",
+            "task": f"{task_path}/details{query}",
+            "log": f"{task_path}{query}",
         },
         "conf": markdown(rendering.of_value(plain_conf, CANONICAL)) if conf else "",
         "may_withdraw": withdrawal.may_withdraw(request, user),
-        "reassignable": [*own, *others],
-        "users": users.candidates(request) if own or others else (),
+        "reassignable": [*own_assignments, *other_assignments],
+        "users": users.candidates(request) if own_assignments or other_assignments else (),
     }

@@ -1,4 +1,4 @@
-"""Change all rows that a page has counted, or undo that. Only the user's draft changes."""
+"""Change all rows that match a page's filters, or undo that. Only the user's draft changes."""
 
 from __future__ import annotations
 
@@ -34,14 +34,16 @@ def undo_button(index: TableIndex, column: str | None, keys: Iterable[str]) -> s
     return f"undo:{number}:{rowsets.encode([index.positions[key] for key in keys])}"
 
 
-def value_control(review: Review, column: str, formats: Formats, sent: forms.Sent) -> Control:
+def value_control(review: Review, column: str, formats: Formats, form_data: forms.Sent) -> Control:
     """Return the input for the new value of a column."""
     kind = review.columns[column]
     if kind.control == "boolean":
         kind = Choice(kind.schema)  # With a checkbox, leaving it alone would mean No.
     name = f"set-{list(review.columns).index(column)}"
-    control = Control(name, f"New value of {review.labels[column]}", kind, UNSET, True, formats)
-    control.bind(sent)
+    control = Control(
+        name, f"New value of {review.labels[column]}", kind, UNSET, required=True, formats=formats
+    )
+    control.bind(form_data)
     return control
 
 
@@ -67,17 +69,17 @@ class Bulk:
     patch: Patch
     other_values: Mapping[str, Any]
 
-    def perform(self, sent: forms.Sent) -> tuple[str, str]:
+    def perform(self, form_data: forms.Sent) -> tuple[str, str]:
         """Apply the action that a form names. Return a description, and the button that undoes it.
 
         :raises NotApplied: If the action is invalid, not allowed or too large.
         """
-        action, _, argument = sent.get("go", "").partition(":")
+        action, _, argument = form_data.get("go", "").partition(":")
         number, _, bitmap = argument.partition(":")
         column = {str(index): name for index, name in enumerate(self.index.review.columns)}.get(number)
-        positions = rowsets.decode(
-            bitmap if action == "undo" else sent.get("counted", ""), len(self.index.keys)
-        )
+        if action != "undo":
+            bitmap = form_data.get("counted", "")
+        positions = rowsets.decode(bitmap, len(self.index.keys))
         keys = [self.index.keys[position] for position in positions]
         if action == "undo":
             keys = [key for key in keys if (key, column) not in self.draft.just_edited]
@@ -85,10 +87,12 @@ class Bulk:
                 self.draft.undo(key, column)
             return f"Undid the change to {self._count(len(keys))}.", ""
         if action == "set":
-            return self._set(keys, column, sent)
+            return self._set(keys, column, form_data)
         if not self.index.review.table.allow_exclude:
             raise NotApplied("This request does not allow excluding rows.")
-        return self._exclude(keys, sent.get("reason", "")) if action == "exclude" else self._include(keys)
+        if action == "exclude":
+            return self._exclude(keys, form_data.get("reason", ""))
+        return self._include(keys)
 
     def _count(self, rows: int) -> str:
         return format_row_count(rows, self.formats)
@@ -124,98 +128,104 @@ class Bulk:
             self.draft.include(key, self.current)
         return f"Included {self._count(len(keys))} again.", undo_button(self.index, None, keys)
 
-    def _set(self, keys: Sequence[str], column: str | None, sent: forms.Sent) -> tuple[str, str]:
+    def _set(self, keys: Sequence[str], column: str | None, form_data: forms.Sent) -> tuple[str, str]:
         review = self.index.review
         if column is None or column not in review.table.editable:
-            raise NotApplied(f"{review.labels[column] if column else 'This column'} cannot be changed.")
+            label = review.labels[column] if column else "This column"
+            raise NotApplied(f"{label} cannot be changed.")
         label = review.labels[column]
         kind = review.columns[column]
-        entered = value_control(review, column, self.formats, sent)
-        if entered.blank and not kind.nullable:
+        control = value_control(review, column, self.formats, form_data)
+        if control.blank and not kind.nullable:
             raise NotApplied(f"{label}: Enter a value.")
-        texts = [] if kind.control == "boolean" and entered.texts == ["false"] else entered.texts[-1:]
-        editable = [key for key in keys if is_editable(review, key, column)]
-        if not editable:
+        texts = control.texts[-1:]
+        if kind.control == "boolean" and control.texts == ["false"]:
+            texts = []  # The cell's checkbox is not checked.
+        editable_keys = [key for key in keys if is_editable(review, key, column)]
+        if not editable_keys:
             raise NotApplied(f"{label} cannot be changed in these rows.")
-        value_of = self._parser(column, texts)
+        parse_cell = self._parser(column, texts)
 
-        def growth(key: str) -> int:
-            old = self.patch.changes.get(key, {})
-            new = {name: value for name, value in old.items() if name != column}
-            if not kind.same(review.proposed[key].get(column), value_of(key)):
-                new[column] = value_of(key)
-            return _entry_size(key, new or None) - _entry_size(key, old or None)
+        def measure_growth(key: str) -> int:
+            old_changes = self.patch.changes.get(key, {})
+            new_changes = {name: value for name, value in old_changes.items() if name != column}
+            if not kind.same(review.proposed[key].get(column), parse_cell(key)):
+                new_changes[column] = parse_cell(key)
+            return _entry_size(key, new_changes or None) - _entry_size(key, old_changes or None)
 
-        self._check_size(editable, growth, "Narrow the filter")
-        changed = [key for key in editable if self._set_cell(key, column, texts, value_of(key))]
-        shown = review.text(column, value_of(editable[0]), self.formats)
-        notice = f"Set {label} to {shown} in {self._count(len(changed))}."
-        if len(changed) < len(editable):
-            notice += f" {self._count(len(editable) - len(changed))} already had this value."
-        if len(editable) < len(keys):
-            notice += f" {self._count(len(keys) - len(editable))} cannot be changed."
-        return notice, undo_button(self.index, column, changed) if changed else ""
+        self._check_size(editable_keys, measure_growth, "Narrow the filter")
+        changed_keys = [key for key in editable_keys if self._set_cell(key, column, texts, parse_cell(key))]
+        value_text = review.text(column, parse_cell(editable_keys[0]), self.formats)
+        notice = f"Set {label} to {value_text} in {self._count(len(changed_keys))}."
+        if len(changed_keys) < len(editable_keys):
+            notice += f" {self._count(len(editable_keys) - len(changed_keys))} already had this value."
+        if len(editable_keys) < len(keys):
+            notice += f" {self._count(len(keys) - len(editable_keys))} cannot be changed."
+        undo_value = undo_button(self.index, column, changed_keys) if changed_keys else ""
+        return notice, undo_value
 
     def _parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
         """Return a function that reads *texts* as the cell of a row would, and raises if they are invalid."""
         review = self.index.review
-        parsed = dict[str, Any]()
-        valid = set[str]()
+        parsed_values = dict[str, Any]()
+        valid_values = set[str]()
 
-        def value_of(key: str) -> Any:
+        def parse_cell(key: str) -> Any:
             # The current value settles details such as the number of decimal places.
-            current = review.row(key, self.current).get(column)
-            if (identity := to_json(current)) in parsed:
-                return parsed[identity]
-            control = cell(review, key, column, current, self.formats)
+            current_value = review.row(key, self.current).get(column)
+            cache_key = to_json(current_value)
+            if cache_key in parsed_values:
+                return parsed_values[cache_key]
+            control = cell(review, key, column, current_value, self.formats)
             control.texts = texts
             value = control.value()
             errors = control.errors
-            if not errors and to_json(value) not in valid:
+            if not errors and to_json(value) not in valid_values:
                 errors = [text for _, text in input_errors(review.field(key, column), value, self.formats)]
             if errors:
                 raise NotApplied(f"{review.labels[column]}: {errors[0][:1].upper()}{errors[0][1:]}.")
-            valid.add(to_json(value))
-            parsed[identity] = value
+            valid_values.add(to_json(value))
+            parsed_values[cache_key] = value
             return value
 
-        return value_of
+        return parse_cell
 
-    def _set_cell(self, key: str, column: str, texts: list[str], value: Any) -> bool:
+    def _set_cell(self, key: str, column: str, texts: list[str], value: object) -> bool:
         """Put a value into the draft, and return whether that has changed anything."""
         review = self.index.review
-        current = review.row(key, self.current).get(column)
-        is_current = replace(review.columns[column], sample=current).same(current, value)
+        current_value = review.row(key, self.current).get(column)
+        is_current = replace(review.columns[column], sample=current_value).same(current_value, value)
         edit = self.draft.cells.get(key, {}).get(column)
         if (edit is None and is_current) or (edit is not None and edit[1] == texts):
             return False
-        seen = cell(review, key, column, current, self.formats).texts
+        displayed_texts = cell(review, key, column, current_value, self.formats).texts
         self.draft.remember(key, column)
-        self.draft.edit(key, column, seen, seen if is_current else texts)
+        new_texts = displayed_texts if is_current else texts
+        self.draft.edit(key, column, displayed_texts, new_texts)
         return True
 
-    def _check_size(self, keys: Sequence[str], growth: Callable[[str], int], advice: str) -> None:
+    def _check_size(self, keys: Sequence[str], measure_growth: Callable[[str], int], advice: str) -> None:
         """Raise unless an answer can hold the change to all of these rows."""
         size = _size({**self.other_values, **self.patch.values()})
-        fitting = 0
+        fitting_count = 0
         for number, key in enumerate(keys, 1):
-            size += growth(key)
-            if size <= MAX_INPUT_BYTES and fitting == number - 1:
-                fitting = number
+            size += measure_growth(key)
+            if size <= MAX_INPUT_BYTES and fitting_count == number - 1:
+                fitting_count = number
             if size > 2 * MAX_INPUT_BYTES:
                 break  # Later rows can save no more than the size of the present patch.
         if size > MAX_INPUT_BYTES:
             raise NotApplied(
                 f"An answer can hold {MAX_INPUT_BYTES // 1024} KB of changes, so only "
-                f"{format_count(fitting, self.formats)} of these {self._count(len(keys))} fit. "
+                f"{format_count(fitting_count, self.formats)} of these {self._count(len(keys))} fit. "
                 f"{advice}, or reject the request so that its data is corrected."
             )
 
 
-def _size(value: Any) -> int:
+def _size(value: object) -> int:
     return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
 
 
-def _entry_size(key: str, value: Any) -> int:
+def _entry_size(key: str, value: object) -> int:
     """Return the size of an entry of a JSON object. The braces stand in for its separator."""
     return 0 if value is None else _size({key: value})

@@ -110,7 +110,8 @@ def _build_group(step: Step, members: Sequence[Correction], table: Rows, formats
 
 def _name_group(group: ChangeGroup, index: TableIndex, rows: Sequence[Row], formats: Formats) -> str:
     column = group.step.column
-    name = common_values.name_rows(index, rows, [] if column is None else [column], formats)
+    omitted_columns = [] if column is None else [column]
+    name = common_values.name_rows(index, rows, omitted_columns, formats)
     subject = f"{format_row_count(len(rows), formats)} {name}".strip()
     if column is None:
         return subject
@@ -148,15 +149,15 @@ def _describe_row(correction: Correction, table: Rows, formats: Formats) -> Chan
     if correction.action == "excluded" and review.before and key in review.before:
         old_amount = sums.format_row_amounts(table.index, review.before[key], formats)
         amount = f"keeps {old_amount}" if old_amount else ""
-    return ChangedRow(key, review.name(key), about(table.index, row, formats, 2), amount, cell)
+    return ChangedRow(key, review.name(key), about(table.index, row, formats, max_cells=2), amount, cell)
 
 
-def about(index: TableIndex, row: Row, formats: Formats, most: int) -> str:
+def about(index: TableIndex, row: Row, formats: Formats, max_cells: int) -> str:
     """Return the first cells of a row apart from its key and its amounts, by which users recognize it."""
     review = index.review
-    omitted = {*review.table.key_columns, *review.table.hidden, *sums.list_amount_columns(index)}
+    omitted_columns = {*review.table.key_columns, *review.table.hidden, *sums.list_amount_columns(index)}
     texts: list[str] = []
     for name in review.columns:
-        if len(texts) < most and name not in omitted and not values.is_empty(row.get(name)):
+        if len(texts) < max_cells and name not in omitted_columns and not values.is_empty(row.get(name)):
             texts.append(cut(review.text(name, row[name], formats), 40))
     return " · ".join(texts)

@@ -36,24 +36,26 @@ def count_matched_values(
     """Count the values of a text column in some rows."""
     cells = rows.column(column, _read_text)
     counts = Counter(cells[position] for position in positions)
-    frequent = [
+    frequent_values = [
         (cut(rows.review.text(column, text, formats), 100), count)
         for text, count in counts.most_common(_MAX_LISTED_VALUES)
     ]
-    return MatchedValues(rows.review.labels[column], frequent, len(counts))
+    return MatchedValues(rows.review.labels[column], frequent_values, len(counts))
 
 
 def _read_text(value: object) -> str | None:
     return None if value is None else to_text(value)
 
 
-def name_rows(index: TableIndex, rows: Sequence[Row], omitted: Collection[str], formats: Formats) -> str:
+def name_rows(
+    index: TableIndex, rows: Sequence[Row], omitted_columns: Collection[str], formats: Formats
+) -> str:
     """Return a phrase such as ``of Holm AG`` or ``with Currency CHF``, or an empty string if none fits.
 
-    :param omitted: The columns that must not name the rows.
+    :param omitted_columns: The columns that must not name the rows.
     """
     review = index.review
-    columns = [name for name in review.columns if name not in (*omitted, *review.table.hidden)]
+    columns = [name for name in review.columns if name not in (*omitted_columns, *review.table.hidden)]
     ratings = {name: _rate_column(index, rows, name) for name in columns}
     if not any(ratings.values()):
         return ""
@@ -67,9 +69,10 @@ def name_rows(index: TableIndex, rows: Sequence[Row], omitted: Collection[str], 
 
 def _find_name_column(index: TableIndex) -> str | None:
     """Return the first text column, whose values need no label."""
-    omitted = {*index.review.table.key_columns, *sums.list_amount_columns(index)}
+    omitted_columns = {*index.review.table.key_columns, *sums.list_amount_columns(index)}
     return next(
-        (name for name, kind in index.contents.items() if kind == "text" and name not in omitted), None
+        (name for name, kind in index.contents.items() if kind == "text" and name not in omitted_columns),
+        None,
     )
 
 
@@ -78,14 +81,14 @@ def _rate_column(index: TableIndex, rows: Sequence[Row], column: str) -> float:
     cells = [row.get(column) for row in rows]
     if any(values.is_empty(cell) or values.is_nested(cell) for cell in cells):
         return 0
-    distinct = list(set(cells))
-    if len(distinct) > _MAX_NAMING_VALUES or len(distinct) == len(rows):
+    distinct_values = list(set(cells))
+    if len(distinct_values) > _MAX_NAMING_VALUES or len(distinct_values) == len(rows):
         return 0
-    alike = sum(row.get(column) in distinct for row in index.rows)
-    if alike == len(index.rows):
+    matching_count = sum(row.get(column) in distinct_values for row in index.rows)
+    if matching_count == len(index.rows):
         return 0
-    share = len(rows) / max(alike, len(rows))
-    if len(distinct) == 1 and column == _find_name_column(index):
+    share = len(rows) / max(matching_count, len(rows))
+    if len(distinct_values) == 1 and column == _find_name_column(index):
         return share
     # Rows share values such as a currency by chance, unless they are most of the rows that have them.
     return share if share > 0.5 else 0

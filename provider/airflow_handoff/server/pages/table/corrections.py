@@ -17,34 +17,36 @@ from airflow_handoff.server.pages.table.index import Rows
 from airflow_handoff.server.services.audit import masking
 
 
-def describe_pending(entered: Entered, user: Respondent) -> dict[str, Any]:
-    """Return them for the page. An approver who is asked again must see those of the others first."""
-    state = entered.request.state
-    formats = entered.form.formats
+def describe_pending(user_input: Entered, user: Respondent) -> dict[str, Any]:
+    """Return the corrections for the page. An approver who is asked again sees those of others first."""
+    state = user_input.request.state
+    formats = user_input.form.formats
     if state is None:
         return {"corrections": [], "row_changes": [], "marked": set()}
-    in_form = authors.in_form(state, masking.for_result(state.result))
+    form_corrections = authors.in_form(state, masking.for_result(state.result))
     groups = []
-    if entered.table:
-        review = entered.table.review
-        in_table = [*authors.reverted_in_table(state, review), *authors.in_table(state, review)]
-        groups = group_changes(in_table, Rows(entered.table, entered.current), formats)
+    if user_input.table:
+        review = user_input.table.review
+        table_corrections = [*authors.reverted_in_table(state, review), *authors.in_table(state, review)]
+        groups = group_changes(table_corrections, Rows(user_input.table, user_input.current), formats)
     voters = (vote.respondent for vote in state.earlier if vote.respondent)
     own_names = {voter.name for voter in voters if voter.is_same_as(user)}
-    in_form.sort(key=lambda correction: correction.by in own_names)
+    form_corrections.sort(key=lambda correction: correction.by in own_names)
     groups.sort(key=lambda group: group.step.by in own_names)
     return {
-        "corrections": [(correction.by, correction.shown(formats)) for correction in in_form],
+        "corrections": [(correction.by, correction.shown(formats)) for correction in form_corrections],
         "row_changes": groups,
-        "marked": {entered.form.row_id(correction.path) for correction in in_form},
+        "marked": {user_input.form.row_id(correction.path) for correction in form_corrections},
     }
 
 
 def describe_answered(rows: Rows, timeline: Sequence[Entry], formats: Formats) -> list[ChangeGroup]:
     """Describe the patch of a request that is not pending. Each change is by the last user who made it."""
-    users = {(change.label, change.after): entry.user for entry in timeline for change in entry.changes}
+    authors_by_change = {
+        (change.label, change.after): entry.user for entry in timeline for change in entry.changes
+    }
     corrections = []
     for correction in rows.review.changes(Patch(), rows.patch):
         change = correction.shown(formats)
-        corrections.append(replace(correction, by=users.get((change.label, change.after))))
+        corrections.append(replace(correction, by=authors_by_change.get((change.label, change.after))))
     return group_changes(corrections, rows, formats)

@@ -21,45 +21,51 @@ log = logging.getLogger(__name__)
 FORMATS = {"rows": "csv", "rows.xlsx": "xlsx"}
 
 
-def build_response(selection: Selection, name: str, wanted: str, unsent: Collection[str] = ()) -> Response:
+def build_response(
+    selection: Selection, name: str, download_id: str, unsent_keys: Collection[str] = ()
+) -> Response:
     """Return the matches in the order of the page, with their corrections and exclusions.
 
-    :param unsent: The keys of the rows that have changes of the user.
+    :param unsent_keys: The keys of the rows that have changes of the user.
     """
     review = selection.rows.review
     patch = selection.rows.patch
-    notes: dict[str, Callable[[str], Any]] = {}
+
+    def get_exclusion_reason(key: str) -> str | None:
+        reason = patch.excluded.get(key)
+        return "No reason yet" if reason == "" else reason
+
+    note_columns: dict[str, Callable[[str], Any]] = {}
     if review.table.before:
-        notes["(Difference)"] = review.difference
+        note_columns["(Difference)"] = review.difference
     if review.table.allow_exclude:
-        notes["(Excluded because)"] = lambda key: (
-            "No reason yet" if patch.excluded.get(key) == "" else patch.excluded.get(key)
-        )
-    if unsent:
-        notes["(Unsent changes)"] = lambda key: "yes" if key in unsent else None
+        note_columns["(Excluded because)"] = get_exclusion_reason
+    if unsent_keys:
+        note_columns["(Unsent changes)"] = lambda key: "yes" if key in unsent_keys else None
     # A CSV file has the UTC offset of each time, but a spreadsheet's cell cannot.
-    zoned = selection.rows.index.zoned_columns if FORMATS[wanted] == "xlsx" else []
+    extension = FORMATS[download_id]
+    zoned_columns = selection.rows.index.zoned_columns if extension == "xlsx" else []
     zone = selection.formats.zone
-    headings = review.labels | {column: f"{review.labels[column]} ({zone})" for column in zoned}
+    headings = review.labels | {column: f"{review.labels[column]} ({zone})" for column in zoned_columns}
     columns = {headings[column]: kind.schema.get("format") for column, kind in review.columns.items()}
 
     def build_row(key: str) -> dict[str, Any]:
         row = review.row(key, patch)
         cells = {headings[column]: value for column, value in row.items()}
-        for column in zoned:
+        for column in zoned_columns:
             cells[headings[column]] = _convert_to_local_time(row.get(column), zone)
-        return cells | {heading: note(key) for heading, note in notes.items()}
+        return cells | {heading: get_note(key) for heading, get_note in note_columns.items()}
 
     rows = (build_row(selection.rows.index.keys[position]) for position in selection.matches)
-    write = workbook.as_csv if FORMATS[wanted] == "csv" else workbook.as_xlsx
+    render_file = workbook.as_csv if extension == "csv" else workbook.as_xlsx
     suffix = "" if selection.is_everything else "-matches"
     try:
-        content = write(columns | dict.fromkeys(notes), rows)
+        content = render_file(columns | dict.fromkeys(note_columns), rows)
     except OSError as error:
         log.error("Could not write the temporary files of a download: %s", error)
         text = "The API server cannot write temporary files. Download the rows as CSV instead."
         raise ApiError(503, text) from None
-    return request_files.download(f"{name}{suffix}.{FORMATS[wanted]}", content)
+    return request_files.download(f"{name}{suffix}.{extension}", content)
 
 
 def _convert_to_local_time(value: Any, zone: tzinfo) -> Any:

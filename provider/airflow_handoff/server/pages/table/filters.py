@@ -70,8 +70,10 @@ class ColumnFilter:
         self.content = self.index.contents[self.column]
         self.operators = OPERATORS[self.content]
         self.operator = self.operator or next(iter(self.operators))
-        if self.operator != "between":
-            self.texts = ("" if self.operator in _EMPTINESS else self.texts[0], "")
+        if self.operator in _EMPTINESS:
+            self.texts = ("", "")
+        elif self.operator != "between":
+            self.texts = (self.texts[0], "")
         try:
             self._operands = self._parse()
         except InvalidInput as error:
@@ -79,11 +81,11 @@ class ColumnFilter:
 
     @classmethod
     def of(
-        cls, index: TableIndex, column: str, number: int, formats: Formats, sent: forms.Sent
+        cls, index: TableIndex, column: str, number: int, formats: Formats, form_data: forms.Sent
     ) -> ColumnFilter:
         """Read a column's filter in a form."""
-        texts = (sent.get(f"f-{number}", "").strip(), sent.get(f"f-{number}-to", "").strip())
-        return cls(index, column, number, formats, sent.get(f"f-{number}-op", ""), texts)
+        texts = (form_data.get(f"f-{number}", "").strip(), form_data.get(f"f-{number}-to", "").strip())
+        return cls(index, column, number, formats, form_data.get(f"f-{number}-op", ""), texts)
 
     @property
     def is_active(self) -> bool:
@@ -98,12 +100,14 @@ class ColumnFilter:
     def _parse(self) -> list[Any]:
         if self.operator not in self.operators:
             raise InvalidInput("Choose one of the listed conditions")
-        low, high = (self._operand(text) if text else None for text in self.texts)
+        low, high = map(self._operand, self.texts)
         if low is not None and high is not None and high < low:
             raise InvalidInput("The end of the range must not be before its start")
         return [low, high]
 
     def _operand(self, text: str) -> Any:
+        if not text:
+            return None
         if self.content == "number":
             return Decimal(_AMOUNT.parse(text, self.formats))
         if self.content == "date":
@@ -126,22 +130,24 @@ class ColumnFilter:
         return self.index.fact(("suggestions", self.column), self._few_values)
 
     def _few_values(self) -> list[str]:
-        distinct = {one for one in self.index.filled_cells(self.column) if isinstance(one, str)}
-        if len(distinct) > _MAX_SUGGESTIONS:
+        distinct_texts = {text for text in self.index.filled_cells(self.column) if isinstance(text, str)}
+        if len(distinct_texts) > _MAX_SUGGESTIONS:
             return []
-        return sorted((one for one in distinct if len(one) <= 100), key=values.text_rank)
+        return sorted((text for text in distinct_texts if len(text) <= 100), key=values.text_rank)
 
     @property
     def description(self) -> str:
         """The filter in words, with its values as they were understood."""
         if self.error:
             return f"{self.label}: invalid filter"
-        low, high = (self._shown(one) for one in self._operands)
+        low, high = (self._shown(operand) for operand in self._operands)
         if self.operator != "between":
             return f"{self.label} {self.operators[self.operator]} {low}".strip()
         if low and high:
             return f"{self.label} is from {low} to {high}"
-        return f"{self.label} is from {low}" if low else f"{self.label} is up to {high}"
+        if low:
+            return f"{self.label} is from {low}"
+        return f"{self.label} is up to {high}"
 
     def _shown(self, operand: Any) -> str:
         if operand is None:
@@ -157,8 +163,8 @@ class ColumnFilter:
     def apply(self, rows: Rows, positions: Sequence[int]) -> Sequence[int]:
         """Return the rows that pass this filter, which must be active and valid."""
         cells = self._cells(rows)
-        passes = self._test()
-        return [position for position in positions if passes(cells[position])]
+        is_match = self._test()
+        return [position for position in positions if is_match(cells[position])]
 
     def _cells(self, rows: Rows) -> Sequence[Any]:
         if self.operator in _EMPTINESS:
@@ -169,11 +175,14 @@ class ColumnFilter:
             return rows.column(self.column, values.day, self.formats.zone)
         if self.content == "choice":
             return rows.column(self.column, to_json)
-        return rows.column(self.column, _loosely if self.operator == "contains" else _exactly)
+        if self.operator == "contains":
+            return rows.column(self.column, _loosely)
+        return rows.column(self.column, _exactly)
 
     def _test(self) -> Callable[[Any], bool]:
         low, high = self._operands
         if self.operator in _EMPTINESS:
+            # For these operators, each cell has been replaced with whether it is empty.
             return bool if self.operator == "empty" else operator.not_
         if self.operator == "contains":
             part = _loosely(low)
@@ -187,16 +196,16 @@ class ColumnFilter:
         return lambda cell: cell is not None and compare(cell, operand)
 
 
-def _plain(value: Any) -> str:
+def _plain(value: object) -> str:
     if isinstance(value, bool):
         return Choice({}).display(value, CANONICAL)
     return "" if value is None else to_text(value)
 
 
-def _loosely(value: Any) -> str:
+def _loosely(value: object) -> str:
     return values.folded(_plain(value))
 
 
-def _exactly(value: Any) -> str:
+def _exactly(value: object) -> str:
     """Ignore case but not accents, because Müller and Muller may be two suppliers."""
     return unicodedata.normalize("NFC", _plain(value)).strip().casefold()

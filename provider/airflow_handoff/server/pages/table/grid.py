@@ -91,7 +91,9 @@ class Grid:
         self.review = self.index.review
         self.rows = Rows(self.index, self.patch)
         self.pressed = self.sent.get("go", "")
-        self.focus = self.pressed.removeprefix("row:") if self.pressed.startswith("row:") else None
+        self.focus = None
+        if self.pressed.startswith("row:"):
+            self.focus = self.pressed.removeprefix("row:")
         self.selection = Selection(self.rows, self.formats, self.sent, {key for key, _ in self.errors})
         size = self.index.fact("page size", self._page_size) if self.editable else PAGE_ROWS
         focus = None if self.focus is None else self.index.positions.get(self.focus)
@@ -159,7 +161,9 @@ class Grid:
     @property
     def action_input(self) -> forms.Sent:
         """The input for an action that was not applied. Without JavaScript, Enter searches instead."""
-        return self.sent if self.is_refused or self.pressed == "search" else forms.Sent()
+        if self.is_refused or self.pressed == "search":
+            return self.sent
+        return forms.Sent()
 
     @property
     def outdated_sums(self) -> list[str]:
@@ -173,9 +177,9 @@ class Grid:
         keys = [self.index.keys[position] for position in self.selection.matches]
         if self.read_only or not keys or not (table.allow_exclude or table.editable):
             return None
-        sent = self.action_input
+        form_data = self.action_input
         columns = {
-            number: (self.review.labels[name], bulk.value_control(self.review, name, self.formats, sent))
+            number: (self.review.labels[name], bulk.value_control(self.review, name, self.formats, form_data))
             for number, name in enumerate(self.review.columns)
             if name in table.editable and self.review.columns[name].control != "fixed"
         }
@@ -185,18 +189,16 @@ class Grid:
         )
 
     def _page_size(self) -> int:
-        rows = self.index.rows
-        sizes = sorted(
-            sum(
-                min(len(str(row.get(name)).encode(errors="replace")), MAX_CELL_BYTES)
-                for name in self.editable
-            )
-            for row in rows
-        )
-        fitting = (
-            count for count in (PAGE_ROWS, 50, 20, 10, 5, 2) if count * len(self.editable) <= _PAGE_CONTROLS
-        )
-        return next((count for count in fitting if sum(sizes[-count:]) <= _PAGE_BYTES), 1)
+        """Return the most rows whose controls fit in a request body, even if they are the largest rows."""
+        row_sizes = []
+        for row in self.index.rows:
+            cell_sizes = (len(str(row.get(name)).encode(errors="replace")) for name in self.editable)
+            row_sizes.append(sum(min(size, MAX_CELL_BYTES) for size in cell_sizes))
+        row_sizes.sort()
+        for count in (PAGE_ROWS, 50, 20, 10, 5, 2):
+            if count * len(self.editable) <= _PAGE_CONTROLS and sum(row_sizes[-count:]) <= _PAGE_BYTES:
+                return count
+        return 1
 
     def _line(self, number: int, key: str) -> Line:
         review = self.review
@@ -204,13 +206,16 @@ class Grid:
         checkbox = None
         if not self.read_only and review.can_exclude(key):
             checkbox = f"x-{number}"
-            self.draft.controls[checkbox] = (key, None, ["true"] if key in self.current.excluded else [])
+            texts = ["true"] if key in self.current.excluded else []
+            self.draft.controls[checkbox] = (key, None, texts)
         authors = list(dict.fromkeys(self.authors.get(key, ())))
         if key in self._own_keys and "you" not in authors:
             authors.append("you")
-        name = review.text(self.heading, row.get(self.heading), self.formats) if self.heading else key
-        about = [
-            change_groups.about(self.index, row, self.formats, 1),
+        name = key
+        if self.heading:
+            name = review.text(self.heading, row.get(self.heading), self.formats)
+        summary_parts = [
+            change_groups.about(self.index, row, self.formats, max_cells=1),
             sums.format_row_amounts(self.index, row, self.formats),
         ]
         cells = list(self._cells(number, key))
@@ -218,7 +223,7 @@ class Grid:
         return Line(
             key,
             name,
-            "\n".join(filter(None, about)),
+            "\n".join(filter(None, summary_parts)),
             cells,
             review.difference(key),
             checkbox,
@@ -226,29 +231,39 @@ class Grid:
             authors,
         )
 
-    def _cells(self, line: int, key: str) -> Iterator[Cell]:
+    def _cells(self, line_number: int, key: str) -> Iterator[Cell]:
         review = self.review
         row = self.review.row(key, self.current)
         edits = self.draft.cells.get(key, {})
-        history = [
-            one for one in ((review.before or {}).get(key), review.proposed.get(key)) if one is not None
+        earlier_rows = [
+            version
+            for version in ((review.before or {}).get(key), review.proposed.get(key))
+            if version is not None
         ]
-        budget = _PAGE_BYTES
+        remaining_bytes = _PAGE_BYTES
         for number, name in enumerate(self.columns):
             value = row.get(name)
             control = None
-            if name in self.editable and is_editable(review, key, name) and values.size(value) <= budget:
-                budget -= values.size(value)
-                control = self._control(key, name, value, f"c-{line}-{number}")
-            earlier = _distinct(review.columns[name], [*(one.get(name) for one in history), value])
+            if (
+                name in self.editable
+                and is_editable(review, key, name)
+                and values.size(value) <= remaining_bytes
+            ):
+                remaining_bytes -= values.size(value)
+                control = self._control(key, name, value, f"c-{line_number}-{number}")
+            earlier_values = _distinct(
+                review.columns[name], [*(version.get(name) for version in earlier_rows), value]
+            )
             if name not in edits:
-                earlier.pop()
-            was = [review.text(name, one, self.formats) for one in earlier]
+                earlier_values.pop()
+            earlier_texts = [
+                review.text(name, earlier_value, self.formats) for earlier_value in earlier_values
+            ]
             if control is not None and control.widget != "fixed":
-                yield Cell("", was, control)
+                yield Cell("", earlier_texts, control)
             else:
-                shown = review.row(key, self.patch).get(name) if name in edits else value
-                yield Cell(review.text(name, shown, self.formats), was, control)
+                displayed_value = review.row(key, self.patch).get(name) if name in edits else value
+                yield Cell(review.text(name, displayed_value, self.formats), earlier_texts, control)
 
     def _control(self, key: str, column: str, value: Any, name: str) -> Control:
         control = cell(self.review, key, column, value, self.formats, name)
@@ -256,12 +271,15 @@ class Grid:
         if control.widget == "boolean" and column not in self.draft.checkboxes:
             self.draft.checkboxes.append(column)
         if edit := self.draft.cells.get(key, {}).get(column):
-            control.texts = edit[1]
-            control.errors = [self.errors[key, column]] if (key, column) in self.errors else []
+            _, control.texts = edit
+            if (key, column) in self.errors:
+                control.errors = [self.errors[key, column]]
         return control
 
 
 def _distinct(kind: FieldType, versions: Sequence[Any]) -> list[Any]:
     return [
-        value for index, value in enumerate(versions) if not (index and kind.same(versions[index - 1], value))
+        value
+        for index, value in enumerate(versions)
+        if index == 0 or not kind.same(versions[index - 1], value)
     ]

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import functools
 import re
-import threading
-from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from dataclasses import replace
 from datetime import timezone
@@ -21,6 +19,7 @@ from airflow_handoff.hitl.fields.temporal import Date, DateTime
 from airflow_handoff.hitl.files import MB
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch, Review, Row
+from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.services import request_files
 
@@ -34,8 +33,7 @@ _MAX_DERIVED = 32
 #: Text such as a postal code, which would lose its leading zero as a number.
 _CODE = re.compile(r"0\d")
 
-_lock = threading.Lock()
-_tables: OrderedDict[str, TableIndex] = OrderedDict()
+_tables: LruCache[str, TableIndex] = LruCache(_MAX_TABLES, max_total_size=_MAX_BYTES)
 
 
 def load(record: RequestRecord, table: ShownTable) -> TableIndex | None:
@@ -43,30 +41,19 @@ def load(record: RequestRecord, table: ShownTable) -> TableIndex | None:
 
     The files are read and verified every time. Only the work of parsing them is saved.
     """
-    distinct = {file.sha256: file for file in table.files}
-    contents = {sha256: request_files.read(record, file) for sha256, file in distinct.items()}
+    files_by_hash = {file.sha256: file for file in table.files}
+    contents = {sha256: request_files.read(record, file) for sha256, file in files_by_hash.items()}
     if None in contents.values():
         return None
-    identity = table.model_dump_json()
-    with _lock:
-        found = _tables.get(identity)
-    if found is None:
+    cache_key = table.model_dump_json()
+    index = _tables.get(cache_key)
+    if index is None:
         review = Review.load(table, lambda file: contents[file.sha256])
         if review is None:
             return None
-        found = TableIndex(review, sum(file.size for file in distinct.values()))
-    _remember(identity, found)
-    return found
-
-
-def _remember(identity: str, index: TableIndex) -> None:
-    with _lock:
-        _tables[identity] = index
-        _tables.move_to_end(identity)
-        while len(_tables) > 1 and (
-            len(_tables) > _MAX_TABLES or sum(one.size for one in _tables.values()) > _MAX_BYTES
-        ):
-            _tables.popitem(last=False)
+        index = TableIndex(review, sum(file.size for file in files_by_hash.values()))
+        _tables.put(cache_key, index, index.size)
+    return index
 
 
 class TableIndex:
@@ -78,33 +65,28 @@ class TableIndex:
         self.keys = review.keys
         self.positions = {key: position for position, key in enumerate(self.keys)}
         self.rows = [review.row(key, review.patch) for key in self.keys]
-        self._derived: OrderedDict[Hashable, list[Any]] = OrderedDict()
+        self._derived: LruCache[Hashable, list[Any]] = LruCache(_MAX_DERIVED)
         self._facts: dict[Hashable, Any] = {}
 
-    def derived(self, name: Hashable, convert: Callable[[Row], T]) -> list[T]:
-        """Return the result of *convert* for each row. *name* must identify that function."""
-        with _lock:
-            found = self._derived.get(name)
-        if found is None:
-            found = [convert(row) for row in self.rows]
-        with _lock:
-            self._derived[name] = found
-            self._derived.move_to_end(name)
-            if len(self._derived) > _MAX_DERIVED:
-                self._derived.popitem(last=False)
-        return found
+    def derived(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:
+        """Return the result of *convert* for each row. *cache_key* must identify that function."""
+        results = self._derived.get(cache_key)
+        if results is None:
+            results = [convert(row) for row in self.rows]
+            self._derived.put(cache_key, results)
+        return results
 
-    def fact(self, name: Hashable, calculate: Callable[[], T]) -> T:
+    def fact(self, cache_key: Hashable, calculate: Callable[[], T]) -> T:
         """Calculate a small value once. It must depend only on the table, and not on a user."""
-        if name not in self._facts:
-            self._facts[name] = calculate()
-        found: T = self._facts[name]
-        return found
+        if cache_key not in self._facts:
+            self._facts[cache_key] = calculate()
+        value: T = self._facts[cache_key]
+        return value
 
     def filled_cells(self, column: str) -> list[Any]:
         """Return the values of a column that are not empty, without any corrections."""
         rows = self.review.proposed or self.review.before or {}
-        return [value for row in rows.values() if not values.is_empty(value := row.get(column))]
+        return [row[column] for row in rows.values() if not values.is_empty(row.get(column))]
 
     @functools.cached_property
     def contents(self) -> dict[str, Content]:
@@ -120,9 +102,11 @@ class TableIndex:
         if isinstance(kind, Choice):
             return "choice"
         cells = self.filled_cells(column)
-        if cells and all(values.number(one) is not None and not _CODE.match(str(one)) for one in cells):
+        if cells and all(values.number(cell) is not None and not _CODE.match(str(cell)) for cell in cells):
             return "number"
-        return "date" if cells and all(values.day(one, timezone.utc) for one in cells) else "text"
+        if cells and all(values.day(cell, timezone.utc) for cell in cells):
+            return "date"
+        return "text"
 
     @functools.cached_property
     def zoned_columns(self) -> list[str]:
@@ -139,10 +123,10 @@ class TableIndex:
     def differences(self) -> dict[str, list[int]]:
         """The rows that differ from ``before``: all of them, and those of each kind."""
         kinds = [self.review.difference(key) for key in self.keys]
-        found = {"differences": [position for position, kind in enumerate(kinds) if kind]}
+        positions_by_kind = {"differences": [position for position, kind in enumerate(kinds) if kind]}
         for name in ("changed", "added", "removed"):
-            found[name] = [position for position, kind in enumerate(kinds) if kind == name]
-        return found
+            positions_by_kind[name] = [position for position, kind in enumerate(kinds) if kind == name]
+        return positions_by_kind
 
 
 class Rows:
@@ -152,19 +136,19 @@ class Rows:
         self.index = index
         self.review = index.review
         self.patch = patch
-        stored = self.review.patch.changes
+        stored_changes = self.review.patch.changes
         self._corrected = {
             index.positions[key]: self.review.row(key, patch)
-            for key in {*stored, *patch.changes}
-            if key in index.positions and stored.get(key) != patch.changes.get(key)
+            for key in {*stored_changes, *patch.changes}
+            if key in index.positions and stored_changes.get(key) != patch.changes.get(key)
         }
 
-    def derived(self, name: Hashable, convert: Callable[[Row], T]) -> list[T]:
+    def derived(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:
         """Like :meth:`TableIndex.derived`, with the corrections."""
-        found = list(self.index.derived(name, convert))
+        results = list(self.index.derived(cache_key, convert))
         for position, row in self._corrected.items():
-            found[position] = convert(row)
-        return found
+            results[position] = convert(row)
+        return results
 
     def column(self, column: str, convert: Callable[..., T], *arguments: Hashable) -> list[T]:
         """Convert each cell of a column. *convert* must be a function of a module, not a closure."""

@@ -17,31 +17,33 @@ class Paging:
     :param focus: The position of a row that the page must have.
     """
 
-    def __init__(self, selection: Selection, sent: forms.Sent, size: int, focus: int | None = None) -> None:
+    def __init__(
+        self, selection: Selection, form_data: forms.Sent, page_size: int, focus: int | None = None
+    ) -> None:
         matches = selection.matches
-        action = sent.get("go", "")
-        table_rows = len(selection.rows.index.keys)
-        passed: set[int] = set()
+        action = form_data.get("go", "")
+        row_count = len(selection.rows.index.keys)
+        passed_positions: set[int] = set()
         starts_over = focus is not None or action.partition(":")[0] in ("filter", "apply")
-        if not starts_over and sent.get("selection") == selection.fingerprint:
-            passed.update(rowsets.decode(sent.get("passed", ""), table_rows))
+        if not starts_over and form_data.get("selection") == selection.fingerprint:
+            passed_positions.update(rowsets.decode(form_data.get("passed", ""), row_count))
             if action == "next":
-                passed.update(rowsets.decode(sent.get("shown", ""), table_rows))
-        ordered = [position for position in matches if position in passed]
-        first = len(ordered)
-        ordered += [position for position in matches if position not in passed]
-        if focus is not None and focus in ordered:
-            first = ordered.index(focus) // size * size
-        elif action == "previous" or first == len(ordered):
-            first = max(first - size, 0)
-        self.total = len(ordered)
+                passed_positions.update(rowsets.decode(form_data.get("shown", ""), row_count))
+        ordered_positions = [position for position in matches if position in passed_positions]
+        first = len(ordered_positions)
+        ordered_positions += [position for position in matches if position not in passed_positions]
+        if focus is not None and focus in ordered_positions:
+            first = ordered_positions.index(focus) // page_size * page_size
+        elif action == "previous" or first == len(ordered_positions):
+            first = max(first - page_size, 0)
+        self.total = len(ordered_positions)
         self.first = first
-        self.positions = ordered[first : first + size]
+        self.positions = ordered_positions[first : first + page_size]
         self.last = first + len(self.positions)
         #: The hidden fields of the page.
         self.inputs = [
             ("selection", selection.fingerprint),
-            ("passed", rowsets.encode(ordered[:first])),
+            ("passed", rowsets.encode(ordered_positions[:first])),
             ("shown", rowsets.encode(self.positions)),
             ("counted", rowsets.encode(matches)),
         ]

@@ -13,14 +13,15 @@ def encode(positions: Collection[int]) -> str:
         return ""
     bitmap = bytearray(max(positions) // 8 + 1)
     for position in positions:
-        bitmap[position // 8] |= 1 << position % 8
+        bitmap[position // 8] |= 1 << (position % 8)
     return base64.urlsafe_b64encode(zlib.compress(bitmap)).decode()
 
 
-def decode(text: str, rows: int) -> list[int]:
+def decode(text: str, row_count: int) -> list[int]:
     """Return the positions in a table with this number of rows, or none if the text is invalid."""
     try:
-        bitmap = zlib.decompressobj().decompress(base64.urlsafe_b64decode(text), rows // 8 + 1)
+        bitmap = zlib.decompressobj().decompress(base64.urlsafe_b64decode(text), row_count // 8 + 1)
     except (ValueError, zlib.error):
         return []
-    return [index for index in range(min(rows, 8 * len(bitmap))) if bitmap[index // 8] >> index % 8 & 1]
+    positions = range(min(row_count, 8 * len(bitmap)))
+    return [position for position in positions if bitmap[position // 8] & (1 << (position % 8))]

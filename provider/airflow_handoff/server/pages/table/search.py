@@ -22,21 +22,26 @@ _WITHOUT_YEAR = ("d MMM", "MMM d")
 
 def found(rows: Rows, positions: Sequence[int], query: str, formats: Formats) -> Sequence[int]:
     """Return the rows that match a query, as they are shown or as they are stored."""
-    rest = " ".join(values.folded(query).split())
-    if not rest:
+    remaining_query = " ".join(values.folded(query).split())
+    if not remaining_query:
         return positions
     texts = _texts(rows, formats)
     for pattern in _date_patterns(formats.locale or "en"):
-        for match in pattern.finditer(rest):
+        for match in pattern.finditer(remaining_query):
             # A text cell can have the date as it was typed.
-            either = re.compile(rf"{_iso(match, formats.locale or 'en')}|(?<!\d){re.escape(match[0])}(?!\d)")
-            positions = [position for position in positions if either.search(texts[position])]
-        rest = pattern.sub(" ", rest)
-    for word in rest.split():
+            iso_date = _iso(match, formats.locale or "en")
+            date_pattern = re.compile(rf"{iso_date}|(?<!\d){re.escape(match[0])}(?!\d)")
+            positions = [position for position in positions if date_pattern.search(texts[position])]
+        remaining_query = pattern.sub(" ", remaining_query)
+    for word in remaining_query.split():
         if not rows.review.table.key_columns:
-            positions = [one for one in positions if word in texts[one] or word in rows.index.keys[one]]
+            positions = [
+                position
+                for position in positions
+                if word in texts[position] or word in rows.index.keys[position]
+            ]
         else:
-            positions = [one for one in positions if word in texts[one]]
+            positions = [position for position in positions if word in texts[position]]
     return positions
 
 
@@ -46,30 +51,34 @@ def _texts(rows: Rows, formats: Formats) -> list[str]:
     contents = rows.index.contents
 
     @functools.lru_cache(maxsize=4096, typed=True)
-    def formatted(column: str, value: Any) -> str:
-        shown = review.text(column, value, formats)
+    def format_typed_cell(column: str, value: Any) -> str:
+        displayed_text = review.text(column, value, formats)
         if contents[column] == "date" and (day := values.day(value, formats.zone)):
             # The stored form of an instant may have another date than the user sees.
-            return f"{shown}\n{value if str(value).startswith(str(day)) else day}"
-        return f"{shown}\n{to_text(value)}"
+            stored_text = value if str(value).startswith(str(day)) else day
+            return f"{displayed_text}\n{stored_text}"
+        return f"{displayed_text}\n{to_text(value)}"
 
-    plain = {name for name, kind in review.columns.items() if contents[name] == "text" and not kind.checked}
+    plain_columns = {
+        name for name, kind in review.columns.items() if contents[name] == "text" and not kind.checked
+    }
 
-    def cell(column: str, value: Any) -> str:
-        is_plain = values.is_nested(value) or (column in plain and isinstance(value, str))
-        return to_text(value) if is_plain else formatted(column, value)
+    def format_cell(column: str, value: Any) -> str:
+        is_plain = values.is_nested(value) or (column in plain_columns and isinstance(value, str))
+        return to_text(value) if is_plain else format_typed_cell(column, value)
 
-    def text(row: Row) -> str:
+    def format_row(row: Row) -> str:
         key = key_text([row.get(name) for name in review.table.key_columns])
-        cells = [cell(name, row[name]) for name in review.columns if row.get(name) is not None]
+        cells = [format_cell(name, row[name]) for name in review.columns if row.get(name) is not None]
         return values.folded("\n".join([key, *cells]))
 
-    return rows.derived(("search", formats), text)
+    return rows.derived(("search", formats), format_row)
 
 
 def _iso(match: re.Match[str], locale: str) -> str:
     """Return a date as it is stored, which starts with a hyphen if it has no year."""
-    month = int(match["month"]) if match["month"].isdecimal() else _months(locale)[match["month"]]
+    month_text = match["month"]
+    month = int(month_text) if month_text.isdecimal() else _months(locale)[month_text]
     return f"{match.groupdict().get('year', '')}-{month:02}-{int(match['day']):02}"
 
 
@@ -86,9 +95,11 @@ def _months(locale: str) -> dict[str, int]:
 
 @functools.lru_cache(maxsize=64)
 def _date_patterns(locale: str) -> list[re.Pattern[str]]:
-    own = [get_date_format(width, locale).pattern for width in ("medium", "long", "short")]
-    found = ["".join(_date_parts(pattern, locale)) for pattern in (*own, *_WITH_YEAR, *_WITHOUT_YEAR)]
-    return [re.compile(rf"(?<!\S){one}[.,]?(?!\S)") for one in dict.fromkeys(found)]
+    locale_patterns = [get_date_format(width, locale).pattern for width in ("medium", "long", "short")]
+    expressions = [
+        "".join(_date_parts(pattern, locale)) for pattern in (*locale_patterns, *_WITH_YEAR, *_WITHOUT_YEAR)
+    ]
+    return [re.compile(rf"(?<!\S){expression}[.,]?(?!\S)") for expression in dict.fromkeys(expressions)]
 
 
 def _date_parts(pattern: str, locale: str) -> Iterator[str]:
@@ -104,5 +115,7 @@ def _date_parts(pattern: str, locale: str) -> Iterator[str]:
             yield r"(?P<day>[0-9]{1,2})(?![0-9])"
         elif token[0] == "y":
             yield r"(?P<year>[0-9]{4})"
+        elif token[0] in "ML" and int(token[1]) > 2:
+            yield rf"(?P<month>{names})\.?"
         elif token[0] in "ML":
-            yield rf"(?P<month>{names})\.?" if int(token[1]) > 2 else r"(?P<month>[0-9]{1,2})"
+            yield r"(?P<month>[0-9]{1,2})"

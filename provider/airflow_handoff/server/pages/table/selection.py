@@ -17,38 +17,44 @@ _MAX_QUERY_CHARS = 200
 
 
 class Selection:
-    """The selection in a form, after the button that its field ``go`` names.
+    """The search, filters and order in a form, updated for the pressed button, which is in its field ``go``.
 
     :param invalid: The keys of the rows that have invalid input.
     """
 
-    def __init__(self, rows: Rows, formats: Formats, sent: forms.Sent, invalid: Collection[str] = ()) -> None:
+    def __init__(
+        self, rows: Rows, formats: Formats, form_data: forms.Sent, invalid_keys: Collection[str] = ()
+    ) -> None:
         self.rows = rows
         self.formats = formats
-        self.subsets = _subsets(rows, invalid)
-        action, _, argument = sent.get("go", "").partition(":")
-        self.sort = sent.get("sort", "")
+        self.subsets = _subsets(rows, invalid_keys)
+        action, _, argument = form_data.get("go", "").partition(":")
+        self.sort = form_data.get("sort", "")
         if action == "sort":
             self.sort = f"-{argument}" if self.sort == argument else argument
-        subset = argument if action == "filter" else sent.get("filter", "")
-        shows_errors = bool(invalid) and not action and "download" not in sent
-        if action == "row" or shows_errors:
-            subset = "errors" if shows_errors else "all"
-        # All first leaves another subset. If it is selected again, it also removes the search and filters.
-        shows_all = action == "filter" and subset == sent.get("filter") == "all"
+        subset = argument if action == "filter" else form_data.get("filter", "")
+        shows_errors = bool(invalid_keys) and not action and "download" not in form_data
+        if shows_errors:
+            subset = "errors"
+        elif action == "row":
+            subset = "all"
+        # One click on All leaves the current subset. A second click also removes the search and filters.
+        shows_all = action == "filter" and subset == form_data.get("filter") == "all"
         if action in ("row", "clear") or shows_errors or shows_all:
-            sent = forms.Sent()
+            form_data = forms.Sent()
         self.subset = subset if subset in self.subsets else next(iter(self.subsets))
-        self.query = sent.get("q", "").strip()[:_MAX_QUERY_CHARS]
-        removed = argument if action == "unfilter" else None
-        self.filters = {
-            name: ColumnFilter.of(
-                rows.index, name, number, formats, forms.Sent() if str(number) == removed else sent
-            )
-            for number, name in enumerate(rows.review.columns)
-        }
-        self.active = [one for one in self.filters.values() if one.is_active]
-        self.errors = [f"{one.label}: {one.error}." for one in self.active if one.error]
+        self.query = form_data.get("q", "").strip()[:_MAX_QUERY_CHARS]
+        self.filters: dict[str, ColumnFilter] = {}
+        for number, name in enumerate(rows.review.columns):
+            is_removed = action == "unfilter" and argument == str(number)
+            filter_data = forms.Sent() if is_removed else form_data
+            self.filters[name] = ColumnFilter.of(rows.index, name, number, formats, filter_data)
+        self.active = [column_filter for column_filter in self.filters.values() if column_filter.is_active]
+        self.errors = [
+            f"{column_filter.label}: {column_filter.error}."
+            for column_filter in self.active
+            if column_filter.error
+        ]
 
     @functools.cached_property
     def matches(self) -> Sequence[int]:
@@ -56,8 +62,8 @@ class Selection:
         if self.errors:
             return []
         positions = self.subsets[self.subset]
-        for one in self.active:
-            positions = one.apply(self.rows, positions)
+        for column_filter in self.active:
+            positions = column_filter.apply(self.rows, positions)
         return self._sorted(search.found(self.rows, positions, self.query, self.formats))
 
     @property
@@ -68,14 +74,19 @@ class Selection:
     @property
     def fingerprint(self) -> str:
         """A value that changes with the selection, but not with the rows."""
-        parts = [self.query, self.sort, self.subset, [one.inputs() for one in self.active]]
+        parts = [
+            self.query,
+            self.sort,
+            self.subset,
+            [column_filter.inputs() for column_filter in self.active],
+        ]
         return hashlib.sha256(ascii(parts).encode()).hexdigest()[:16]
 
     def list_searched_columns(self) -> list[str]:
         """Return the text columns that a filter names, or in which a match has a word of the search."""
-        filtered = [column_filter.column for column_filter in self.active if column_filter.texts[0]]
-        texts = [name for name, content in self.rows.index.contents.items() if content == "text"]
-        return [name for name in texts if name in filtered or self._has_searched_word(name)]
+        filtered_columns = [column_filter.column for column_filter in self.active if column_filter.texts[0]]
+        text_columns = [name for name, content in self.rows.index.contents.items() if content == "text"]
+        return [name for name in text_columns if name in filtered_columns or self._has_searched_word(name)]
 
     def _has_searched_word(self, column: str) -> bool:
         words = values.folded(self.query).split()
@@ -90,34 +101,38 @@ class Selection:
         name = names.get(self.sort.removeprefix("-"))
         if name is None:
             return positions
-        ranks = self.rows.column(name, _rank, self.rows.index.contents[name] == "number")
-        filled = [position for position in positions if ranks[position]]
-        filled.sort(key=ranks.__getitem__, reverse=self.sort.startswith("-"))
-        return filled + [position for position in positions if not ranks[position]]
+        sort_keys = self.rows.column(name, _rank, self.rows.index.contents[name] == "number")
+        filled_positions = [position for position in positions if sort_keys[position]]
+        filled_positions.sort(key=sort_keys.__getitem__, reverse=self.sort.startswith("-"))
+        return filled_positions + [position for position in positions if not sort_keys[position]]
 
 
-def carried(sent: forms.Sent) -> list[tuple[str, str]]:
+def carried(form_data: forms.Sent) -> list[tuple[str, str]]:
     """Return the fields with which another page, such as the summary, returns to the same rows."""
     names = ("q", "sort", "filter", "selection", "passed")
-    return [(name, text) for name, text in sent.items() if text and (name in names or name.startswith("f-"))]
+    return [
+        (name, text) for name, text in form_data.items() if text and (name in names or name.startswith("f-"))
+    ]
 
 
-def _subsets(rows: Rows, invalid: Collection[str]) -> dict[str, Sequence[int]]:
+def _subsets(rows: Rows, invalid_keys: Collection[str]) -> dict[str, Sequence[int]]:
     """Return the rows of each button such as Corrected. The first is the default."""
     index = rows.index
-    found: dict[str, Sequence[int]] = {**index.differences, "all": range(len(index.keys))}
+    subsets: dict[str, Sequence[int]] = {**index.differences, "all": range(len(index.keys))}
     for name, keys in (
         ("corrected", rows.patch.changes),
         ("excluded", rows.patch.excluded),
-        ("errors", invalid),
+        ("errors", invalid_keys),
     ):
-        found[name] = sorted(index.positions[key] for key in keys if key in index.positions)
-    return {name: positions for name, positions in found.items() if positions or name == "all"}
+        subsets[name] = sorted(index.positions[key] for key in keys if key in index.positions)
+    return {name: positions for name, positions in subsets.items() if positions or name == "all"}
 
 
-def _rank(value: Any, is_numeric: bool) -> tuple[Any, ...]:
+def _rank(value: object, is_numeric: bool) -> tuple[Any, ...]:
     """Order numbers by value and before any text. An empty cell has no rank."""
     if values.is_empty(value):
         return ()
     number = values.number(value) if is_numeric else None
-    return (1, values.text_rank(value)) if number is None else (0, number)
+    if number is None:
+        return 1, values.text_rank(value)
+    return 0, number

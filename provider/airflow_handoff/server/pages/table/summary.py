@@ -14,32 +14,38 @@ from airflow_handoff.server.pages.table import bulk, change_groups, selection, s
 from airflow_handoff.server.pages.table.index import Rows, TableIndex
 
 
-def of(entered: Entered, user: Respondent) -> dict[str, Any]:
+def of(user_input: Entered, user: Respondent) -> dict[str, Any]:
     """Return the content of the summary."""
-    state = entered.request.state
-    form = entered.form
-    fields = display.changes(form.fields, display.defaults(form.fields), entered.values, form.formats)
-    table = _table(entered, entered.table) if entered.table else {}
-    is_changed = bool(fields or table.get("groups") or entered.applied[1] or form.errors())
-    own = state.vote_of(user) if state else None
-    others = [vote for vote in (state.votes if state else ()) if vote.approved and vote is not own]
+    state = user_input.request.state
+    form = user_input.form
+    fields = display.changes(form.fields, display.defaults(form.fields), user_input.values, form.formats)
+    table = _table(user_input, user_input.table) if user_input.table else {}
+    is_changed = bool(fields or table.get("groups") or user_input.applied.errors or form.errors())
+    cancelled_approvers = []
+    if state is not None and is_changed and not user_input.rejects:
+        own_vote = state.vote_of(user)
+        cancelled_approvers = [
+            vote.counts_for.name for vote in state.votes if vote.approved and vote is not own_vote
+        ]
     return {
         **table,
-        "option": entered.options[0],
-        "rejects": entered.rejects,
+        "option": user_input.options[0],
+        "rejects": user_input.rejects,
         "fields": fields,
         "is_changed": is_changed,
-        "cancels": [vote.counts_for.name for vote in others if is_changed and not entered.rejects],
-        "hidden": [*form.inputs(), *selection.carried(entered.sent)],
+        "cancels": cancelled_approvers,
+        "hidden": [*form.inputs(), *selection.carried(user_input.sent)],
     }
 
 
-def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
+def _table(user_input: Entered, table: TableIndex) -> dict[str, Any]:
     """Describe the user's changes to the rows and the sums, and add the inputs for reasons to the draft."""
-    patch = entered.applied[0]
-    formats = entered.form.formats
-    requested, before, after = (Rows(table, one) for one in (Patch(), entered.current, patch))
-    groups = change_groups.group_changes(table.review.changes(entered.current, patch), after, formats)
+    patch = user_input.applied.patch
+    formats = user_input.form.formats
+    requested = Rows(table, Patch())
+    before = Rows(table, user_input.current)
+    after = Rows(table, patch)
+    groups = change_groups.group_changes(table.review.changes(user_input.current, patch), after, formats)
     for group in groups:
         if len(group.rows) > 1:
             group.undo = bulk.undo_button(table, group.step.column, [row.key for row in group.rows])
@@ -48,19 +54,19 @@ def _table(entered: Entered, table: TableIndex) -> dict[str, Any]:
         "released": len(table.review.released_keys(patch)),
         "approved_rows": describe_released_rows(table.review, patch, formats),
     }
-    if entered.rejects:
+    if user_input.rejects:
         return content
     for number, group in enumerate(groups, 1):
         if group.step.action == "excluded":
             group.input = f"why-{number}"
-            entered.draft.reasons[group.input] = [row.key for row in group.rows]
+            user_input.draft.reasons[group.input] = [row.key for row in group.rows]
     return content | {
         "withheld_sums": sums.explain_withheld_sums(table),
         "sums": sums.compare_sums(requested, before, after, formats),
         "skipped": describe_skipped(
             sum(total.skipped for total in sums.sum_released_rows(after, range(len(table.keys))))
         ),
-        "outdated_sums": sums.list_calculated_sums(table) if entered.draft.cells else [],
+        "outdated_sums": sums.list_calculated_sums(table) if user_input.draft.cells else [],
         "typos": [(key, table.review.name(key), text) for key, text in typos.warnings(table, patch)],
-        "reasons": entered.draft.reasons,
+        "reasons": user_input.draft.reasons,
     }

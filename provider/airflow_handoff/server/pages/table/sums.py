@@ -47,40 +47,40 @@ def sum_released_rows(rows: Rows, positions: Iterable[int]) -> list[Sum]:
     review = rows.review
     excluded = rows.patch.excluded
     before = review.before or {}
-    kept: list[int] = []
-    restored: list[Row] = []
+    kept_positions: list[int] = []
+    restored_rows: list[Row] = []
     for position in positions:
         key = keys[position]
         if key not in excluded and key in review.proposed:
-            kept.append(position)
+            kept_positions.append(position)
         elif key in excluded and key in before:
-            restored.append(before[key])
-    return sum_rows(rows, kept, restored)
+            restored_rows.append(before[key])
+    return sum_rows(rows, kept_positions, restored_rows)
 
 
-def sum_rows(rows: Rows, positions: Sequence[int], more: Sequence[Row] = ()) -> list[Sum]:
-    """Sum the rows at these positions, and *more*."""
+def sum_rows(rows: Rows, positions: Sequence[int], extra_rows: Sequence[Row] = ()) -> list[Sum]:
+    """Sum the rows at these positions, and *extra_rows*."""
     sums = []
     for column in get_plan(rows.index).summed:
         groups = rows.derived(("groups", column.currency_column, column.group_columns), column.read_group)
         amounts = rows.derived(("amounts", column.name), column.read_amount)
         pairs = [(groups[position], amounts[position]) for position in positions]
-        pairs += [(column.read_group(row), column.read_amount(row)) for row in more]
+        pairs += [(column.read_group(row), column.read_amount(row)) for row in extra_rows]
         sums.append(add_amounts(column, pairs))
     return sums
 
 
 def format_sums(index: TableIndex, sums: Iterable[Sum], formats: Formats) -> list[FormattedSum]:
     """Format sums for reading."""
-    formatted = []
+    formatted_sums = []
     for column, by_group, skipped in sums:
         texts = [
             (description, _format_sum(index, column, by_group[group], formats))
             for group, description in _describe_groups(index, by_group)
         ]
         if texts or skipped:
-            formatted.append(FormattedSum(index.review.labels[column], texts, describe_skipped(skipped)))
-    return formatted
+            formatted_sums.append(FormattedSum(index.review.labels[column], texts, describe_skipped(skipped)))
+    return formatted_sums
 
 
 def compare_sums(requested: Rows, before: Rows, after: Rows, formats: Formats) -> list[Comparison]:
@@ -98,8 +98,10 @@ def compare_sums(requested: Rows, before: Rows, after: Rows, formats: Formats) -
             if change > 0:
                 difference = f"+{difference}"
             label = ", ".join(filter(None, (index.review.labels[column], description)))
-            first, second, third = (_format_sum(index, column, number, formats) for number in numbers)
-            lines.append(Comparison(label, first, second, third, difference))
+            requested_text, before_text, after_text = (
+                _format_sum(index, column, number, formats) for number in numbers
+            )
+            lines.append(Comparison(label, requested_text, before_text, after_text, difference))
     return lines
 
 
@@ -141,8 +143,8 @@ def format_row_amounts(index: TableIndex, row: Row, formats: Formats) -> str:
 
 def _describe_groups(index: TableIndex, groups: Iterable[Group]) -> list[tuple[Group, str]]:
     """Return each group with its description, in alphabetical order."""
-    described = [(group, group.describe(index.review.labels)) for group in groups]
-    return sorted(described, key=lambda pair: values.text_rank(pair[1]))
+    described_groups = [(group, group.describe(index.review.labels)) for group in groups]
+    return sorted(described_groups, key=lambda pair: values.text_rank(pair[1]))
 
 
 def _format_sum(index: TableIndex, column: str, number: Decimal, formats: Formats) -> str:

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Iterator
 from datetime import datetime, timezone
 from itertools import islice
-from typing import Any
 
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.request.controls import quoted
@@ -19,13 +18,13 @@ def _number(separator: str, point: str) -> Callable[[str], object]:
 
 
 def _date(layout: str) -> Callable[[str], object]:
-    def parse(text: str) -> datetime | None:
+    def parse_date(text: str) -> datetime | None:
         try:
             return datetime.strptime(text, layout).replace(tzinfo=timezone.utc)
         except ValueError:
             return None
 
-    return parse
+    return parse_date
 
 
 #: What a column can contain, and a test for one way to write it. The first that fits the column applies.
@@ -44,36 +43,42 @@ def warnings(index: TableIndex, patch: Patch) -> Iterator[tuple[str, str]]:
     for key, cells in patch.changes.items():
         for column, value in cells.items():
             if key not in patch.excluded and (noun := _expected(index, key, column, value)):
-                yield (
-                    key,
-                    f"{review.labels[column]} is {quoted([value])}, but the other rows have a {noun} there.",
-                )
+                label = review.labels[column]
+                yield key, f"{label} is {quoted([value])}, but the other rows have a {noun} there."
 
 
-def _expected(index: TableIndex, key: str, column: str, value: Any) -> str | None:
+def _expected(index: TableIndex, key: str, column: str, value: object) -> str | None:
     """Return what the other cells of the column are, if *value* is not."""
     kind = index.review.columns.get(column)
     if kind is None or kind.checked or not isinstance(value, str):
         return None
-    filled, exceptions = index.fact(("notations", column), lambda: _survey(index, column))
+    filled_count, exceptions = index.fact(("notations", column), lambda: _survey(index, column))
     proposed = index.review.proposed
-    others = filled - (not values.is_empty(proposed.get(key, {}).get(column)))
-    if not others or (values.is_empty(value) and others < len(proposed) - 1):
+    other_count = filled_count
+    if not values.is_empty(proposed.get(key, {}).get(column)):
+        other_count -= 1
+    if not other_count or (values.is_empty(value) and other_count < len(proposed) - 1):
         return None
-    fitting = [notation for notation, keys in zip(_NOTATIONS, exceptions, strict=True) if keys <= {key}]
-    if not fitting:
+    fitting_notations = [
+        notation for notation, keys in zip(_NOTATIONS, exceptions, strict=True) if keys <= {key}
+    ]
+    if not fitting_notations:
         return None
-    noun, test = fitting[0]
-    # Dates such as 01/02/2027 do not tell the order of day and month.
-    tests = [one for _, one in fitting] if noun == "date" else [test]
-    return None if any(one(value) for one in tests) else noun
+    noun, _ = fitting_notations[0]
+    # Try every date notation, because dates such as 01/02/2027 do not tell the order of day and month.
+    if noun != "date":
+        fitting_notations = fitting_notations[:1]
+    if any(matcher(value) for _, matcher in fitting_notations):
+        return None
+    return noun
 
 
 def _survey(index: TableIndex, column: str) -> tuple[int, list[set[str]]]:
     """Count the filled cells, and return for each notation up to two rows that do not follow it."""
     cells = {key: row.get(column) for key, row in index.review.proposed.items()}
     texts = {key: str(value).strip() for key, value in cells.items() if not values.is_empty(value)}
-    exceptions = [
-        set(islice((key for key, text in texts.items() if not test(text)), 2)) for _, test in _NOTATIONS
-    ]
+    exceptions = []
+    for _, matcher in _NOTATIONS:
+        mismatched_keys = (key for key, text in texts.items() if not matcher(text))
+        exceptions.append(set(islice(mismatched_keys, 2)))
     return len(texts), exceptions

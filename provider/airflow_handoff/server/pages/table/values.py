@@ -6,7 +6,6 @@ import re
 import unicodedata
 from datetime import date, datetime, tzinfo
 from decimal import Decimal
-from typing import Any
 
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import to_decimal
@@ -21,21 +20,23 @@ def folded(text: str) -> str:
     """Remove case and accents, so that ``muller`` finds ``Müller``."""
     if text.isascii():
         return text.lower()
-    plain = _ACCENTS.sub("", unicodedata.normalize("NFKD", text).casefold())
-    return unicodedata.normalize("NFC", plain).translate(_PLAIN_LETTERS)
+    unaccented_text = _ACCENTS.sub("", unicodedata.normalize("NFKD", text).casefold())
+    return unicodedata.normalize("NFC", unaccented_text).translate(_PLAIN_LETTERS)
 
 
-def is_empty(value: Any) -> bool:
+def is_empty(value: object) -> bool:
     """Return whether a cell is null, blank, or an empty list or object."""
-    return not value.strip() if isinstance(value, str) else value in (None, [], {})
+    if isinstance(value, str):
+        return not value.strip()
+    return value in (None, [], {})
 
 
-def is_nested(value: Any) -> bool:
+def is_nested(value: object) -> bool:
     """Return whether a cell is a list or an object, which cannot be edited."""
     return isinstance(value, dict | list)
 
 
-def number(value: Any) -> Decimal | None:
+def number(value: object) -> Decimal | None:
     """Return the exact number in a cell, or ``None`` if it has none."""
     try:
         return to_decimal(value)
@@ -43,23 +44,25 @@ def number(value: Any) -> Decimal | None:
         return None
 
 
-def day(value: Any, zone: tzinfo) -> date | None:
+def day(value: object, zone: tzinfo) -> date | None:
     """Return the date in a cell, or ``None`` if it has none. An instant is converted to *zone*."""
     if not isinstance(value, str) or not _ISO_DATE.match(value):
         return None
     try:
         # Before Python 3.11, fromisoformat reads neither "Z" nor all fractions of a second.
-        at = datetime.fromisoformat(re.sub(r"\.\d+", "", value).replace("Z", "+00:00"))
-        return (at.astimezone(zone) if at.tzinfo else at).date()
+        timestamp = datetime.fromisoformat(re.sub(r"\.\d+", "", value).replace("Z", "+00:00"))
+        if timestamp.tzinfo:
+            timestamp = timestamp.astimezone(zone)
+        return timestamp.date()
     except (ValueError, OverflowError):
         return None
 
 
-def text_rank(value: Any) -> str:
+def text_rank(value: object) -> str:
     """Order text without regard to case and accents, and so that ``A-9`` comes before ``A-10``."""
     return re.sub(r"\d+", lambda digits: digits[0].zfill(30), folded(to_text(value)))
 
 
-def size(value: Any) -> int:
+def size(value: object) -> int:
     """Return the length of a cell in bytes."""
     return len(to_text(value).encode(errors="replace"))

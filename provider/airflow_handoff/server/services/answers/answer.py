@@ -16,7 +16,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic_core import to_jsonable_python
 from sqlalchemy.exc import OperationalError
@@ -50,6 +50,9 @@ from airflow_handoff.server.services.audit import masking, recording
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import SignedUser
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 log = logging.getLogger(__name__)
 
@@ -94,8 +97,8 @@ class NotSavedYet(ApiError):
     :param reason: What it is waiting for, as a sentence.
     """
 
-    def __init__(self, detail: str, reason: str, seen: Mapping[str, Any]) -> None:
-        super().__init__(425, detail, retry_after=5, **seen)
+    def __init__(self, detail: str, reason: str, retry_markers: Mapping[str, Any]) -> None:
+        super().__init__(425, detail, retry_after=5, **retry_markers)
         self.reason = reason
 
 
@@ -127,10 +130,12 @@ class _Watch:
         The user may have seen a correction that is still being counted. Validation then checks the markers.
         """
         request = self.request
-        seen = self._expected.get("digest")
-        if request.state is None or not self._expected.get("ti_id") or seen == request.digest:
+        expected_digest = self._expected.get("digest")
+        if request.state is None or not self._expected.get("ti_id") or expected_digest == request.digest:
             return request
-        return None if seen == request.once_counted().digest else request
+        if expected_digest == request.once_counted().digest:
+            return None
+        return request
 
 
 @dataclass(frozen=True)
@@ -152,9 +157,10 @@ class AnswerService:
     @functools.cache
     def configured(cls) -> AnswerService:
         """Return the service of this process, with the settings in ``[handoff]``."""
+        max_writers = 1 if answers.is_sqlite() else AT_ONCE
         return cls(
             resume_delay(),
-            turn=WriteLimiter(1 if answers.is_sqlite() else AT_ONCE),
+            turn=WriteLimiter(max_writers),
             configured_wait=settings.optional_number("max_answer_wait"),
         )
 
@@ -163,15 +169,17 @@ class AnswerService:
         """Seconds after which a delayed answer gets 425. The default of 30 grows with a long resume delay."""
         return self.configured_wait or self.running_wait + max(self.running_wait, self.settle.total_seconds())
 
-    def place_for(self, given: Submission) -> Place:
+    def place_for(self, submission: Submission) -> Place:
         """Return the place of an answer among the delayed ones."""
-        is_from_client = given.channel in ("approve", "answer")
-        return Place(given, min(self.max_wait, CLIENT_WAIT) if is_from_client else self.max_wait, self.turn)
+        max_wait = self.max_wait
+        if submission.channel in ("approve", "answer"):  # The endpoints of the Python client.
+            max_wait = min(max_wait, CLIENT_WAIT)
+        return Place(submission, max_wait, self.turn)
 
     async def answer(
         self,
         task_key: TaskKey,
-        given: Submission,
+        submission: Submission,
         airflow: AirflowClient | None = None,
         *,
         since: float | None = None,
@@ -179,89 +187,98 @@ class AnswerService:
         """Validate and store an answer.
 
         :param airflow: A client with the user's credentials, required for other providers' requests.
-        :param since: When the wait began (``time.monotonic``), if one HTTP request has several answers.
+        :param since: When the wait began (``time.monotonic``), if it covers several answers.
         :raises ApiError: If the answer is not accepted. It is a :class:`NotSavedYet` if a retry can succeed.
         """
         try:
-            async with self.place_for(given) as place:
-                give_up = (time.monotonic() if since is None else since) + place.max_wait
-                return await self._take(task_key, place, airflow, give_up)
+            async with self.place_for(submission) as place:
+                if since is None:
+                    since = time.monotonic()
+                give_up_at = since + place.max_wait
+                return await self._take(task_key, place, airflow, give_up_at)
         except ApiError as error:
             telemetry.refused(error.code)
             raise
 
     async def answer_together(
-        self, asked: Sequence[tuple[OpenRequest, Submission]]
+        self, submissions: Sequence[tuple[OpenRequest, Submission]]
     ) -> list[AcceptedAnswer | None]:
         """Store all answers that are ready in one transaction.
 
-        :param asked: Freshly loaded requests, with answers as for :meth:`answer`.
+        :param submissions: Freshly loaded requests, with answers as for :meth:`answer`.
         :returns: One result per answer; ``None`` if it is invalid or must be delayed.
         """
         async with self.turn:
-            return await run_in_threadpool(self._write_together, asked)
+            return await run_in_threadpool(self._write_together, submissions)
 
     def _ready_at_once(
-        self, request: OpenRequest, given: Submission
+        self, request: OpenRequest, submission: Submission
     ) -> tuple[OpenRequest, Decision | None] | None:
         """Return the validated answer if its task is ready. Only the write then looks for tickets."""
         is_open = request.state is not None and request.status is RequestStatus.OPEN
         if is_open and not request.settled_in(datetime.now(timezone.utc), self.settle):
             with contextlib.suppress(ApiError):
-                return _evaluate(request, given)
+                return _evaluate(request, submission)
         return None
 
-    def _write_together(self, asked: Sequence[tuple[OpenRequest, Submission]]) -> list[AcceptedAnswer | None]:
-        validated = {
-            number: (ready[0], given, ready[1])
-            for number, (request, given) in enumerate(asked)
-            if (ready := self._ready_at_once(request, given))
-        }
+    def _write_together(
+        self, submissions: Sequence[tuple[OpenRequest, Submission]]
+    ) -> list[AcceptedAnswer | None]:
+        validated = {}
+        for index, (request, submission) in enumerate(submissions):
+            if evaluation := self._ready_at_once(request, submission):
+                current_request, decision = evaluation
+                validated[index] = (current_request, submission, decision)
         try:
             results = dict(zip(validated, _store(list(validated.values())), strict=True))
         except Exception:
             log.exception("Could not store %d answers as a batch; retrying them individually", len(validated))
             results = {}
-        return [
-            one if isinstance(one := results.get(number), AcceptedAnswer) else None
-            for number in range(len(asked))
-        ]
+        accepted_answers = {
+            index: result for index, result in results.items() if isinstance(result, AcceptedAnswer)
+        }
+        return [accepted_answers.get(index) for index in range(len(submissions))]
 
     async def _take(
-        self, task_key: TaskKey, place: Place, airflow: AirflowClient | None, give_up: float
+        self, task_key: TaskKey, place: Place, airflow: AirflowClient | None, give_up_at: float
     ) -> AcceptedAnswer:
-        watch = _Watch(task_key, await _read(task_key), place.given.expected)
-        ready = await run_in_threadpool(self._ready_at_once, watch.request, place.given)
-        if ready and isinstance(result := await self._write(*ready, place, airflow), AcceptedAnswer):
-            return result
+        watcher = _Watch(task_key, await _read(task_key), place.given.expected)
+        evaluation = await run_in_threadpool(self._ready_at_once, watcher.request, place.given)
+        if evaluation is not None:
+            request, decision = evaluation
+            result = await self._write(request, decision, place, airflow)
+            if isinstance(result, AcceptedAnswer):
+                return result
         for attempt in itertools.count(1):
-            request, decided = await self._ready(watch, place, give_up)
-            result = await self._write(request, decided, place, airflow)
+            request, decision = await self._ready(watcher, place, give_up_at)
+            result = await self._write(request, decision, place, airflow)
             if isinstance(result, AcceptedAnswer):
                 place.ticket = None  # The same transaction has released it.
                 return result
             if request.state and request.state.policy:
-                await _prepare_to_wait(
-                    request, place, give_up if attempt < MAX_VOTE_ATTEMPTS else 0, "counting"
-                )
+                if attempt >= MAX_VOTE_ATTEMPTS:
+                    give_up_at = 0  # Stop waiting, and tell the client to retry.
+                await _prepare_to_wait(request, place, give_up_at, "counting")
             elif attempt >= ATTEMPTS:
                 break
-            await watch.reload()
+            await watcher.reload()
         raise ApiError(409, str(result))
 
     async def _ready(
-        self, watch: _Watch, place: Place, give_up: float
+        self, watcher: _Watch, place: Place, give_up_at: float
     ) -> tuple[OpenRequest, Decision | None]:
-        """Wait until the answer is valid and can be stored, at most until *give_up*."""
+        """Wait until the answer is valid and can be stored, at most until *give_up_at*."""
         has_waited = False
-        while isinstance(found := await self._check(watch.request, place), _Delay):
-            await _prepare_to_wait(watch.request, place, give_up, found.why)
+        while True:
+            result = await self._check(watcher.request, place)
+            if not isinstance(result, _Delay):
+                return result
+            await _prepare_to_wait(watcher.request, place, give_up_at, result.why)
             if not has_waited:
-                telemetry.held(found.why)
+                telemetry.held(result.why)
             has_waited = True
-            await asyncio.sleep(min(found.seconds, give_up - time.monotonic()))
-            await watch.reload()
-        return found
+            await asyncio.sleep(min(result.seconds, give_up_at - time.monotonic()))
+            await watcher.reload()
 
     async def _check(
         self, request: OpenRequest, place: Place
@@ -278,19 +295,21 @@ class AnswerService:
             return _Delay("earlier", POLL_INTERVAL)
         if (validated := await self._validate(request, place.given)) is None:
             return _Delay("running", 0)
-        if (wait := request.settled_in(datetime.now(timezone.utc), self.settle)) > 0:
+        if (wait_seconds := request.settled_in(datetime.now(timezone.utc), self.settle)) > 0:
             # Add a margin, because the resume delay must be strictly exceeded.
-            return _Delay("settling", wait + 0.02)
-        return validated if place.is_first else _Delay("earlier", POLL_INTERVAL)
+            return _Delay("settling", wait_seconds + 0.02)
+        if not place.is_first:
+            return _Delay("earlier", POLL_INTERVAL)
+        return validated
 
     async def _validate(
-        self, request: OpenRequest, given: Submission
+        self, request: OpenRequest, submission: Submission
     ) -> tuple[OpenRequest, Decision | None] | None:
         """Authorize and validate an answer. Return ``None`` if the task must run its resolver first."""
         try:
-            return await run_in_threadpool(_evaluate, request, given)
+            return await run_in_threadpool(_evaluate, request, submission)
         except ApiError as error:
-            if error.code == "not_assigned" and await self._asks_resolver(request, given.user):
+            if error.code == "not_assigned" and await self._asks_resolver(request, submission.user):
                 return None
             if request.state is not None and request.state.events:
                 # The task is traced, so add the error to its span.
@@ -298,7 +317,7 @@ class AnswerService:
                     await run_in_threadpool(telemetry.record_answer_error, request, error.code)
             raise
 
-    async def _asks_resolver(self, request: OpenRequest, user: Any) -> bool:
+    async def _asks_resolver(self, request: OpenRequest, user: BaseUser | SignedUser) -> bool:
         """Resume the task to run its resolver again, and return whether it was resumed.
 
         A resolver is Dag code, so it must never run in the API server.
@@ -313,53 +332,55 @@ class AnswerService:
             return await run_in_threadpool(answers.wake, request.record, event, RESUMABLE_TRIGGERS)
 
     async def _write(
-        self, request: OpenRequest, decided: Decision | None, place: Place, airflow: AirflowClient | None
+        self, request: OpenRequest, decision: Decision | None, place: Place, airflow: AirflowClient | None
     ) -> AcceptedAnswer | str:
         """Store the answer, or return how the request has changed since it was validated."""
-        given = place.given
-        ticket = place.ticket and place.ticket.key
+        submission = place.given
+        ticket_key = place.ticket.key if place.ticket else None
         async with self.turn:
             if request.state is not None or request.record.non_python:
-                return (await run_in_threadpool(_store, [(request, given, decided)], ticket))[0]
+                results = await run_in_threadpool(_store, [(request, submission, decision)], ticket_key)
+                return results[0]
             if airflow is None:
                 raise ApiError(403, "Log in to answer this request.")
-            response = await other_providers.forward(request, given, airflow)
-        telemetry.accepted(request, given, decided)
+            response = await other_providers.forward(request, submission, airflow)
+        telemetry.accepted(request, submission, decision)
         return AcceptedAnswer(response, request)
 
 
-def _evaluate(request: OpenRequest, given: Submission) -> tuple[OpenRequest, Decision | None]:
-    access = Viewer(given.user).access(request)
-    return access.request, evaluate_answer(access, given)
+def _evaluate(request: OpenRequest, submission: Submission) -> tuple[OpenRequest, Decision | None]:
+    access = Viewer(submission.user).access(request)
+    return access.request, evaluate_answer(access, submission)
 
 
-async def _prepare_to_wait(request: OpenRequest, place: Place, give_up: float, why: str) -> None:
+async def _prepare_to_wait(request: OpenRequest, place: Place, give_up_at: float, cause: str) -> None:
     """Hold the answer's place, and raise if it cannot wait any longer."""
     record = request.record
-    given = place.given
+    submission = place.given
     # `airflow dags test` also runs the tasks of a paused Dag.
     if record.dag_paused and record.state == "scheduled" and record.triggered_by != "test":
         text = f"Dag {record.dag_id} is paused, so your answer cannot be counted and was not saved. "
         raise ApiError(409, f"{text}Answer again when the Dag is unpaused.", code="paused")
     await place.hold(request)
-    if time.monotonic() >= give_up:
-        text = f"{_REASONS[why]}, so your answer was not saved. Try again in a few seconds."
-        reason = f"{_REASONS[why]}."
+    if time.monotonic() >= give_up_at:
+        text = f"{_REASONS[cause]}, so your answer was not saved. Try again in a few seconds."
+        reason = f"{_REASONS[cause]}."
         voter = record.row and record.row.responded_by
-        if voter and given.respondent_of(request).is_same_as(Respondent.of(voter)):
+        if voter and submission.respondent_of(request).is_same_as(Respondent.of(voter)):
             reason = "Your earlier vote was saved and is being counted."
             text = f"{reason} This answer was not saved."
         # A client sends these with its retry, so that it cannot approve a correction made in the meantime.
-        has_votes = request.state is not None and request.state.policy is not None
-        seen = {"digest": request.digest, "try_number": record.try_number} if has_votes else {}
-        raise NotSavedYet(text, reason, seen)
+        retry_markers = {}
+        if request.state is not None and request.state.policy is not None:
+            retry_markers = {"digest": request.digest, "try_number": record.try_number}
+        raise NotSavedYet(text, reason, retry_markers)
 
 
-async def _read(task_key: TaskKey, earlier: OpenRequest | None = None) -> OpenRequest:
-    """Load the request at *task_key*, and raise if its question differs from *earlier*."""
+async def _read(task_key: TaskKey, baseline: OpenRequest | None = None) -> OpenRequest:
+    """Load the request at *task_key*, and raise if its question differs from *baseline*."""
     request = await run_in_threadpool(OpenRequest.at, task_key)
     is_over = request.status is RequestStatus.OVER  # Validation explains why.
-    if earlier is not None and not is_over and not request.same_question_as(earlier):
+    if baseline is not None and not is_over and not request.same_question_as(baseline):
         raise asked_again(request.once_counted())
     return request
 
@@ -370,89 +391,106 @@ def wake(ti_id: str, event: Mapping[str, Any]) -> bool:
     :param event: The resume event.
     :returns: Whether the task was resumed.
     """
-    settle = AnswerService.configured().settle
+    delay = AnswerService.configured().settle
     while (record := records.read_attempt(ti_id)) is not None:
         request = OpenRequest.leniently(record)
         if request.status is not RequestStatus.OPEN or request.state is None:
             break
-        if not (wait := request.settled_in(datetime.now(timezone.utc), settle)):
+        wait_seconds = request.settled_in(datetime.now(timezone.utc), delay)
+        if not wait_seconds:
             return answers.wake(record, event, RESUMABLE_TRIGGERS)
-        time.sleep(wait + 0.02)
+        time.sleep(wait_seconds + 0.02)
     return False
 
 
-def _progress(request: OpenRequest, decided: Decision | None) -> str | None:
+def _progress(request: OpenRequest, decision: Decision | None) -> str | None:
     """Describe the progress after a vote: ``1 of 2: Ada approved. Needs one more.``
 
     A final rejection reads ``0 of 2: Ada rejected. It is rejected.``
     """
-    if request.state is None or not isinstance(decided, Counted) or isinstance(decided, Revised):
+    if request.state is None or not isinstance(decision, Counted) or isinstance(decision, Revised):
         return None
-    found = progress(request.state.model_copy(update={"votes": decided.votes}))
-    if found is None or not isinstance(decided, Rejected):
-        return found.sentence if found else None
-    return f"{tally(request.state.model_copy(update={'votes': decided.votes}))} It is rejected."
+    state = request.state.model_copy(update={"votes": decision.votes})
+    vote_progress = progress(state)
+    if vote_progress is None:
+        return None
+    if isinstance(decision, Rejected):
+        return f"{tally(state)} It is rejected."
+    return vote_progress.sentence
 
 
 def _valid_answer(
-    request: OpenRequest, given: Submission, decided: Decision | None, ticket: str | None
+    request: OpenRequest, submission: Submission, decision: Decision | None, ticket_key: str | None
 ) -> answers.ValidAnswer:
-    user = given.respondent_of(request)
+    user = submission.respondent_of(request)
     kwargs = request.record.next_kwargs
     state = request.state
-    details = recording.answer_details(request, given, decided, is_delayed=ticket is not None)
-    logged: list[entries.Answer | entries.AirflowAnswer] = [details]
-    if not isinstance(given.user, SignedUser):
-        logged.append(
-            entries.AirflowAnswer(**masking.masked(given.values), map_index=request.record.map_index)
+    details = recording.answer_details(request, submission, decision, is_delayed=ticket_key is not None)
+    audit_details: list[entries.Answer | entries.AirflowAnswer] = [details]
+    display_name = None
+    if not isinstance(submission.user, SignedUser):
+        display_name = apiserver.display_name(submission.user)
+        audit_details.append(
+            entries.AirflowAnswer(**masking.masked(submission.values), map_index=request.record.map_index)
         )
     if state is not None:
         # The task cannot ask the auth manager, and delegations may change before it resumes.
         admitted = () if was_admitted(state, user) else (user.id,)
-        channel = given.channel if state.policy is not None or state.events else None
+        channel = submission.channel if state.policy is not None or state.events else None
         kwargs = RequestState.amended(
             kwargs, admitted=admitted, channel=channel, delegations=state.delegations
         )
     return answers.ValidAnswer(
         request.record,
         kwargs,
-        **given.values,
+        **submission.values,
         person=user.model_dump(),
-        username=str(given.user.get_name()),
-        audit=logged,
-        display_name=None if isinstance(given.user, SignedUser) else apiserver.display_name(given.user),
-        ticket=ticket,
+        username=str(submission.user.get_name()),
+        audit=audit_details,
+        display_name=display_name,
+        ticket=ticket_key,
     )
 
 
-def _write_with_retries(valid: Sequence[answers.ValidAnswer]) -> list[datetime | str]:
+def _write_with_retries(valid_answers: Sequence[answers.ValidAnswer]) -> list[datetime | str]:
     """Retry on SQLite, which gives up after a few seconds if another process is writing."""
-    for _ in range(ATTEMPTS - 1 if answers.is_sqlite() else 0):
+    retries = ATTEMPTS - 1 if answers.is_sqlite() else 0
+    for _ in range(retries):
         with contextlib.suppress(OperationalError):
-            return answers.write(valid, RESUMABLE_TRIGGERS)
+            return answers.write(valid_answers, RESUMABLE_TRIGGERS)
         time.sleep(AFTER_ROLLBACK)
-    return answers.write(valid, RESUMABLE_TRIGGERS)
+    return answers.write(valid_answers, RESUMABLE_TRIGGERS)
 
 
 def _store(
-    validated: Sequence[tuple[OpenRequest, Submission, Decision | None]], ticket: str | None = None
+    validated: Sequence[tuple[OpenRequest, Submission, Decision | None]], ticket_key: str | None = None
 ) -> list[AcceptedAnswer | str]:
     """Write answers in one transaction. Every answer to a Handoff request passes through here.
 
-    :param ticket: The key of the ticket, if a single answer was delayed.
+    :param ticket_key: The key of the ticket, if a single answer was delayed.
     :returns: For each answer, the result or the reason why its request no longer accepts it.
     """
     validated = [
-        (request, as_decided(request, given, decided), decided) for request, given, decided in validated
+        (request, as_decided(request, submission, decision), decision)
+        for request, submission, decision in validated
     ]
-    valid = [_valid_answer(*one, ticket) for one in validated]
+    valid_answers = [
+        _valid_answer(request, submission, decision, ticket_key)
+        for request, submission, decision in validated
+    ]
     results = list[AcceptedAnswer | str]()
-    written = _write_with_retries(valid)
-    for (request, given, decided), answer, at in zip(validated, valid, written, strict=True):
-        if isinstance(at, str):
-            results.append(at)
+    write_results = _write_with_retries(valid_answers)
+    for (request, submission, decision), answer, write_result in zip(
+        validated, valid_answers, write_results, strict=True
+    ):
+        if isinstance(write_result, str):
+            results.append(write_result)
             continue
-        telemetry.accepted(request, given, decided)
-        response = {**given.values, "responded_by": answer.person, "responded_at": to_jsonable_python(at)}
-        results.append(AcceptedAnswer(response, request, _progress(request, decided)))
+        telemetry.accepted(request, submission, decision)
+        response = {
+            **submission.values,
+            "responded_by": answer.person,
+            "responded_at": to_jsonable_python(write_result),
+        }
+        results.append(AcceptedAnswer(response, request, _progress(request, decision)))
     return results

@@ -13,7 +13,7 @@ import json
 import time
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from fastapi import Request
 from pydantic import ValidationError
@@ -40,6 +40,9 @@ from airflow_handoff.server.services.lists import approval_keys, runs
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.tasks import recovery
 from airflow_handoff.server.services.users.identity import SignedUser
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 #: Headers of a post.
 SIGNATURE = "handoff-signature"
@@ -113,7 +116,9 @@ class Posted:
 async def take(request: Request, address: Address) -> CallbackTaken:
     """Process a callback. The address may omit the Dag ID if the run ID is unique."""
     try:
-        return await _act(AnswerService.configured(), *await _read(request, address))
+        service = AnswerService.configured()
+        incoming, callback_settings = await _read(request, address)
+        return await _act(service, incoming, callback_settings)
     except ApiError as error:
         if error.code not in _COUNTED_ELSEWHERE:
             telemetry.refused(error.code)
@@ -127,64 +132,84 @@ async def _read(request: Request, address: Address) -> tuple[Posted, CallbackSet
     body = await request.body()
     if len(body) > MAX_POST_BYTES:
         raise ApiError(413, f"A callback must not exceed {MAX_POST_BYTES} bytes.", code="too_large")
-    named = request.headers.get(IDEMPOTENCY, "")
+    idempotency_key = request.headers.get(IDEMPOTENCY, "")
     signature = request.headers.get(SIGNATURE)
-    if len(named) > _MAX_IDEMPOTENCY_KEY:
+    if len(idempotency_key) > _MAX_IDEMPOTENCY_KEY:
         raise ApiError(400, f"Idempotency-Key must not exceed {_MAX_IDEMPOTENCY_KEY} characters.")
     dag_ids = [address.dag_id]
     if signature is None or not address.dag_id:
-        found = await run_in_threadpool(records.read_runs, address.run_id, address.dag_id or None)
-        dag_ids = [run.dag_id for run in found]
+        dag_runs = await run_in_threadpool(records.read_runs, address.run_id, address.dag_id or None)
+        dag_ids = [run.dag_id for run in dag_runs]
     if signature is not None:
         # The response to a bad signature does not reveal whether the run exists.
         candidates = [replace(address, dag_id=dag_id) for dag_id in dag_ids or [""]]
-        address = _signed(signature, body, named, candidates)
-        who = "callback"
+        address = _signed(signature, body, idempotency_key, candidates)
+        sender = "callback"
     else:
         user = await apiserver.user_of(request)
         dag_id = await run_in_threadpool(_dag_for, user, dag_ids, address.run_id)
         address = replace(address, dag_id=dag_id)
-        who = str(user.get_name())
+        sender = str(user.get_name())
+    post = _parse_post(body)
+    task_key, callback_settings = await run_in_threadpool(_task_of, address)
+    unique_key = idempotency_key or signature or f"{time.time_ns()}"
+    incoming = Posted(
+        address,
+        task_key,
+        post,
+        sender,
+        idempotency=_hash(unique_key.encode())[:32],
+        digest=_hash(body),
+        received_at=datetime.now(timezone.utc),
+        keyed_by_signature=not idempotency_key,
+    )
+    return incoming, callback_settings
+
+
+def _parse_post(body: bytes) -> Post:
     try:
         post = Post.model_validate_json(body)
     except ValidationError as error:
-        reasons = [f"{'.'.join(map(str, one['loc'])) or 'body'}: {one['msg']}" for one in error.errors()]
+        reasons = []
+        for field_error in error.errors():
+            location = ".".join(map(str, field_error["loc"])) or "body"
+            reasons.append(f"{location}: {field_error['msg']}")
         raise ApiError(
             400,
             f'Expected {{"status": "success", "fatal" or "progress", "payload": ...}}: {reasons[0]}',
             reasons=reasons,
         ) from None
-    if reasons := [
-        f"the callback {problem}."
-        for problem in json_problems({PAYLOAD: post.payload, "message": post.message})
-    ]:
+    problems = json_problems({PAYLOAD: post.payload, "message": post.message})
+    reasons = [f"the callback {problem}." for problem in problems]
+    if reasons:
         raise ApiError(400, " ".join(reasons), reasons=reasons)
-    task_key, terms = await run_in_threadpool(_task_of, address)
-    once = named or signature or f"{time.time_ns()}"
-    now = datetime.now(timezone.utc)
-    return Posted(address, task_key, post, who, _hash(once.encode())[:32], _hash(body), now, not named), terms
+    return post
 
 
-def _dag_for(user: Any, dag_ids: list[str], run_id: str) -> str:
+def _dag_for(user: BaseUser, dag_ids: list[str], run_id: str) -> str:
     """Find the run's Dag among those that *user* may answer. Errors never reveal unreadable Dags."""
-    allowed = [one for one in dag_ids if apiserver.may_access(user, "PUT", "HITL_DETAIL", one)]
-    if len(allowed) == 1:
-        return allowed[0]
-    if allowed:
-        text = f"Several Dags have a run {run_id}. Use /v1/dags/... with one of: {', '.join(allowed)}."
-        raise ApiError(409, text, dags=allowed)
-    readable = [one for one in dag_ids if apiserver.may_access(user, "GET", "RUN", one)]
-    if readable:
-        raise ApiError(403, f"You may not answer requests of {', '.join(readable)}.")
+    answerable_dags = [
+        dag_id for dag_id in dag_ids if apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id)
+    ]
+    if len(answerable_dags) == 1:
+        return answerable_dags[0]
+    if answerable_dags:
+        text = (
+            f"Several Dags have a run {run_id}. Use /v1/dags/... with one of: {', '.join(answerable_dags)}."
+        )
+        raise ApiError(409, text, dags=answerable_dags)
+    readable_dags = [dag_id for dag_id in dag_ids if apiserver.may_access(user, "GET", "RUN", dag_id)]
+    if readable_dags:
+        raise ApiError(403, f"You may not answer requests of {', '.join(readable_dags)}.")
     raise ApiError(404, f"There is no run {run_id}.")
 
 
-def _signed(signature: str, body: bytes, named: str, candidates: list[Address]) -> Address:
+def _signed(signature: str, body: bytes, idempotency_key: str, candidates: list[Address]) -> Address:
     keys = signing.link_keys()
     problem = "The signature does not match."
     for address in candidates:
         try:
-            callback.verify(keys, address, signature, body, time.time(), named)
+            callback.verify(keys, address, signature, body, time.time(), idempotency_key)
             return address
         except InvalidSignature as error:
             problem = str(error)
@@ -198,26 +223,28 @@ def _hash(data: bytes) -> str:
 # -- Processing
 
 
-async def _act(service: AnswerService, posted: Posted, terms: CallbackSettings) -> CallbackTaken:
-    async with service.place_for(posted.as_answer()) as place:
+async def _act(
+    service: AnswerService, incoming: Posted, callback_settings: CallbackSettings
+) -> CallbackTaken:
+    async with service.place_for(incoming.as_answer()) as place:
         for _ in range(_ATTEMPTS):
-            if (known := await run_in_threadpool(_known, posted)) is not None:
-                return known
-            asked = await _asked(service, posted.task_key, place)
-            if asked is None:
-                if await _keep_early(service, posted, terms):
-                    return posted.accepted(posted.receipt(held=True))
-            elif asked.state is not None and asked.state.callback is None:
-                text = f"Request {posted.address.key} is now waiting for a user, not for a callback."
+            if (earlier_response := await run_in_threadpool(_known, incoming)) is not None:
+                return earlier_response
+            request = await _asked(service, incoming.task_key, place)
+            if request is None:
+                if await _keep_early(service, incoming, callback_settings):
+                    return incoming.accepted(incoming.receipt(held=True))
+            elif request.state is not None and request.state.callback is None:
+                text = f"Request {incoming.address.key} is now waiting for a user, not for a callback."
                 raise ApiError(409, text, code="closed")
-            elif posted.post.status == "progress":
-                require_in_time(asked, place.given)
+            elif incoming.post.status == "progress":
+                require_in_time(request, place.given)
                 async with service.turn:
-                    if await run_in_threadpool(_progress, asked, posted):
-                        return posted.accepted(posted.receipt())
+                    if await run_in_threadpool(_progress, request, incoming):
+                        return incoming.accepted(incoming.receipt())
             else:
                 place.ticket = None  # The answer service finds and releases it.
-                return await _end(service, posted, place.given)
+                return await _end(service, incoming, place.given)
         raise ApiError(425, "The request is being updated. Try again in a few seconds.", retry_after=5)
 
 
@@ -226,107 +253,118 @@ async def _asked(service: AnswerService, task_key: TaskKey, place: Place | None 
 
     :param place: Holds a ticket while waiting, so that the task does not time out in the meantime.
     """
-    give_up = time.monotonic() + service.running_wait
+    give_up_at = time.monotonic() + service.running_wait
     while True:
         record = await run_in_threadpool(records.read_request, *task_key)
         if record is None:
             return None
-        asked = OpenRequest.of(record)
-        if asked.status is RequestStatus.NOT_ASKED:
+        request = OpenRequest.of(record)
+        if request.status is RequestStatus.NOT_ASKED:
             return None
         if place is not None:
-            await place.look(asked)
-        if asked.status is not RequestStatus.BUSY:
-            return asked
+            await place.look(request)
+        if request.status is not RequestStatus.BUSY:
+            return request
         if place is not None:
-            require_in_time(asked, place.given)
-            await place.hold(asked)
-        if time.monotonic() > give_up:
+            require_in_time(request, place.given)
+            await place.hold(request)
+        if time.monotonic() > give_up_at:
             raise ApiError(425, "The task is still running. Try again in a few seconds.", retry_after=5)
         await asyncio.sleep(POLL_INTERVAL)
 
 
-async def _end(service: AnswerService, posted: Posted, given: Submission) -> CallbackTaken:
+async def _end(service: AnswerService, incoming: Posted, submission: Submission) -> CallbackTaken:
     """Answer the request with the callback's result."""
     try:
-        await service.answer(posted.task_key, given)
+        await service.answer(incoming.task_key, submission)
     except ApiError:
         # A duplicate of this callback may have been accepted concurrently.
-        if (known := await run_in_threadpool(_known, posted)) is None:
+        if (earlier_response := await run_in_threadpool(_known, incoming)) is None:
             raise
-        return known
-    return posted.accepted(posted.receipt())
+        return earlier_response
+    return incoming.accepted(incoming.receipt())
 
 
-def _progress(asked: OpenRequest, posted: Posted) -> bool:
+def _progress(request: OpenRequest, incoming: Posted) -> bool:
     """Extend the deadline and show the message; return false if the request changed in between."""
-    state = asked.state
-    record = asked.record
-    post = posted.post
-    if asked.status is not RequestStatus.OPEN or state is None or state.callback is None:
+    state = request.state
+    record = request.record
+    post = incoming.post
+    if request.status is not RequestStatus.OPEN or state is None or state.callback is None:
         raise ApiError(409, "The task is no longer waiting for this callback.", code="closed")
-    at = posted.received_at
-    extends = state.callback.extends
-    deadline = None if extends is None else at + timedelta(seconds=extends)
-    event = Event(at=at, name="progressed") if state.events else None
-    progress = (at.isoformat(), post.message or "")
-    changed = RequestState.amended(record.next_kwargs, progress=progress, event=event, deadline=deadline)
+    received_at = incoming.received_at
+    deadline = None
+    if state.callback.extends is not None:
+        deadline = received_at + timedelta(seconds=state.callback.extends)
+    event = Event(at=received_at, name="progressed") if state.events else None
+    progress = (received_at.isoformat(), post.message or "")
+    new_kwargs = RequestState.amended(record.next_kwargs, progress=progress, event=event, deadline=deadline)
     message = escaped(" ".join((post.message or "no message").split()))
-    line = f"{callback.PROGRESS_PREFIX}{at.strftime('%H:%M:%S')} UTC: {message}"
+    line = f"{callback.PROGRESS_PREFIX}{received_at.strftime('%H:%M:%S')} UTC: {message}"
     body = "\n\n".join(filter(None, (state.question.body, line)))
-    return answers.note_progress(record, changed, body, posted.receipt())
+    return answers.note_progress(record, new_kwargs, body, incoming.receipt())
 
 
-async def _keep_early(service: AnswerService, posted: Posted, terms: CallbackSettings) -> bool:
+async def _keep_early(service: AnswerService, incoming: Posted, callback_settings: CallbackSettings) -> bool:
     """Queue an early callback. Return false if the task has started waiting and missed it."""
-    post = posted.post
-    if post.status == "success" and (reasons := terms.payload_reasons(post.payload)):
+    post = incoming.post
+    if post.status == "success" and (reasons := callback_settings.payload_reasons(post.payload)):
         raise ApiError(400, " ".join(reasons), reasons=list(reasons))
-    await run_in_threadpool(_write_early, posted)
+    await run_in_threadpool(_write_early, incoming)
     telemetry.held("early")
     # The task checks the queue before and after writing its row. If it suspends anyway, it has missed this
     # callback.
-    return not _awaits_callback(await _asked(service, posted.task_key))
+    return not _awaits_callback(await _asked(service, incoming.task_key))
 
 
 def _awaits_callback(request: OpenRequest | None) -> bool:
     return bool(request and request.status is RequestStatus.OPEN and request.state and request.state.callback)
 
 
-def _write_early(posted: Posted) -> None:
+def _write_early(incoming: Posted) -> None:
     """Queue a callback together with the audit log entry against which its task verifies it."""
-    record = records.read_request(*posted.task_key)
+    record = records.read_request(*incoming.task_key)
 
-    def appended(stored: str | None) -> str:
-        valid = {entry.details.idempotency for entry in recovery.early_callbacks(posted.task_key, record)}
-        queue = [one for one in callback.queued(stored) if one["idempotency"] in valid - {posted.idempotency}]
-        results = [(one["status"], one["payload"]) for one in queue if one["status"] != "progress"]
-        if (
-            posted.post.status != "progress"
-            and results
-            and (posted.post.status, posted.post.payload) not in results
-        ):
+    def append_to_queue(variable_value: str | None) -> str:
+        other_keys = {
+            entry.details.idempotency for entry in recovery.early_callbacks(incoming.task_key, record)
+        }
+        other_keys.discard(incoming.idempotency)
+        queue = [
+            queued_post
+            for queued_post in callback.queued(variable_value)
+            if queued_post["idempotency"] in other_keys
+        ]
+        results = [
+            (queued_post["status"], queued_post["payload"])
+            for queued_post in queue
+            if queued_post["status"] != "progress"
+        ]
+        post = incoming.post
+        if post.status != "progress" and results and (post.status, post.payload) not in results:
             raise ApiError(409, "A different result has already been received for this callback.")
         if len(queue) >= MAX_EARLY:
             text = f"{MAX_EARLY} callbacks are already queued. Retry when the task is waiting."
             raise ApiError(429, text, retry_after=60)
-        return json.dumps([*queue, callback.queue_entry(posted.post, posted.received_at, posted.idempotency)])
+        return json.dumps(
+            [*queue, callback.queue_entry(incoming.post, incoming.received_at, incoming.idempotency)]
+        )
 
-    receipt = posted.receipt(held=True)
-    receipt.iteration = posted.address.iteration
-    entry = audit_log.entry(receipt, record or posted.task_key, posted.who)
-    variables.change(posted.address.variable, appended, entry, dag_id=posted.task_key.dag_id)
+    receipt = incoming.receipt(held=True)
+    receipt.iteration = incoming.address.iteration
+    entry = audit_log.entry(receipt, record or incoming.task_key, incoming.who)
+    variables.change(incoming.address.variable, append_to_queue, entry, dag_id=incoming.task_key.dag_id)
 
 
-def _was_missed(posted: Posted, entry: audit_log.LogEntry[entries.Receipt]) -> bool:
+def _was_missed(incoming: Posted, entry: audit_log.LogEntry[entries.Receipt]) -> bool:
     """Return whether an accepted result must be delivered again, because its task is waiting without it."""
-    if posted.post.status == "progress":
+    if incoming.post.status == "progress":
         return False
-    record = records.read_request(*posted.task_key)
+    record = records.read_request(*incoming.task_key)
     if record is None or not _awaits_callback(OpenRequest.of(record)):
         return False
     if entry.details.held:
-        return entry in recovery.early_callbacks(posted.task_key, record)
+        return entry in recovery.early_callbacks(incoming.task_key, record)
     # A retry cannot always recover the result of an earlier attempt.
     return entry.details.ti_id in {attempt.id for attempt in attempts.read(record).current[:-1]}
 
@@ -334,24 +372,26 @@ def _was_missed(posted: Posted, entry: audit_log.LogEntry[entries.Receipt]) -> b
 # -- Lookups
 
 
-def _known(posted: Posted) -> CallbackTaken | None:
+def _known(incoming: Posted) -> CallbackTaken | None:
     """Return the response to an earlier post with the same idempotency key."""
-    lines = reading.read_entries(
-        posted.task_key, reading.ANSWER, keys.Event.CALLBACK, limit=MAX_POSTS + MAX_EARLY
+    log_entries = reading.read_entries(
+        incoming.task_key, reading.ANSWER, keys.Event.CALLBACK, limit=MAX_POSTS + MAX_EARLY
     )
     # Keys are free again after a clear or in a new run, but a captured signature must not be replayed.
-    if lines and not posted.keyed_by_signature:
-        since = recovery.last_started_over(posted.task_key, records.read_request(*posted.task_key))
-        lines = [entry for entry in lines if entry.when >= since]
-    audit_log.require_supported(lines)
-    for entry in reversed(audit_log.only(lines, entries.Receipt)):
-        if entry.details.idempotency != posted.idempotency:
+    if log_entries and not incoming.keyed_by_signature:
+        since = recovery.last_started_over(incoming.task_key, records.read_request(*incoming.task_key))
+        log_entries = [entry for entry in log_entries if entry.when >= since]
+    audit_log.require_supported(log_entries)
+    for entry in reversed(audit_log.only(log_entries, entries.Receipt)):
+        if entry.details.idempotency != incoming.idempotency:
             continue
-        if entry.details.body_sha256 != posted.digest:
+        if entry.details.body_sha256 != incoming.digest:
             text = "This Idempotency-Key was already used with a different body. Use a unique key."
             raise ApiError(409, text, code="reused")
-        return None if _was_missed(posted, entry) else posted.accepted(entry.details)
-    if posted.post.status == "progress" and len(lines) >= MAX_POSTS:
+        if _was_missed(incoming, entry):
+            return None
+        return incoming.accepted(entry.details)
+    if incoming.post.status == "progress" and len(log_entries) >= MAX_POSTS:
         raise ApiError(429, f"This callback has reached the limit of {MAX_POSTS} progress updates.")
     return None
 
@@ -361,22 +401,21 @@ def _task_of(address: Address) -> tuple[TaskKey, CallbackSettings]:
     version = records.read_run_version(address.dag_id, address.run_id)
     tasks = dags.read_dag(address.dag_id, version)
     keys = approval_keys.of_dag(address.dag_id, version)
-    mine = [
+    task_ids = [
         task_id
         for task_id, task in tasks.items()
         if dags.is_callback(task) and address.key in (task_id, keys.get(task_id))
     ]
-    # A templated key is rendered only once the request exists.
-    for run in () if mine else records.read_runs(address.run_id, address.dag_id):
-        mine += [
-            request.record.task_id
-            for request, key, _ in runs.asked_in(run)
-            if key == address.key and request.state is not None and request.state.callback is not None
-        ]
-    if not mine:
+    if not task_ids:
+        # A templated key is rendered only once the request exists.
+        for run in records.read_runs(address.run_id, address.dag_id):
+            for request, key, _ in runs.asked_in(run):
+                if key == address.key and request.state is not None and request.state.callback is not None:
+                    task_ids.append(request.record.task_id)
+    if not task_ids:
         raise ApiError(404, f"This run has no callback {address.key}.")
-    task_key = TaskKey(address.dag_id, address.run_id, mine[0], address.map_index, address.iteration)
-    return task_key, CallbackSettings(schema_=_literal_schema(tasks.get(mine[0], {})))
+    task_key = TaskKey(address.dag_id, address.run_id, task_ids[0], address.map_index, address.iteration)
+    return task_key, CallbackSettings(schema_=_literal_schema(tasks.get(task_ids[0], {})))
 
 
 def _literal_schema(task: dict[str, Any]) -> dict[str, Any]:
@@ -387,4 +426,6 @@ def _literal_schema(task: dict[str, Any]) -> dict[str, Any]:
     if not isinstance(schema, dict) or any(marker in text for marker in _UNRESOLVED):
         return {}
     # The arguments of a mapped task are not validated until it runs.
-    return {} if form_problems({PAYLOAD: FormField(PAYLOAD, schema)}) else schema
+    if form_problems({PAYLOAD: FormField(PAYLOAD, schema)}):
+        return {}
+    return schema

@@ -23,13 +23,13 @@ log = logging.getLogger(__name__)
 _TIME: TypeAdapter[datetime | None] = TypeAdapter(AwareDatetime | None)
 
 
-async def forward(request: OpenRequest, given: Submission, airflow: AirflowClient) -> dict[str, Any]:
+async def forward(request: OpenRequest, submission: Submission, airflow: AirflowClient) -> dict[str, Any]:
     """Send a validated answer and return Airflow's response. The comment goes to the audit log only.
 
     :raises ApiError: If Airflow does not accept it.
     """
     record = request.record
-    body = {**given.values, "params_input": row_values(request, given)}
+    body = {**submission.values, "params_input": row_values(request, submission)}
     if HAS_REPLACED_QUESTIONS and record.row is not None:
         body["request_created_at"] = record.row.created_at.isoformat()
     reply = await airflow.call(
@@ -43,9 +43,9 @@ async def forward(request: OpenRequest, given: Submission, airflow: AirflowClien
         raise _error(reply)
     response: dict[str, Any] = reply.json()
     try:
-        details = await run_in_threadpool(recording.answer_details, request, given, None)
+        details = await run_in_threadpool(recording.answer_details, request, submission, None)
         details.responded_at = _TIME.validate_python(response.get("responded_at"))
-        await run_in_threadpool(audit_log.append, details, record, str(given.user.get_name()))
+        await run_in_threadpool(audit_log.append, details, record, str(submission.user.get_name()))
     except Exception:
         log.exception("Could not write the audit log entry for the answer to %s", record.task_id)
     return response
@@ -62,4 +62,6 @@ def _error(reply: BufferedResponse) -> ApiError:
         )
     body = reply.json()
     detail = body.get("detail") if isinstance(body, dict) else None
-    return ApiError(reply.status, detail if isinstance(detail, str) else json.dumps(detail))
+    if not isinstance(detail, str):
+        detail = json.dumps(detail)
+    return ApiError(reply.status, detail)

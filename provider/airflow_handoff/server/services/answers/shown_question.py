@@ -42,45 +42,56 @@ def mark(request: OpenRequest) -> str:
     A vote does not change the marker. A clear, a retry or a new question does.
     """
     row = request.record.row
-    if request.state is not None or row is None:
-        return f"{request.record.ti_id}:{request.digest if request.state is not None else ''}"
+    if request.state is not None:
+        return f"{request.record.ti_id}:{request.digest}"
+    if row is None:
+        return f"{request.record.ti_id}:"
     # A non-Python task may ask twice in one attempt, so the timestamp distinguishes its questions.
     return f"{request.record.ti_id}:@{row.created_at.isoformat()}"
 
 
-def blanks(text: str) -> str:
+def blanks(marker: str) -> str:
     """Encode a truncated hash of a marker as Unicode spaces."""
-    number = int.from_bytes(hashlib.sha256(text.encode()).digest()[:8], "big") % 8**_DIGITS
+    number = int.from_bytes(hashlib.sha256(marker.encode()).digest()[:8], "big") % 8**_DIGITS
     return "".join(_BLANKS[int(digit)] for digit in f"{number:0{_DIGITS}o}")
 
 
 def blanks_after(map_index: str) -> str | None:
     """Return the marker spaces at the end of a map index, if any."""
-    return map_index[len(map_index.rstrip("".join(_BLANKS))) :] or None
+    number = map_index.rstrip("".join(_BLANKS))
+    return map_index[len(number) :] or None
 
 
-def shows(request: OpenRequest, found: str) -> bool:
-    """Return whether *found* marks the pending question, as read before or after suspension."""
+def shows(request: OpenRequest, spaces: str) -> bool:
+    """Return whether *spaces* marks the pending question, as read before or after suspension."""
     record = request.record
-    asked = f"{record.ti_id}:@{record.row.created_at.isoformat()}" if record.row else ""
-    return found in (blanks(f"{record.ti_id}:{request.digest}"), blanks(asked))
+    digest_marker = f"{record.ti_id}:{request.digest}"
+    time_marker = ""
+    if record.row:
+        time_marker = f"{record.ti_id}:@{record.row.created_at.isoformat()}"
+    return spaces in (blanks(digest_marker), blanks(time_marker))
 
 
 def answer_path(scope: Mapping[str, Any]) -> str:
     """Return the answer endpoint's path as the browser sent it, or an empty string."""
     path = scope.get("raw_path", b"").decode("latin-1").partition("?")[0]
     root = scope.get("root_path", "")
-    full_path = path if path.startswith(root) else root + path  # A proxy may have stripped the prefix.
-    one = path.endswith("/hitlDetails") and "/taskInstances/" in path
-    return re.sub("(%E2%80%8[0-7])+", "", full_path, flags=re.IGNORECASE) if one else ""
+    if not path.endswith("/hitlDetails") or "/taskInstances/" not in path:
+        return ""
+    if not path.startswith(root):  # A proxy may have stripped the prefix.
+        path = root + path
+    # Remove the URL-encoded marker spaces.
+    return re.sub("(%E2%80%8[0-7])+", "", path, flags=re.IGNORECASE)
 
 
-def expectation(text: object) -> dict[str, Any]:
+def expectation(marker: object) -> dict[str, Any]:
     """Parse a marker into the expected request attributes. An invalid marker matches nothing."""
-    ti_id, colon, digest = str(text).partition(":")
+    ti_id, colon, digest = str(marker).partition(":")
     if digest.startswith("@"):
         return {"ti_id": ti_id, "created_at": digest[1:]}
-    return {"ti_id": ti_id if colon else "", "digest": digest or None}
+    if not colon:
+        ti_id = ""
+    return {"ti_id": ti_id, "digest": digest or None}
 
 
 def from_a_page(headers: Mapping[str, str]) -> bool:
@@ -88,35 +99,39 @@ def from_a_page(headers: Mapping[str, str]) -> bool:
     if headers.get("sec-fetch-site") == "same-origin":
         return True
     try:
-        address = urlsplit(headers.get("referer", ""))
+        referer = urlsplit(headers.get("referer", ""))
     except ValueError:
         return False
-    return bool(address.netloc) and not any(part in address.path for part in _API)
+    return bool(referer.netloc) and not any(part in referer.path for part in _API)
 
 
 def add(details: Iterable[Any], requests: Mapping[TaskKey, OpenRequest]) -> None:
     """Add the markers of *requests* to *details*, which Airflow loaded earlier."""
     for detail in details:
-        if (shown := _shown(detail, requests)) is None:
+        if (marker := _shown(detail, requests)) is None:
             continue
         task = detail["task_instance"]
         if task["map_index"] < 0 and task.get("rendered_map_index") is None:
             # Airflow 3.3 would show the index, as it is not -1 any more.
             task["rendered_map_index"] = ""
-        task["map_index"] = f"{task['map_index']}{blanks(shown or NOTHING)}"
+        task["map_index"] = f"{task['map_index']}{blanks(marker or NOTHING)}"
 
 
 def cookie(detail: Any, requests: Mapping[TaskKey, OpenRequest], path: str) -> str | None:
     """Return the marker cookie for *path*, if *detail* is a pending Handoff request."""
-    shown = None if ";" in path else _shown(detail, requests)
-    return (
-        None if shown is None else f"{COOKIE}={shown or 'not-open:'}; Path={path}; HttpOnly; SameSite=Strict"
-    )
+    if ";" in path:
+        return None
+    marker = _shown(detail, requests)
+    if marker is None:
+        return None
+    return f"{COOKIE}={marker or 'not-open:'}; Path={path}; HttpOnly; SameSite=Strict"
 
 
 def task_key_of(detail: Any) -> TaskKey | None:
     """Return the task instance key in a HITL detail."""
-    task = detail.get("task_instance") if isinstance(detail, Mapping) else None
+    if not isinstance(detail, Mapping):
+        return None
+    task = detail.get("task_instance")
     if not isinstance(task, Mapping):
         return None
     iteration = (task.get("loop_iteration") or {}).get("iteration")
@@ -133,8 +148,12 @@ def _shown(detail: Any, requests: Mapping[TaskKey, OpenRequest]) -> str | None:
         return None
     task = detail["task_instance"]
     record = request.record
-    # Airflow's endpoint for a specific try returns no ID.
-    same = str(task["id"]) == record.ti_id if "id" in task else task.get("try_number") == record.try_number
+    if "id" in task:
+        is_same_attempt = str(task["id"]) == record.ti_id
+    else:  # Airflow's endpoint for a specific try returns no ID.
+        is_same_attempt = task.get("try_number") == record.try_number
     # Python 3.10 cannot parse the Z.
     asked_at = datetime.fromisoformat(detail["created_at"].replace("Z", "+00:00"))
-    return mark(request) if same and record.row and asked_at == record.row.created_at else ""
+    if is_same_attempt and record.row and asked_at == record.row.created_at:
+        return mark(request)
+    return ""

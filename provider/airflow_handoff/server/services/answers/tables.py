@@ -18,12 +18,16 @@ def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answe
     if not state.files or (state.kind == "approval" and REJECT in answer.chosen_options):
         return answer
     review = request_files.read_table(record, state.table) if state.table else None
-    missing = [repr(file.name) for file in state.attachments if request_files.read(record, file) is None]
-    if missing or (state.table and review is None):
+    missing_files = [
+        repr(file.name) for file in state.attachments if request_files.read(record, file) is None
+    ]
+    if missing_files or (state.table and review is None):
         raise ApiError(
             409,
-            f"The stored copy of {', '.join(missing) or 'the table'} was deleted or changed, so this answer "
-            "cannot be accepted. Reject the request, or clear its task to ask again.",
+            f"The stored copy of {', '.join(missing_files) or 'the table'} was deleted or changed, so this "
+            "answer cannot be accepted. Reject the request, or clear its task to ask again.",
             code="file_missing",
         )
-    return review.normalized(state.question.form, answer) if review else answer
+    if review is None:
+        return answer
+    return review.normalized(state.question.form, answer)

@@ -29,25 +29,28 @@ RETRY_WITHIN = 15.0
 
 
 class Place:
-    """The place of one answer during one HTTP request.
+    """The place of one answer in the queue of its request, during one HTTP request.
 
     As a context manager, it releases the ticket unless the client is told to retry.
 
     :param max_wait: Seconds after which the answer gets 425.
-    :param turn: Limits concurrent writes.
+    :param write_limiter: Limits concurrent writes.
     """
 
     def __init__(
-        self, given: Submission, max_wait: float, turn: contextlib.AbstractAsyncContextManager[Any]
+        self,
+        submission: Submission,
+        max_wait: float,
+        write_limiter: contextlib.AbstractAsyncContextManager[Any],
     ) -> None:
         #: The answer. A retry has the arrival time of its first try.
-        self.given = given
+        self.given = submission
         #: Whether no other answer is waiting ahead of this one.
         self.is_first = True
         #: Its valid ticket, if it has one.
         self.ticket: Ticket | None = None
         self.max_wait = max_wait
-        self._turn = turn
+        self._turn = write_limiter
         self._record: RequestRecord | None = None
         self._is_renewed = False
 
@@ -55,10 +58,10 @@ class Place:
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        retries = isinstance(error, ApiError) and error.status == 425
+        will_retry = isinstance(error, ApiError) and error.status == 425
         # The client of a server that is shutting down gets no response, and may retry on another one.
         is_cancelled = not isinstance(error, Exception | None)
-        if self.ticket is None or self._record is None or retries or is_cancelled:
+        if self.ticket is None or self._record is None or will_retry or is_cancelled:
             return
         try:
             async with self._turn:
@@ -72,10 +75,10 @@ class Place:
 
     def read(self, request: OpenRequest) -> None:
         """Read the request's tickets, including one that an earlier try of this answer has taken."""
-        waiting = tickets.read(request.record)
+        queued_tickets = tickets.read(request.record)
         self._record = request.record
-        self.ticket = next((one for one in waiting if one.key == self._key), None)
-        self.is_first = not waiting or waiting[0] == self.ticket
+        self.ticket = next((ticket for ticket in queued_tickets if ticket.key == self._key), None)
+        self.is_first = not queued_tickets or queued_tickets[0] == self.ticket
         if self.ticket is not None:
             self.given = replace(self.given, arrived_at=self.ticket.arrived_at)
 
@@ -95,8 +98,8 @@ class Place:
     def _write(self, record: RequestRecord) -> None:
         now = tickets.now()
         arrived_at = self.given.arrived_at
-        waited = (datetime.now(timezone.utc) - arrived_at).total_seconds()
-        ticket = self.ticket or Ticket(now - waited, self._key, arrived_at)
+        waited_seconds = (datetime.now(timezone.utc) - arrived_at).total_seconds()
+        ticket = self.ticket or Ticket(now - waited_seconds, self._key, arrived_at)
         tickets.write(record, self._who, ticket, expires=now + self.max_wait + RETRY_WITHIN)
         self.ticket = ticket
         self._record = record

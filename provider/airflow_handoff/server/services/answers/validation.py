@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
@@ -33,6 +33,9 @@ from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.users.access import Access, Denial, Viewer
 from airflow_handoff.server.services.users.identity import SignedUser, respondent
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 #: The HTTP status for each validation failure.
 STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
 
@@ -52,7 +55,7 @@ class Submission:
     :param arrived_at: When it reached the API server. This is compared with the deadline.
     """
 
-    user: Any
+    user: BaseUser | SignedUser
     chosen_options: tuple[str, ...]
     params_input: Mapping[str, Any]
     channel: str
@@ -70,7 +73,7 @@ class Submission:
         return {"chosen_options": list(self.chosen_options), "params_input": dict(self.params_input)}
 
 
-def evaluate_answer(access: Access, given: Submission) -> Decision | None:
+def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     """Validate an answer and return the decision. Blocks on the database.
 
     :returns: ``None`` for a request without Handoff state, which is validated against its HITL row.
@@ -91,52 +94,63 @@ def evaluate_answer(access: Access, given: Submission) -> Decision | None:
             "pending and can be answered when the Dag file is restored.",
             code="dag_gone",
         )
-    if not _was_read(request, given.expected):
+    if not _was_read(request, submission.expected):
         raise asked_again(request)
     if denial is not None:
         raise _forbidden(denial)
-    require_in_time(request, given)
+    require_in_time(request, submission)
     if request.state is None:
-        _validate_against_row(request, given)
+        _validate_against_row(request, submission)
         return None
     state = request.state
     now = datetime.now(timezone.utc)
     answer = Answer(
-        chosen_options=given.chosen_options,
-        params_input=dict(given.params_input),
-        respondent=given.respondent_of(request),
-        channel=given.channel,
+        chosen_options=submission.chosen_options,
+        params_input=dict(submission.params_input),
+        respondent=submission.respondent_of(request),
+        channel=submission.channel,
     )
-    checked = tables.checked(request.record, state, answer)
-    decided = checked if isinstance(checked, Refused) else decide(state, checked, now, admitted=True)
-    if not isinstance(decided, Refused):
-        return decided
-    status = STATUS[decided.because]
-    text = " ".join(decided.reasons)
+    checked_answer = tables.checked(request.record, state, answer)
+    if isinstance(checked_answer, Refused):
+        raise _convert_refusal(checked_answer, state)
+    decision = decide(state, checked_answer, now, admitted=True)
+    if isinstance(decision, Refused):
+        raise _convert_refusal(decision, state)
+    return decision
+
+
+def _convert_refusal(refusal: Refused, state: RequestState) -> ApiError:
+    status = STATUS[refusal.because]
+    text = " ".join(refusal.reasons)
     if status == 400:
-        raise ApiError(400, text, reasons=list(decided.reasons), allowed=allowed(request.state.question))
-    raise ApiError(status, sentence(text) if decided.because == "voted" else text, code=decided.because)
+        return ApiError(400, text, reasons=list(refusal.reasons), allowed=allowed(state.question))
+    if refusal.because == "voted":
+        text = sentence(text)
+    return ApiError(status, text, code=refusal.because)
 
 
-def as_decided(request: OpenRequest, given: Submission, decided: Decision | None) -> Submission:
+def as_decided(request: OpenRequest, submission: Submission, decision: Decision | None) -> Submission:
     """Return the answer to store, which has a table's patch as it was evaluated."""
-    if request.state is None or request.state.table is None or not isinstance(decided, Accepted | Counted):
-        return given
-    patch = {name: value for name, value in decided.answer.params_input.items() if name in PATCH_FIELDS}
-    return replace(given, params_input={**given.params_input, **patch})
+    if request.state is None or request.state.table is None or not isinstance(decision, Accepted | Counted):
+        return submission
+    patch = {name: value for name, value in decision.answer.params_input.items() if name in PATCH_FIELDS}
+    return replace(submission, params_input={**submission.params_input, **patch})
 
 
-def is_late(request: OpenRequest, given: Submission) -> bool:
+def is_late(request: OpenRequest, submission: Submission) -> bool:
     """Return whether an answer arrived after the deadline, which a running task may still move."""
     record = request.record
-    of_program = record.times_out_at if record.non_python else None
-    deadline = request.state.deadline if request.state else of_program
-    return deadline is not None and given.arrived_at > deadline
+    deadline = None
+    if request.state:
+        deadline = request.state.deadline
+    elif record.non_python:
+        deadline = record.times_out_at
+    return deadline is not None and submission.arrived_at > deadline
 
 
-def require_in_time(request: OpenRequest, given: Submission) -> None:
+def require_in_time(request: OpenRequest, submission: Submission) -> None:
     """Raise if an answer arrived after a deadline that cannot move any more."""
-    if is_late(request, given) and (request.status is RequestStatus.OPEN or request.is_timing_out):
+    if is_late(request, submission) and (request.status is RequestStatus.OPEN or request.is_timing_out):
         raise ApiError(409, f"{_TIMED_OUT} The answer arrived after the deadline.", code="late")
 
 
@@ -145,38 +159,51 @@ def _has_timed_out(request: OpenRequest) -> bool:
     record = request.record
     if request.status is not RequestStatus.OVER or record.row is None or record.row.responded_at:
         return False
-    task: Any = {name: getattr(record, name) for name in ("run_id", "task_id", "map_index")}
     outcomes = audit_log.read_audit(
-        [keys.Event.OUTCOME], dag_ids=[record.dag_id], since=record.row.created_at, limit=100, **task
+        [keys.Event.OUTCOME],
+        dag_ids=[record.dag_id],
+        since=record.row.created_at,
+        limit=100,
+        run_id=record.run_id,
+        task_id=record.task_id,
+        map_index=record.map_index,
     )
     return any(
-        one.details.ti_id == record.ti_id and one.details.timedout
-        for one in audit_log.only(outcomes, entries.Outcome)
+        entry.details.ti_id == record.ti_id and entry.details.timedout
+        for entry in audit_log.only(outcomes, entries.Outcome)
     )
 
 
 def _forbidden(denial: Denial) -> ApiError:
-    return ApiError(403, denial.reason, code=denial.code) if denial.code else ApiError(403, denial.reason)
+    return ApiError(403, denial.reason, code=denial.code)
 
 
-def row_values(request: OpenRequest, given: Submission) -> dict[str, Any]:
+def row_values(request: OpenRequest, submission: Submission) -> dict[str, Any]:
     """Return a value for exactly the fields of the HITL row, as the standard provider requires."""
-    return {name: given.params_input.get(name, field.value) for name, field in request.question.form.items()}
+    return {
+        name: submission.params_input.get(name, field.value) for name, field in request.question.form.items()
+    }
 
 
-def _validate_against_row(request: OpenRequest, given: Submission) -> None:
+def _validate_against_row(request: OpenRequest, submission: Submission) -> None:
     """Validate an answer to another provider or to a program, whose task would fail on an invalid one."""
     question = request.question
     # A program receives whatever was sent, so its form does not restrict the field names.
-    values = given.params_input if request.record.non_python else row_values(request, given)
-    untyped = {name: FormField(name, has_default=True) for name in values}
-    state = RequestState(approval_key="", kind="hitl", question=question.model_copy(update={"form": untyped}))
-    verdict = validate_answer(state, Answer(**given.values))
-    fields = [field for name, field in question.form.items() if name in values]
-    schema_errors = (text for field in fields for text in value_reasons(field, values[field.name]))
-    if reasons := list(
-        verdict.reasons if isinstance(verdict, Refused) else islice(schema_errors, MAX_REASONS)
-    ):
+    values = submission.params_input
+    if not request.record.non_python:
+        values = row_values(request, submission)
+    untyped_form = {name: FormField(name, has_default=True) for name in values}
+    state = RequestState(
+        approval_key="", kind="hitl", question=question.model_copy(update={"form": untyped_form})
+    )
+    verdict = validate_answer(state, Answer(**submission.values))
+    if isinstance(verdict, Refused):
+        reasons = list(verdict.reasons)
+    else:
+        fields = [field for name, field in question.form.items() if name in values]
+        schema_errors = (text for field in fields for text in value_reasons(field, values[field.name]))
+        reasons = list(islice(schema_errors, MAX_REASONS))
+    if reasons:
         raise ApiError(400, " ".join(reasons), reasons=reasons, allowed=allowed(question))
 
 
@@ -190,10 +217,12 @@ def require_pending(request: OpenRequest) -> None:
     status = request.status
     row = request.record.row
     if status in (RequestStatus.ANSWERED, RequestStatus.OVER) and row is not None and row.responded_at:
-        by = (row.responded_by or {}).get("name") or "the system"
-        at = row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
-        message = f"This request has already been answered by {by} at {at}."
-        raise ApiError(409, message, code="answered", answered_by=by, answered_at=at)
+        answered_by = (row.responded_by or {}).get("name") or "the system"
+        answered_at = (
+            row.responded_at.astimezone(timezone.utc).isoformat(timespec="seconds").replace("+00:00", "Z")
+        )
+        message = f"This request has already been answered by {answered_by} at {answered_at}."
+        raise ApiError(409, message, code="answered", answered_by=answered_by, answered_at=answered_at)
     if status is RequestStatus.OVER:
         raise ApiError(409, over(request))
     if status is RequestStatus.NOT_ASKED:
@@ -213,7 +242,8 @@ def require_answerable(request: OpenRequest) -> None:
 def over(request: OpenRequest) -> str:
     """Explain that a request's task finished without an answer."""
     state = str(request.record.state)
-    return f"This request is no longer open: its task {_ENDED.get(state, f'is {state}')}."
+    phrase = _ENDED.get(state, f"is {state}")
+    return f"This request is no longer open: its task {phrase}."
 
 
 def asked_again(request: OpenRequest) -> ApiError:
@@ -222,11 +252,12 @@ def asked_again(request: OpenRequest) -> ApiError:
         require_pending(request)
     except ApiError as error:
         return error
-    page = _page_of(request)
+    page_url = _page_of(request)
     return ApiError(
         409,
-        f"This request was corrected or asked again after you loaded it. Review the current version: {page}",
-        open=page,
+        "This request was corrected or asked again after you loaded it. "
+        f"Review the current version: {page_url}",
+        open=page_url,
         code="asked_again",
         try_number=request.record.try_number,
         digest=request.digest,
@@ -236,37 +267,42 @@ def asked_again(request: OpenRequest) -> ApiError:
 def _page_of(request: OpenRequest) -> str:
     """Return the request's URL in the Airflow UI, or its path if there is no base URL."""
     record = request.record
-    base = apiserver.base_url()
-    absolute = base.startswith(("http://", "https://"))
+    base_url = apiserver.base_url()
+    is_absolute = base_url.startswith(("http://", "https://"))
+    if not is_absolute:
+        base_url = "http://airflow.invalid"  # A placeholder that is removed below.
+    region = None
+    if record.region and record.iteration:
+        region = record.region.query
     url = required_actions_url(
-        base if absolute else "http://airflow.invalid",
+        base_url,
         dag_id=record.dag_id,
         run_id=record.run_id,
         task_id=record.task_id,
         map_index=record.map_index,
-        region=record.region.query if record.region and record.iteration else None,
+        region=region,
     )
-    return url if absolute else url.removeprefix("http://airflow.invalid")
+    return url if is_absolute else url.removeprefix(base_url)
 
 
 def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
     """Return whether the markers sent by the client, if any, match the pending question."""
     record = request.record
     row = request.record.row
-    known = {
+    actual_markers = {
         "digest": request.digest,
         "try_number": record.try_number,
         "ti_id": record.ti_id,
         "created_at": row and row.created_at.isoformat(),
     }
-    facts = {name: value for name, value in expected.items() if value is not None}
-    blanks = facts.pop("blanks", None)
-    asked_at = facts.pop("asked_at", None)
-    return (
-        (blanks is None or shown_question.shows(request, blanks))
-        and (asked_at is None or _was_open_at(request, asked_at))
-        and all(known[name] == value for name, value in facts.items())
-    )
+    sent_markers = {name: value for name, value in expected.items() if value is not None}
+    blanks = sent_markers.pop("blanks", None)
+    asked_at = sent_markers.pop("asked_at", None)
+    if blanks is not None and not shown_question.shows(request, blanks):
+        return False
+    if asked_at is not None and not _was_open_at(request, asked_at):
+        return False
+    return all(actual_markers[name] == value for name, value in sent_markers.items())
 
 
 def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
@@ -276,19 +312,29 @@ def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
     """
     record = request.record
     state = request.state
-    if record.row is None or asked_at == record.row.created_at:
-        return record.row is not None
+    if record.row is None:
+        return False
+    if asked_at == record.row.created_at:
+        return True
     if state is None or not state.votes:
         return False
-    earlier = filter(None, (vote.responded_at for vote in state.earlier))
-    if any(asked_at < at for at in (keys.created_at([record.ti_id]), *earlier)):
+    earlier_vote_times = [vote.responded_at for vote in state.earlier if vote.responded_at]
+    if asked_at < max([keys.created_at([record.ti_id]), *earlier_vote_times]):
         return False  # It is from an earlier attempt or round.
-    task: Any = {name: getattr(record, name) for name in ("run_id", "task_id", "map_index", "iteration")}
     answers = audit_log.read_audit(
-        [keys.Event.ANSWER], dag_ids=[record.dag_id], since=asked_at, limit=5_000, **task
+        [keys.Event.ANSWER],
+        dag_ids=[record.dag_id],
+        since=asked_at,
+        limit=5_000,
+        run_id=record.run_id,
+        task_id=record.task_id,
+        map_index=record.map_index,
+        iteration=record.iteration,
     )
-    digests = {one.details.digest if isinstance(one.details, entries.Answer) else None for one in answers}
-    return digests == {request.digest}
+    digest = request.digest
+    return bool(answers) and all(
+        isinstance(entry.details, entries.Answer) and entry.details.digest == digest for entry in answers
+    )
 
 
 @dataclass(frozen=True)
@@ -307,31 +353,41 @@ def obstacle(request: OpenRequest, viewer: Viewer) -> Obstacle:
     now = datetime.now(timezone.utc)
     state = access.request.state
     denial = access.denial
-    closed = access.closed_options
+    closed_options = access.closed_options
     if denial is not None and denial.code is None:
         dag_id = request.record.dag_id
         return Obstacle(
             f"You can view this request, but do not have permission to answer requests of Dag {dag_id}.",
-            closed,
+            closed_options,
         )
     if denial is not None and denial.code == "not_assigned":
-        names = ", ".join(
-            one.name for one in (open_to(state, now) if state else request.question.assigned_users)
-        )
+        assignees = open_to(state, now) if state else request.question.assigned_users
+        names = ", ".join(assignee.name for assignee in assignees)
         if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
-            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", closed)
+            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", closed_options)
         return Obstacle(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
     if denial is not None:
-        return Obstacle(sentence(denial.reason), closed)
+        return Obstacle(sentence(denial.reason), closed_options)
+    return _describe_earlier_vote(access, closed_options)
+
+
+def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> Obstacle:
+    """Explain what a user can still do if they or their delegator have voted."""
+    state = access.request.state
     delegator = access.on_behalf_of
-    voted = state and (
-        describe_vote(state, access.respondent) or (delegator and describe_vote(state, delegator))
-    )
-    if not voted:
+    vote_description = None
+    if state is not None:
+        vote_description = describe_vote(state, access.respondent)
+        if not vote_description and delegator:
+            vote_description = describe_vote(state, delegator)
+    if not vote_description:
         return Obstacle(on_behalf_of=delegator.name if delegator else "")
+    text = sentence(vote_description)
     # Until it is decided, voters may change their vote.
-    more = "" if len(closed) == len(request.question.options) else " You may still change your mind."
-    more += "" if closed else " You may also approve other values in the form."
-    return Obstacle(f"{sentence(voted)}{more}", closed)
+    if len(closed_options) != len(access.request.question.options):
+        text += " You may still change your mind."
+    if not closed_options:
+        text += " You may also approve other values in the form."
+    return Obstacle(text, closed_options)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 from starlette.concurrency import run_in_threadpool
 
@@ -18,20 +18,27 @@ from airflow_handoff.server.services.audit import reading, recording
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.users import identity
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
-def may_withdraw(request: OpenRequest, user: Any) -> bool:
+
+def may_withdraw(request: OpenRequest, user: BaseUser) -> bool:
     """Return whether *user* triggered the pending request's Dag run and may edit its tasks."""
     record = request.record
     requester = identity.requester_of(record)
-    mine = requester.may_be(user) if requester.candidates else record.started_by == user.get_name()
+    is_requester = record.started_by == user.get_name()
+    if requester.candidates:  # Accounts are more reliable than the name that Airflow recorded.
+        is_requester = requester.may_be(user)
     return (
-        mine
+        is_requester
         and request.status is RequestStatus.OPEN
         and apiserver.may_access(user, "PUT", "TASK_INSTANCE", record.dag_id)
     )
 
 
-async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airflow: AirflowClient) -> None:
+async def withdraw(
+    request: OpenRequest, ti_id: str, note: str, user: BaseUser, airflow: AirflowClient
+) -> None:
     """Withdraw a request and fail its task.
 
     If the task has sent notifications, it is resumed to announce the withdrawal, and then fails itself.
@@ -46,13 +53,17 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
     if message := await run_in_threadpool(withdrawn, request):
         raise ApiError(409, message)
     if not await run_in_threadpool(may_withdraw, request, user):
-        who = record.started_by or "unknown"
-        raise ApiError(403, f"Only the user who triggered this run ({who}) can withdraw its requests.")
-    name = str(user.get_name())
-    event = {"error": f"{name} has withdrawn it.", "error_type": WITHDRAWN, "by": name, "note": note}
+        requester_name = record.started_by or "unknown"
+        raise ApiError(
+            403, f"Only the user who triggered this run ({requester_name}) can withdraw its requests."
+        )
+    username = str(user.get_name())
+    event = {"error": f"{username} has withdrawn it.", "error_type": WITHDRAWN, "by": username, "note": note}
     details = await run_in_threadpool(recording.closed, entries.Withdrawn(note=note, channel="page"), request)
-    notified = request.state is not None and bool(request.state.notified)
-    if not (notified and await run_in_threadpool(wake, ti_id, event)):
+    is_resumed = False
+    if request.state is not None and request.state.notified:
+        is_resumed = await run_in_threadpool(wake, ti_id, event)
+    if not is_resumed:
         reply = await airflow.call(
             *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
             str(record.map_index),
@@ -61,13 +72,13 @@ async def withdraw(request: OpenRequest, ti_id: str, note: str, user: Any, airfl
         )
         if reply.status != 200:
             raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
-    await run_in_threadpool(audit_log.append, details, record, name)
+    await run_in_threadpool(audit_log.append, details, record, username)
 
 
 def withdrawn(request: OpenRequest) -> str | None:
     """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
-    for line in reading.read_kind(request.task_key, entries.Withdrawn, limit=100):
-        if line.details.ti_id == request.record.ti_id:
-            note = f" Note: {line.details.note}" if line.details.note else ""
-            return f"{line.who} withdrew this request.{note}"
+    for entry in reading.read_kind(request.task_key, entries.Withdrawn, limit=100):
+        if entry.details.ti_id == request.record.ti_id:
+            note = f" Note: {entry.details.note}" if entry.details.note else ""
+            return f"{entry.who} withdrew this request.{note}"
     return None

@@ -30,32 +30,36 @@ def add_to(details: entries.Answer, request: OpenRequest, values: Mapping[str, A
     """Add how submitted values differ from those that the form showed to an answer's entry. Masks secrets."""
     table = request.state.table if request.state else None
     form = request.question.form
-    shown = display.defaults(form)
-    fields = {name: value for name, value in shown.items() if not (table and name in PATCH_FIELDS)}
+    shown_values = display.defaults(form)
+    fields = {name: value for name, value in shown_values.items() if not (table and name in PATCH_FIELDS)}
     result = request.state.result if request.state else None
-    found = [
-        cell for one in between(form, fields, values, masking.for_result(result)) for cell in _of_field(one)
-    ]
-    old = Patch.of(shown)
-    new = Patch.of({**shown, **values})
-    if table and old != new and (review := request_files.read_table(request.record, table)):
-        for one in review.changes(old, new):
-            found += _masked(_of_table(review, one, old, new), table, result.not_secret if result else ())
-    listed = [one.model_dump(mode="json", exclude_defaults=True) for one in found]
-    if len(text := json.dumps(listed)) > MAX_CHARS:
+    cells: list[ChangedValue] = []
+    for correction in between(form, fields, values, masking.for_result(result)):
+        cells += _of_field(correction)
+    old_patch = Patch.of(shown_values)
+    new_patch = Patch.of({**shown_values, **values})
+    if table and old_patch != new_patch and (review := request_files.read_table(request.record, table)):
+        not_secret = result.not_secret if result else ()
+        for correction in review.changes(old_patch, new_patch):
+            cells += _masked(_of_table(review, correction, old_patch, new_patch), table, not_secret)
+    serialized_cells = [cell.model_dump(mode="json", exclude_defaults=True) for cell in cells]
+    text = json.dumps(serialized_cells)
+    if len(text) > MAX_CHARS:
         details.changes_file = snapshots.stored_file(
             request_files.keep(request.record, "changes.json", text.encode())
         )
-    elif listed:
-        details.changes = [ChangedValue(**one) for one in listed]
+    elif serialized_cells:
+        details.changes = [ChangedValue(**cell) for cell in serialized_cells]
 
 
-def recorded(line: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
+def recorded(entry: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
     """Return the changes of an answer, or ``None`` if their file is missing."""
-    if line.details.changes_file is None:
-        return line.details.changes
-    content = request_files.read(line.task_key, snapshots.as_file(line.details.changes_file))
-    return None if content is None else [ChangedValue(**change) for change in entries.load_json(content)]
+    if entry.details.changes_file is None:
+        return entry.details.changes
+    content = request_files.read(entry.task_key, snapshots.as_file(entry.details.changes_file))
+    if content is None:
+        return None
+    return [ChangedValue(**change) for change in entries.load_json(content)]
 
 
 def list_calculated(review: Review) -> list[ChangedValue]:
@@ -65,38 +69,45 @@ def list_calculated(review: Review) -> list[ChangedValue]:
     return [_cell(correction) for correction in review.calculated()]
 
 
-def corrections(line: LogEntry[entries.Answer]) -> Iterator[Correction]:
+def corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
     """Read the corrections of an answer back from their cells."""
-    for (action, field, row, row_label), group in groupby(
-        recorded(line) or (), lambda one: (one.action, one.field, one.row, one.row_label)
-    ):
+    changes = recorded(entry) or ()
+    groups = groupby(changes, lambda cell: (cell.action, cell.field, cell.row, cell.row_label))
+    for (action, field, row, row_label), group in groups:
         cells = list(group)
         label = _label(field, row, row_label)
-        whole = Correction("changed", field, row, by=line.who, label=label, row_label=row_label)
-        kinds = {one.column or "": _type_of(one) for one in cells}
-        record = Record({}, members=kinds)
+        row_correction = Correction("changed", field, row, by=entry.who, label=label, row_label=row_label)
+        column_types = {cell.column or "": _type_of(cell) for cell in cells}
+        row_type = Record({}, members=column_types)
         match action:
             case "excluded":
-                yield replace(whole, action="excluded", after=cells[0].reason)
+                yield replace(row_correction, action="excluded", after=cells[0].reason)
             case "restored":
-                yield replace(whole, action="restored", before=cells[0].reason)
+                yield replace(row_correction, action="restored", before=cells[0].reason)
             case "added":
                 yield replace(
-                    whole, action="added", after={one.column: one.after for one in cells}, kind=record
+                    row_correction,
+                    action="added",
+                    after={cell.column: cell.after for cell in cells},
+                    kind=row_type,
                 )
             case "removed":
                 yield replace(
-                    whole, action="removed", before={one.column: one.before for one in cells}, kind=record
+                    row_correction,
+                    action="removed",
+                    before={cell.column: cell.before for cell in cells},
+                    kind=row_type,
                 )
             case _:
-                for one in cells:
+                for cell in cells:
+                    cell_label = f"{label}, {titled(cell.column)}" if cell.column else label
                     yield replace(
-                        whole,
-                        column=one.column,
-                        before=one.before,
-                        after=one.after,
-                        label=f"{label}, {titled(one.column)}" if one.column else label,
-                        kind=kinds[one.column or ""],
+                        row_correction,
+                        column=cell.column,
+                        before=cell.before,
+                        after=cell.after,
+                        label=cell_label,
+                        kind=column_types[cell.column or ""],
                         is_cell=True,
                     )
 
@@ -104,23 +115,28 @@ def corrections(line: LogEntry[entries.Answer]) -> Iterator[Correction]:
 def _label(field: str, row: int | str | None, row_label: str | None) -> str:
     if isinstance(row, str):
         return visible(row)
-    return f"{titled(field)}, {row_label or f'row {row}'}" if row else titled(field)
+    if not row:
+        return titled(field)
+    row_name = row_label or f"row {row}"
+    return f"{titled(field)}, {row_name}"
 
 
 def _type_of(cell: ChangedValue) -> FieldType:
-    return type_of({"type": "string", "format": cell.format} if cell.format else {})
+    if not cell.format:
+        return type_of({})
+    return type_of({"type": "string", "format": cell.format})
 
 
-def _cell(one: Correction) -> ChangedValue:
+def _cell(correction: Correction) -> ChangedValue:
     return ChangedValue(
-        action=one.action,
-        field=one.field,
-        row=one.row,
-        row_label=one.row_label,
-        column=one.column,
-        before=one.before,
-        after=one.after,
-        format=one.kind.schema.get("format"),
+        action=correction.action,
+        field=correction.field,
+        row=correction.row,
+        row_label=correction.row_label,
+        column=correction.column,
+        before=correction.before,
+        after=correction.after,
+        format=correction.kind.schema.get("format"),
     )
 
 
@@ -135,32 +151,45 @@ def _masked(cells: list[ChangedValue], table: ShownTable, not_secret: Collection
     return cells
 
 
-def _of_field(one: Correction) -> Iterator[ChangedValue]:
+def _of_field(correction: Correction) -> Iterator[ChangedValue]:
     """Yield one cell, or one for each column of an added or removed row."""
-    if one.action == "changed" or one.column or not isinstance(one.kind, Record):
-        yield _cell(replace(one, action="changed"))
+    if correction.action == "changed" or correction.column or not isinstance(correction.kind, Record):
+        yield _cell(replace(correction, action="changed"))
         return
-    before = one.before or {}
-    after = one.after or {}
-    for name in one.kind.names(before or after):
-        kind = one.kind.member(name)
-        yield _cell(replace(one, column=name, before=before.get(name), after=after.get(name), kind=kind))
+    before = correction.before or {}
+    after = correction.after or {}
+    for name in correction.kind.names(before or after):
+        column_type = correction.kind.member(name)
+        yield _cell(
+            replace(correction, column=name, before=before.get(name), after=after.get(name), kind=column_type)
+        )
 
 
-def _of_table(review: Review, one: Correction, old: Patch, new: Patch) -> list[ChangedValue]:
+def _of_table(
+    review: Review, correction: Correction, old_patch: Patch, new_patch: Patch
+) -> list[ChangedValue]:
     """Return a corrected cell, or the effect of an exclusion on each cell of the released rows."""
-    if one.column is not None:
-        return [_cell(one)]
-    key = one.key
-    included = review.row(key, new if key in new.excluded else old) if key in review.proposed else {}
-    excluded = (review.before or {}).get(key, {})
-    was = excluded if key in old.excluded else included
-    now = excluded if key in new.excluded else included
+    if correction.column is not None:
+        return [_cell(correction)]
+    key = correction.key
+    row_if_included: Mapping[str, Any] = {}
+    if key in review.proposed:
+        patch = new_patch if key in new_patch.excluded else old_patch
+        row_if_included = review.row(key, patch)
+    row_if_excluded = (review.before or {}).get(key, {})
+    old_row = row_if_excluded if key in old_patch.excluded else row_if_included
+    new_row = row_if_excluded if key in new_patch.excluded else row_if_included
     cells = [
-        _cell(replace(one, column=name, before=was.get(name), after=now.get(name), kind=kind))
-        for name, kind in review.columns.items()
-        if was.get(name) != now.get(name)
-    ] or [_cell(replace(one, before=None, after=None))]
+        _cell(
+            replace(
+                correction, column=name, before=old_row.get(name), after=new_row.get(name), kind=column_type
+            )
+        )
+        for name, column_type in review.columns.items()
+        if old_row.get(name) != new_row.get(name)
+    ]
+    if not cells:
+        cells = [_cell(replace(correction, before=None, after=None))]
     for cell in cells:
-        cell.reason = one.reason
+        cell.reason = correction.reason
     return cells

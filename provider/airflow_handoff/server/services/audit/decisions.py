@@ -6,7 +6,7 @@ import copy
 import functools
 import logging
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
@@ -15,7 +15,7 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import dags, history
 from airflow_handoff._store.audit_log import Line, only
 from airflow_handoff._store.inbox import Filters
-from airflow_handoff.hitl.export import RECORDED, AuditSum
+from airflow_handoff.hitl.export import RECORDED, AuditSum, DecisionKind
 from airflow_handoff.hitl.presentation.markdown import as_text
 from airflow_handoff.hitl.tables.amounts import plan_sums
 from airflow_handoff.hitl.tables.review import Review
@@ -25,168 +25,218 @@ from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
 from airflow_handoff.server.services.audit.effects import Effect
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 log = logging.getLogger(__name__)
 #: What unexpected content of an entry can raise. A failure of the database must still end the export.
 _CONTENT_ERRORS = (ValueError, TypeError, LookupError, AttributeError, ArithmeticError, RecursionError)
 #: A page with released rows ends once it has this many.
 _MAX_PAGE_ROWS = 5_000
-#: The fields of an :class:`AuditDecision`, as dictionaries, lists and scalars.
-Row = dict[str, Any]
 
 
-def read(user: Any, query: reading.AuditQuery) -> Audit:
+class Row(reading.AuditFields, total=False):
+    """The fields of an :class:`AuditDecision`. It also has one for each field that is marked ``Exported``."""
+
+    decision: DecisionKind
+    counted: bool | None
+    outcome: str | None
+    subject: str | None
+    body: str | None
+    values: dict[str, Any] | str
+    files: list[dict[str, Any]]
+    tables: list[dict[str, Any]]
+    changes: list[dict[str, Any]]
+    truncated: bool
+
+
+def read(user: BaseUser, query: reading.AuditQuery) -> Audit:
     """List one page of decisions."""
-    lines, page = reading.select(user, query, effects.EVENTS)
+    log_entries, page = reading.select(user, query, effects.EVENTS)
     page.user = str(user.get_name())
     page.oldest = history.oldest_entry()
-    others = reading.readable(user, {line.dag_id or "" for line in lines})[1] if query.rows else ()
-    rows = 0
-    listed = []
-    for number, (line, row) in enumerate(described(lines, effects.read(lines), others, rows=query.rows), 1):
-        listed.append(line)
+    restricted_dags: set[str] = set()
+    if query.rows:
+        _, restricted_dags = reading.readable(user, {entry.dag_id or "" for entry in log_entries})
+    row_count = 0
+    page_entries = []
+    decisions = described(log_entries, effects.read(log_entries), restricted_dags, rows=query.rows)
+    for number, (entry, row) in enumerate(decisions, 1):
+        page_entries.append(entry)
         if row is not None:
             page.entries.append(AuditDecision(**row))
-            rows += sum(len(table["rows"]) for table in row["tables"]) + len(row["changes"])
-        if query.rows and rows >= _MAX_PAGE_ROWS and number < len(lines):
-            page.next_cursor = reading.cursor_after(line)
+            row_count += sum(len(table["rows"]) for table in row["tables"]) + len(row["changes"])
+        if query.rows and row_count >= _MAX_PAGE_ROWS and number < len(log_entries):
+            page.next_cursor = reading.cursor_after(entry)
             page.next_offset = None if query.cursor else query.offset + number
             break
-    page.incomplete = reading.unreadable_among(listed)
+    page.incomplete = reading.unreadable_among(page_entries)
     if query.cursor is None and not query.offset:
         page.incomplete += gaps(user, query.filters)
     return page
 
 
-def gaps(user: Any, filters: Filters) -> list[str]:
+def gaps(user: BaseUser, filters: Filters) -> list[str]:
     """Describe the decisions that the export cannot list. Filters by text and approver do not apply."""
-    found = []
-    unrecorded = history.count_unrecorded_answers(filters)
-    audited = permitted_dags(user, {dag_id for dag_id, _ in unrecorded}, ("GET", "AUDIT_LOG"))
+    messages = []
+    unrecorded_counts = history.count_unrecorded_answers(filters)
+    audited_dags = permitted_dags(user, {dag_id for dag_id, _ in unrecorded_counts}, ("GET", "AUDIT_LOG"))
     tasks = [
         f"{dag_id}/{task_id} ({count:,})"
-        for (dag_id, task_id), count in unrecorded.items()
-        if dag_id in audited
+        for (dag_id, task_id), count in unrecorded_counts.items()
+        if dag_id in audited_dags
     ]
     if tasks:
-        found.append(
-            f"Answers to {reading.few(tasks, 'tasks')} went to Airflow's own endpoint without passing through "
+        task_names = reading.few(tasks, "tasks")
+        messages.append(
+            f"Answers to {task_names} went to Airflow's own endpoint without passing through "
             f"Handoff, and may be missing. Airflow's audit log has them as {Event.AIRFLOW_ANSWER}."
         )
-    named = history.dags_with(effects.EVENTS, filters)
-    missing = named - dags.read_teams(named).keys()
-    if deleted := [name for name in missing if apiserver.may_access(user, "GET", "AUDIT_LOG", name)]:
-        found.append(
-            f"The decisions of deleted Dags are not listed: {reading.few(deleted, 'Dags')}. `handoff backup` "
+    logged_dags = history.dags_with(effects.EVENTS, filters)
+    missing_dags = logged_dags - dags.read_teams(logged_dags).keys()
+    deleted_dags = [
+        dag_id for dag_id in missing_dags if apiserver.may_access(user, "GET", "AUDIT_LOG", dag_id)
+    ]
+    if deleted_dags:
+        dag_names = reading.few(deleted_dags, "Dags")
+        messages.append(
+            f"The decisions of deleted Dags are not listed: {dag_names}. `handoff backup` "
             "saves their audit log entries."
         )
-    return found
+    return messages
 
 
 def described(
-    lines: Iterable[Line], known: Mapping[int, Effect], only_own: Container[str], *, rows: bool
+    log_entries: Iterable[Line],
+    effects_by_id: Mapping[int, Effect],
+    restricted_dags: Container[str],
+    *,
+    rows: bool,
 ) -> Iterator[tuple[Line, Row | None]]:
     """Yield each entry with its decision, if it is one. A damaged entry is yielded as unreadable.
 
-    :param known: The effects of the decisions.
-    :param only_own: The Dags whose other answers the caller cannot see.
+    :param effects_by_id: The effects of the decisions.
+    :param restricted_dags: The Dags whose other answers the caller cannot see.
     :param rows: Whether to add the released rows, once per request.
     """
-    plain = functools.cache(as_text)
-    for line in lines:
-        effect = known.get(line.id, Effect())
-        kind = "answer" if effect.voter else effects.kind_of(line.details)
+    to_plain_text = functools.cache(as_text)
+    for entry in log_entries:
+        effect = effects_by_id.get(entry.id, Effect())
+        kind = "answer" if effect.voter else effects.kind_of(entry.details)
         if kind is None:
-            yield line, None
+            yield entry, None
             continue
+        has_rows = rows and (effect.is_last or entry.dag_id in restricted_dags)
         try:
-            row = _row(line, effect, plain, has_rows=rows and (effect.is_last or line.dag_id in only_own))
+            row = _row(entry, effect, to_plain_text, has_rows=has_rows)
         except _CONTENT_ERRORS:
-            log.exception("Could not export the audit log entry %s", line.id)
-            line = _mark_unreadable(line)
-            row = _row(line, Effect(effect.counted, effect.outcome), plain, has_rows=False)
+            log.exception("Could not export the audit log entry %s", entry.id)
+            entry = _mark_unreadable(entry)
+            row = _row(entry, Effect(effect.counted, effect.outcome), to_plain_text, has_rows=False)
             kind = "unreadable"
         row["decision"] = kind
-        yield line, row
+        yield entry, row
 
 
-def _mark_unreadable(line: Line) -> Line:
-    marked = copy.copy(line)
-    details = entries.Unreadable(ti_id=line.details.ti_id, problem="Its values or rows are damaged.")
-    object.__setattr__(marked, "details", details)
-    return marked
+def _mark_unreadable(entry: Line) -> Line:
+    entry_copy = copy.copy(entry)
+    details = entries.Unreadable(ti_id=entry.details.ti_id, problem="Its values or rows are damaged.")
+    object.__setattr__(entry_copy, "details", details)
+    return entry_copy
 
 
-def _row(line: Line, effect: Effect, plain: Callable[[str], str], *, has_rows: bool) -> Row:
-    row: Row = reading.fields_of(line) | {name: getattr(line.details, name, None) for name in RECORDED}
-    row |= {"counted": effect.counted, "outcome": effect.outcome, **_people_and_notes(line, effect)}
-    own = snapshots.in_entry(line.details) if isinstance(line.details, entries.Decision) else None
-    final, lacks_release = _release(line, own, effect)
-    asked = own or final
-    row["subject"] = asked.subject if asked else None
-    row["body"] = (plain(snapshots.description(asked)) if asked else None) or None
-    last = final or own
-    row["values"] = (last and last.values) or _submitted(row["params_input"], own)
-    row["files"] = [vars(file) for file in snapshots.files_in(last, is_released=final is not None)]
-    is_whole = _add_rows_and_changes(row, line, final if has_rows else None)
-    is_cut = last is not None and snapshots.is_truncated(last)
-    row["truncated"] = lacks_release or is_cut or not is_whole or bool(line.details.omitted)
+def _row(entry: Line, effect: Effect, to_plain_text: Callable[[str], str], *, has_rows: bool) -> Row:
+    copied_fields = {name: getattr(entry.details, name, None) for name in RECORDED}
+    row = cast("Row", {**reading.fields_of(entry), **copied_fields})
+    row["counted"] = effect.counted
+    row["outcome"] = effect.outcome
+    _people_and_notes(row, entry, effect)
+
+    own_snapshot = None
+    if isinstance(entry.details, entries.Decision):
+        own_snapshot = snapshots.in_entry(entry.details)
+    released_snapshot, lacks_release = _release(entry, own_snapshot, effect)
+    first_snapshot = own_snapshot or released_snapshot
+    last_snapshot = released_snapshot or own_snapshot
+
+    row["subject"] = None
+    row["body"] = None
+    if first_snapshot:
+        row["subject"] = first_snapshot.subject
+        row["body"] = to_plain_text(snapshots.description(first_snapshot)) or None
+    if last_snapshot and last_snapshot.values:
+        row["values"] = last_snapshot.values
+    else:
+        row["values"] = _submitted(row["params_input"], own_snapshot)
+    files = snapshots.files_in(last_snapshot, is_released=released_snapshot is not None)
+    row["files"] = [vars(file) for file in files]
+
+    snapshot_with_rows = released_snapshot if has_rows else None
+    has_all_files = _add_rows_and_changes(row, entry, snapshot_with_rows)
+    is_shortened = last_snapshot is not None and snapshots.is_truncated(last_snapshot)
+    row["truncated"] = lacks_release or is_shortened or not has_all_files or bool(entry.details.omitted)
     return row
 
 
-def _people_and_notes(line: Line, effect: Effect) -> Row:
-    """Return the fields in which a decision differs from the plain entry."""
-    details = line.details
-    found: Row = {}
+def _people_and_notes(row: Row, entry: Line, effect: Effect) -> None:
+    """Set the fields in which a decision differs from the plain entry."""
+    details = entry.details
     # Airflow may record a display name, which could not be compared with the approver's username.
     if isinstance(details, entries.Decision) and details.requester and details.requester.username:
-        found["requester"] = details.requester.username
+        row["requester"] = details.requester.username
     if effect.voter:
-        found |= {"who": effect.voter.name, "chosen_options": effect.voter.options}
-    elif line.event == Event.OUTCOME:
-        found["who"] = None
+        row["who"] = effect.voter.name
+        row["chosen_options"] = effect.voter.options
+    elif entry.event == Event.OUTCOME:
+        row["who"] = None
     if isinstance(details, entries.Withdrawn):
-        found["comment"] = details.note or None
+        row["comment"] = details.note or None
     elif isinstance(details, entries.Unreadable):
-        found["comment"] = f"This {line.event} entry cannot be read. {details.problem}"
-    return found
+        row["comment"] = f"This {entry.event} entry cannot be read. {details.problem}"
 
 
 def _release(
-    line: Line, own: entries.Snapshot | None, effect: Effect
+    entry: Line, own_snapshot: entries.Snapshot | None, effect: Effect
 ) -> tuple[entries.Snapshot | None, bool]:
     """Return the snapshot with the values that a decision released, and whether it was lost."""
     if effect.released is None:
         return None, False
-    final = effect.released.question
-    if own is None or (final is not None and (final.has_result or not own.has_result)):
-        return final, final is None and "question" in effect.released.omitted
+    released_snapshot = effect.released.question
+    if own_snapshot is None:
+        is_lost = released_snapshot is None and "question" in effect.released.omitted
+        return released_snapshot, is_lost
+    if released_snapshot is not None and (released_snapshot.has_result or not own_snapshot.has_result):
+        return released_snapshot, False
     # Earlier releases recorded no result with the outcome of a retry. The answer has it, but without the
     # corrections of a table that it made itself.
-    is_corrected = any(
-        one.details.changes or one.details.changes_file for one in only([line], entries.Answer)
-    )
-    return (None, True) if own.table and is_corrected else (own, False)
+    details = entry.details
+    is_corrected = isinstance(details, entries.Answer) and bool(details.changes or details.changes_file)
+    if own_snapshot.table and is_corrected:
+        return None, True
+    return own_snapshot, False
 
 
-def _submitted(values: Mapping[str, Any], own: entries.Snapshot | None) -> dict[str, Any]:
+def _submitted(values: Mapping[str, Any], own_snapshot: entries.Snapshot | None) -> dict[str, Any]:
     """Return what the user sent, for an entry that has no other values."""
-    return masking.masked(values) if values and not (own and own.table) else {}
+    if not values or (own_snapshot and own_snapshot.table):
+        return {}
+    return masking.masked(values)
 
 
-def _add_rows_and_changes(row: Row, line: Line, released: entries.Snapshot | None) -> bool:
-    """Return whether all their files are still stored."""
-    parts = [corrected_cells.recorded(answer) for answer in only([line], entries.Answer)]
-    tables = snapshots.released(line.task_key, released) if released else []
+def _add_rows_and_changes(row: Row, entry: Line, snapshot: entries.Snapshot | None) -> bool:
+    """Add the released rows and the changed cells, and return whether all their files are still stored."""
+    change_lists = [corrected_cells.recorded(answer) for answer in only([entry], entries.Answer)]
+    tables = snapshots.released(entry.task_key, snapshot) if snapshot else []
     row["tables"] = [vars(table) for table in tables or ()]
-    if released and released.table and tables:
-        review = request_files.read_table(line.task_key, snapshots.shown_table(released.table))
+    if snapshot and snapshot.table and tables:
+        review = request_files.read_table(entry.task_key, snapshots.shown_table(snapshot.table))
         if review is None:
-            parts.append(None)
+            change_lists.append(None)
         else:
-            parts.append(corrected_cells.list_calculated(review))
+            change_lists.append(corrected_cells.list_calculated(review))
             row["tables"][0]["sums"] = [vars(total) for total in _sum_release(review)]
-    row["changes"] = [vars(change) for part in parts for change in part or ()]
-    return tables is not None and None not in parts
+    row["changes"] = [vars(change) for changes in change_lists for change in changes or ()]
+    return tables is not None and None not in change_lists
 
 
 def _sum_release(review: Review) -> Iterator[AuditSum]:

@@ -73,22 +73,24 @@ def kind_of(details: entries.Details) -> DecisionKind | None:
 def _outcome_of(closing: entries.Closing) -> str | None:
     if isinstance(closing, entries.Outcome):
         return closing.outcome
-    return "withdrawn" if isinstance(closing, entries.Withdrawn) else "marked_success"
+    if isinstance(closing, entries.Withdrawn):
+        return "withdrawn"
+    return "marked_success"
 
 
 def _is_provisional(closing: entries.Closing, answers: Iterable[AnswerLine]) -> bool:
     """Return whether an outcome releases values that are discarded if its task then fails."""
     if _outcome_of(closing) not in _RELEASING:
         return False
-    questions = (closing.question, *(line.details.question for line in answers))
-    return kind_of(closing) is not None or any(one and one.has_result for one in questions)
+    questions = (closing.question, *(entry.details.question for entry in answers))
+    return kind_of(closing) is not None or any(question and question.has_result for question in questions)
 
 
 class _Task:
-    """Follows the entries of one task instance in order, and adds their effects to *found*."""
+    """Replays the entries of one task instance in order, and adds their effects to *effects* by entry ID."""
 
-    def __init__(self, found: dict[int, Effect]) -> None:
-        self._found = found
+    def __init__(self, effects: dict[int, Effect]) -> None:
+        self._found = effects
         self._answers: list[AnswerLine] = []
         #: By attempt, the answers whose request is not closed yet.
         self._undecided: defaultdict[str | None, list[AnswerLine]] = defaultdict(list)
@@ -97,21 +99,21 @@ class _Task:
         #: The votes without an entry for which an outcome stands in.
         self._listed: dict[int, entries.Voter] = {}
 
-    def follow(self, line: Line) -> None:
-        details = line.details
+    def follow(self, entry: Line) -> None:
+        details = entry.details
         if isinstance(details, entries.Answer):
-            (answer,) = audit_log.only([line], entries.Answer)
+            (answer,) = audit_log.only([entry], entries.Answer)
             self._answers.append(answer)
             self._undecided[details.ti_id].append(answer)
         elif isinstance(details, entries.AboutRequest):
             for ti_id in details.attempts:
                 if ti_id != details.ti_id:
                     self.reopen(ti_id)
-            for closing in audit_log.only([line], entries.Closing):
+            for closing in audit_log.only([entry], entries.Closing):
                 self._close(closing)
-        elif isinstance(details, entries.Unreadable) and line.event in _CLOSING:
+        elif isinstance(details, entries.Unreadable) and entry.event in _CLOSING:
             for answers in self._undecided.values():
-                self._found |= dict.fromkeys((one.id for one in answers), Effect())
+                self._found |= dict.fromkeys((answer.id for answer in answers), Effect())
             self._undecided.clear()
 
     @property
@@ -130,28 +132,29 @@ class _Task:
         for answer in answers:
             del self._found[answer.id]
 
-    def _close(self, line: ClosingLine) -> None:
-        closing = line.details
-        ids = closing.attempts or ([closing.ti_id] if closing.ti_id else [])
+    def _close(self, entry: ClosingLine) -> None:
+        closing = entry.details
+        ids = closing.attempts
+        if not ids and closing.ti_id:
+            ids = [closing.ti_id]
         answers = [answer for ti_id in ids for answer in self._undecided.pop(ti_id, ())]
         outcome = _outcome_of(closing)
         is_callback = isinstance(closing, entries.Outcome) and closing.kind == "callback"
         released = closing if outcome in _RELEASING else None
         if kind_of(closing) is not None:
-            self._found[line.id] = Effect(True, outcome, released)
+            self._found[entry.id] = Effect(True, outcome, released)
             released = None
         elif is_callback:
             released = None
         elif voter := self._unrecorded(closing):
-            self._found[line.id] = Effect(True, outcome, released, voter=voter)
-            self._listed[line.id] = voter
-        self._judge(answers, closing, released, is_final=line.id not in self._listed)
-        if isinstance(
-            closing, entries.Marked
-        ):  # Downstream tasks now get what the failed attempt has pushed.
+            self._found[entry.id] = Effect(True, outcome, released, voter=voter)
+            self._listed[entry.id] = voter
+        self._judge(answers, closing, released, is_final=entry.id not in self._listed)
+        if isinstance(closing, entries.Marked):
+            # Downstream tasks now get what the failed attempt has pushed.
             self._provisional.pop(closing.ti_id or "", None)
         elif closing.ti_id and _is_provisional(closing, answers):
-            self._provisional[closing.ti_id] = line, answers
+            self._provisional[closing.ti_id] = entry, answers
 
     def _judge(
         self,
@@ -165,25 +168,25 @@ class _Task:
 
         :param is_final: Whether the deciding answer is among them.
         """
-        counted = _ids_of(closing.voters or (), answers)
-        agreeing = _ids_of(_agreeing(closing), answers)
-        last = next((line.id for line in reversed(answers) if line.id in agreeing), None)
+        counted_ids = _ids_of(closing.voters or (), answers)
+        agreeing_ids = _ids_of(_agreeing(closing), answers)
+        last_id = next((entry.id for entry in reversed(answers) if entry.id in agreeing_ids), None)
         outcome = _outcome_of(closing)
-        for line in answers:
-            self._found[line.id] = Effect(
-                counted=None if closing.voters is None else line.id in counted,
+        for entry in answers:
+            self._found[entry.id] = Effect(
+                counted=None if closing.voters is None else entry.id in counted_ids,
                 outcome=outcome,
-                released=released if line.id in agreeing else None,
-                is_last=is_final and line.id == last,
+                released=released if entry.id in agreeing_ids else None,
+                is_last=is_final and entry.id == last_id,
             )
 
     def _unrecorded(self, closing: entries.Closing) -> entries.Voter | None:
         """Return the deciding answer if it bypassed the plugin, or its entry is lost."""
-        agreeing = _agreeing(closing)
-        if not agreeing or _outcome_of(closing) == "withdrawn":
+        agreeing_voters = _agreeing(closing)
+        if not agreeing_voters or _outcome_of(closing) == "withdrawn":
             return None
-        voter = agreeing[-1]
-        is_known = voter in self._listed.values() or any(_is_by(voter, line) for line in self._answers)
+        voter = agreeing_voters[-1]
+        is_known = voter in self._listed.values() or any(_is_by(voter, entry) for entry in self._answers)
         return None if is_known else voter
 
 
@@ -195,101 +198,112 @@ def _agreeing(closing: entries.Closing) -> list[entries.Voter]:
 
 def entry_of(voter: entries.Voter, answers: Sequence[AnswerLine]) -> AnswerLine | None:
     """Return the entry of a counted vote. Older outcomes lack its time, and it is then the user's last."""
-    found = (line for line in reversed(answers) if line.details.chosen_options == voter.options)
-    return next((line for line in found if _is_by(voter, line)), None)
+    for entry in reversed(answers):
+        if entry.details.chosen_options == voter.options and _is_by(voter, entry):
+            return entry
+    return None
 
 
 def _ids_of(voters: Iterable[entries.Voter], answers: Sequence[AnswerLine]) -> set[int]:
-    return {line.id for voter in voters if (line := entry_of(voter, answers))}
+    return {entry.id for voter in voters if (entry := entry_of(voter, answers))}
 
 
-def _is_by(voter: entries.Voter, line: AnswerLine) -> bool:
+def _is_by(voter: entries.Voter, entry: AnswerLine) -> bool:
     if voter.at is None:
-        return reading.respondent_of(line).name == voter.name
-    return abs(_answered_at(line) - voter.at) < _ROUNDING
+        return reading.respondent_of(entry).name == voter.name
+    return abs(_answered_at(entry) - voter.at) < _ROUNDING
 
 
-def _answered_at(line: AnswerLine) -> datetime:
-    return line.details.responded_at or line.when
+def _answered_at(entry: AnswerLine) -> datetime:
+    return entry.details.responded_at or entry.when
 
 
-def within(lines: Iterable[Line]) -> dict[int, Effect]:
-    """Return the effect of each decision whose request is closed by one of *lines*, by entry ID."""
-    found: dict[int, Effect] = {}
-    _follow(lines, found)
-    return found
+def within(log_entries: Iterable[Line]) -> dict[int, Effect]:
+    """Return the effect of each decision whose request is closed by one of *log_entries*, by entry ID."""
+    effects: dict[int, Effect] = {}
+    _follow(log_entries, effects)
+    return effects
 
 
-def _follow(lines: Iterable[Line], found: dict[int, Effect]) -> dict[audit_log.Task, _Task]:
-    tasks: defaultdict[audit_log.Task, _Task] = defaultdict(lambda: _Task(found))
-    for line in lines:
-        tasks[line.task].follow(line)
+def _follow(log_entries: Iterable[Line], effects: dict[int, Effect]) -> dict[audit_log.Task, _Task]:
+    tasks: defaultdict[audit_log.Task, _Task] = defaultdict(lambda: _Task(effects))
+    for entry in log_entries:
+        tasks[entry.task].follow(entry)
     return tasks
 
 
-def read(lines: Sequence[Line]) -> dict[int, Effect]:
-    """Return the effect of every decision in *lines*. Blocks on the database.
+def read(log_entries: Sequence[Line]) -> dict[int, Effect]:
+    """Return the effect of every decision in *log_entries*. Blocks on the database.
 
     Most requests close on the same page, and their other entries need not be read.
     """
-    found = within(lines)
-    unsure = {
-        line.task
-        for line in lines
-        if (line.event == Event.ANSWER and line.id not in found) or found.get(line.id, _CANCELLED).voter
-    }
-    closings = audit_log.only(lines, entries.Closing)
-    releasing = {line.task for line in closings if _outcome_of(line.details) in _RELEASING}
-    unsure |= audit_log.retried(releasing - unsure, (Event.REQUESTED, *_CLOSING))
-    related = audit_log.read_of_tasks(unsure, (Event.REQUESTED, *EVENTS))
-    return of_tasks([*(line for line in lines if line.task not in unsure), *related])
+    effects = within(log_entries)
+    incomplete_tasks = set()
+    for entry in log_entries:
+        effect = effects.get(entry.id)
+        lacks_outcome = effect is None and entry.event == Event.ANSWER
+        lacks_deciding_answer = effect is not None and effect.voter is not None
+        if lacks_outcome or lacks_deciding_answer:
+            incomplete_tasks.add(entry.task)
+    closings = audit_log.only(log_entries, entries.Closing)
+    releasing_tasks = {entry.task for entry in closings if _outcome_of(entry.details) in _RELEASING}
+    incomplete_tasks |= audit_log.retried(releasing_tasks - incomplete_tasks, (Event.REQUESTED, *_CLOSING))
+    related_entries = audit_log.read_of_tasks(incomplete_tasks, (Event.REQUESTED, *EVENTS))
+    complete_entries = [entry for entry in log_entries if entry.task not in incomplete_tasks]
+    return of_tasks(complete_entries + related_entries)
 
 
-def of_tasks(lines: Sequence[Line]) -> dict[int, Effect]:
+def of_tasks(log_entries: Sequence[Line]) -> dict[int, Effect]:
     """Like :func:`read`, given all entries of the task instances."""
-    found: dict[int, Effect] = {}
-    tasks = _follow(lines, found)
-    provisional = {line.id: line for task in tasks.values() for line in task.provisional}
+    effects: dict[int, Effect] = {}
+    tasks = _follow(log_entries, effects)
+    provisional = {entry.id: entry for task in tasks.values() for entry in task.provisional}
     for entry_id in audit_log.followed_by_failure(list(provisional.values())):
         closing = provisional[entry_id]
         tasks[closing.task].reopen(closing.details.ti_id or "")
-    answers = [line for line in audit_log.only(lines, entries.Answer) if line.id not in found]
+    answers = [entry for entry in audit_log.only(log_entries, entries.Answer) if entry.id not in effects]
     # An outcome is recorded only if the worker reaches the plugin, which then also recorded the request.
-    watched = {line.details.ti_id for line in lines if line.event == Event.REQUESTED}
-    known = inbox.load(list({line.details.ti_id for line in answers if line.details.ti_id}))
-    for line in answers:
-        ti_id = line.details.ti_id or ""
-        found[line.id] = _without_outcome(line, known.get(ti_id), is_watched=ti_id in watched)
-    return found
+    recorded_attempts = {entry.details.ti_id for entry in log_entries if entry.event == Event.REQUESTED}
+    records_by_attempt = inbox.load(list({entry.details.ti_id for entry in answers if entry.details.ti_id}))
+    for entry in answers:
+        ti_id = entry.details.ti_id or ""
+        effects[entry.id] = _without_outcome(
+            entry, records_by_attempt.get(ti_id), is_watched=ti_id in recorded_attempts
+        )
+    return effects
 
 
-def _without_outcome(line: AnswerLine, record: records.RequestRecord | None, *, is_watched: bool) -> Effect:
+def _without_outcome(entry: AnswerLine, record: records.RequestRecord | None, *, is_watched: bool) -> Effect:
     """Return the effect of an answer to a request that is pending, or was cleared, failed or deleted.
 
     Other providers, programs and early releases record no outcome, so its absence means nothing for them.
     """
-    awaits_outcome = line.details.awaits_outcome
+    awaits_outcome = entry.details.awaits_outcome
     if record is None and awaits_outcome:
-        record = _retried(line)
-    request = OpenRequest.leniently(record).once_counted() if record else None
-    if request and request.status is not RequestStatus.OVER and (awaits_outcome or request.state):
-        return Effect(_is_among(line, request), "pending")
-    return _CANCELLED if awaits_outcome and is_watched else Effect()
+        record = _retried(entry)
+    if record is not None:
+        request = OpenRequest.leniently(record).once_counted()
+        if request.status is not RequestStatus.OVER and (awaits_outcome or request.state):
+            return Effect(_is_among(entry, request), "pending")
+    if awaits_outcome and is_watched:
+        return _CANCELLED
+    return Effect()
 
 
-def _retried(line: AnswerLine) -> records.RequestRecord | None:
+def _retried(entry: AnswerLine) -> records.RequestRecord | None:
     """Return the attempt that took over an answer after a retry."""
-    record = records.read_request(*line.task_key._replace(iteration=line.iteration))
-    ids = [one.id for one in attempts.read(record).current] if record else []
-    return record if line.details.ti_id in ids else None
+    record = records.read_request(*entry.task_key._replace(iteration=entry.iteration))
+    if record and any(attempt.id == entry.details.ti_id for attempt in attempts.read(record).current):
+        return record
+    return None
 
 
-def _is_among(line: AnswerLine, request: OpenRequest) -> bool | None:
+def _is_among(entry: AnswerLine, request: OpenRequest) -> bool | None:
     """Return whether a pending request has this vote, or ``None`` while its task is counting."""
     state = request.state
     if state is None or state.policy is None or state.kind != "approval":
         return None
     if request.status is RequestStatus.BUSY or (request.record.row and request.record.row.responded_at):
         return None
-    at = _answered_at(line)
-    return any(vote.responded_at and abs(vote.responded_at - at) < _ROUNDING for vote in state.votes)
+    answered_at = _answered_at(entry)
+    return any(vote.responded_at and abs(vote.responded_at - answered_at) < _ROUNDING for vote in state.votes)

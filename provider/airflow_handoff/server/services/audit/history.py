@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._schema.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
@@ -18,6 +18,9 @@ from airflow_handoff.hitl.question import APPROVED
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists.inbox import READ, is_pending
 from airflow_handoff.server.services.request import OpenRequest
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
@@ -47,8 +50,10 @@ class Attempt:
         if self.request:
             return self.request.task_key
         entry = self.entries[-1]
-        recorded = next((one.iteration for one in self._described if one.iteration), None)
-        return entry.task_key._replace(iteration=entry.iteration or recorded)
+        recorded_iteration = next(
+            (details.iteration for details in self._described if details.iteration), None
+        )
+        return entry.task_key._replace(iteration=entry.iteration or recorded_iteration)
 
     @property
     def outcome(self) -> Outcome | None:
@@ -63,7 +68,7 @@ class Attempt:
     @property
     def snapshots(self) -> list[Snapshot]:
         """The recorded copies of its question, latest first."""
-        return [one.question for one in self._described if one.question]
+        return [details.question for details in self._described if details.question]
 
     @property
     def question(self) -> Snapshot | None:
@@ -73,7 +78,7 @@ class Attempt:
     @property
     def requester(self) -> Requester | None:
         """Who triggered the run, if that was recorded."""
-        return next((one.requester for one in self._described if one.requester), None)
+        return next((details.requester for details in self._described if details.requester), None)
 
     @property
     def _described(self) -> list[AboutRequest]:
@@ -85,22 +90,22 @@ class Attempt:
 
 
 class Page(NamedTuple):
-    """One page of the history. If *capped*, there are more than *total* requests."""
+    """One page of the history. If it is capped, there are more than *total* requests."""
 
     attempts: list[Attempt]
     total: int
     capped: bool
 
 
-def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int) -> Page:
+def listed(user: BaseUser, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int) -> Page:
     """List the closed requests that *user* may read."""
-    cap = max(MAX_COUNT, offset + limit)
-    keys = _closed(filters, order, cap + 1)
+    count_limit = max(MAX_COUNT, offset + limit)
+    keys = _closed(filters, order, count_limit + 1)
     dag_ids = {key.dag_id for key in keys}
     if permitted_dags(user, dag_ids, READ) != dag_ids:
         # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
-        readable = replace(filters, dag_ids=permitted_dags(user, history.dag_ids(), READ))
-        keys = _closed(readable, order, cap + 1)
+        readable_filters = replace(filters, dag_ids=permitted_dags(user, history.dag_ids(), READ))
+        keys = _closed(readable_filters, order, count_limit + 1)
     page = keys[offset : offset + limit]
     entries = _by_attempt(history.entries(page))
     records = inbox.load([str(key.ti_id) for key in page if key.ti_id])
@@ -110,7 +115,7 @@ def listed(user: Any, filters: inbox.Filters, order: inbox.Order, limit: int, of
         request = OpenRequest.leniently(records[ti_id]) if ti_id in records else None
         if request or entries[ti_id]:
             attempts.append(Attempt(ti_id, key.at, entries[ti_id], request))
-    return Page(attempts, min(len(keys), cap), len(keys) > cap)
+    return Page(attempts, min(len(keys), count_limit), len(keys) > count_limit)
 
 
 class Batch(NamedTuple):
@@ -124,46 +129,55 @@ class Batch(NamedTuple):
     related: list[Line]
 
 
-def exported(user: Any, filters: inbox.Filters) -> Iterator[Batch]:
+def exported(user: BaseUser, filters: inbox.Filters) -> Iterator[Batch]:
     """Yield the requests that :func:`listed` lists."""
-    seen = set[Any]()
-    while keys := [key for key in _closed(filters, "oldest", _BATCH + len(seen)) if key[:4] not in seen]:
-        readable = permitted_dags(user, {key.dag_id for key in keys}, READ)
-        allowed = [key for key in keys if key.dag_id in readable]
-        for start in range(0, len(allowed), _ENTRY_BATCH):
-            yield _batch_of(allowed[start : start + _ENTRY_BATCH])
+    # The attempt, Dag, run and task IDs of the exported requests that the next query returns again.
+    exported_ids = set[tuple[object, ...]]()
+    while True:
+        keys = _closed(filters, "oldest", _BATCH + len(exported_ids))
+        keys = [key for key in keys if key[:4] not in exported_ids]
+        if not keys:
+            return
+        readable_dags = permitted_dags(user, {key.dag_id for key in keys}, READ)
+        readable_keys = [key for key in keys if key.dag_id in readable_dags]
+        for start in range(0, len(readable_keys), _ENTRY_BATCH):
+            yield _batch_of(readable_keys[start : start + _ENTRY_BATCH])
         if len(keys) < _BATCH:
             return
         # The next batch starts at the same time, which other requests may share.
-        last = keys[-1].at
-        seen = {key[:4] for key in keys if key.at == last} | (seen if last == filters.since else set())
-        filters = replace(filters, since=last)
+        last_time = keys[-1].at
+        if last_time != filters.since:
+            exported_ids.clear()
+        exported_ids |= {key[:4] for key in keys if key.at == last_time}
+        filters = replace(filters, since=last_time)
 
 
 def _batch_of(keys: Sequence[history.Key]) -> Batch:
-    related = audit_log.read_of_tasks((key.task for key in keys), history.EVENTS)
+    task_entries = audit_log.read_of_tasks((key.task for key in keys), history.EVENTS)
     by_task = defaultdict(list)
-    for entry in related:
+    for entry in task_entries:
         by_task[entry.task].append(entry)
-    return Batch([(key.dag_id, _entries_of(key, by_task[key.task])) for key in keys], related)
+    return Batch([(key.dag_id, _entries_of(key, by_task[key.task])) for key in keys], task_entries)
 
 
-def _entries_of(key: history.Key, of_task: Sequence[Line]) -> list[Line]:
-    by_attempt = _by_attempt(of_task)
-    own = by_attempt[str(key.ti_id)]
-    if len(own) == len(of_task):
-        return own
-    described = [line.details for line in audit_log.only(own, AboutRequest)]
+def _entries_of(key: history.Key, task_entries: Sequence[Line]) -> list[Line]:
+    by_attempt = _by_attempt(task_entries)
+    own_entries = by_attempt[str(key.ti_id)]
+    if len(own_entries) == len(task_entries):
+        return own_entries
+    request_details = [line.details for line in audit_log.only(own_entries, AboutRequest)]
     # A retry takes over the answers of the attempts before it.
-    ids = {str(key.ti_id), *(ti_id for one in described for ti_id in one.attempts)}
-    is_in_loop = any(one.iteration for one in described)
-    if key.has_row and not is_in_loop and not any(one.event == Event.ANSWER for one in own):
+    ids = {str(key.ti_id), *(ti_id for details in request_details for ti_id in details.attempts)}
+    is_in_loop = any(details.iteration for details in request_details)
+    if key.has_row and not is_in_loop and not any(entry.event == Event.ANSWER for entry in own_entries):
         # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
-        ids |= {_attempt_of(one) for one in of_task if one.when >= key.at - _CLOCK_SLACK}
+        ids |= {_attempt_of(entry) for entry in task_entries if entry.when >= key.at - _CLOCK_SLACK}
     # An unreadable entry may have lost its ID.
-    tries = {one.try_number for one in own}
+    try_numbers = {entry.try_number for entry in own_entries}
     return [
-        one for one in of_task if _attempt_of(one) in ids or (_is_damaged(one) and one.try_number in tries)
+        entry
+        for entry in task_entries
+        if _attempt_of(entry) in ids or (_is_damaged(entry) and entry.try_number in try_numbers)
     ]
 
 
@@ -175,7 +189,7 @@ def _is_damaged(entry: Line) -> bool:
     return isinstance(entry.details, Unreadable) and entry.details.ti_id is None
 
 
-def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
+def recorded(user: BaseUser, task_key: TaskKey) -> list[Attempt]:
     """Return all recorded attempts of a task instance that *user* may read, latest first."""
     if not permitted_dags(user, [task_key.dag_id], READ):
         return []
@@ -183,24 +197,28 @@ def recorded(user: Any, task_key: TaskKey) -> list[Attempt]:
     entries = _by_attempt(
         reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
     )
-    attempts = [Attempt(ti_id, found[-1].when, found) for ti_id, found in reversed(entries.items())]
-    wanted = task_key.iteration
-    return [
-        one for one in attempts if not isinstance(wanted, int) or one.task_key.iteration in (None, wanted)
+    attempts = [
+        Attempt(ti_id, attempt_entries[-1].when, attempt_entries)
+        for ti_id, attempt_entries in reversed(entries.items())
     ]
+    if not isinstance(task_key.iteration, int):
+        return attempts
+    return [attempt for attempt in attempts if attempt.task_key.iteration in (None, task_key.iteration)]
 
 
 def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[history.Key]:
     """Return up to *limit* keys, excluding requests that reopen once their latest vote is counted."""
-    wanted = limit
+    fetch_limit = limit
     while True:
-        keys = history.keys(filters, order, wanted)
-        active = inbox.load([str(key.ti_id) for key in keys if key.is_active])
-        pending = {ti_id for ti_id, record in active.items() if is_pending(OpenRequest.leniently(record))}
-        closed = [key for key in keys if str(key.ti_id) not in pending]
-        if len(closed) >= limit or len(keys) < wanted:
-            return closed[:limit]
-        wanted *= 2
+        keys = history.keys(filters, order, fetch_limit)
+        active_records = inbox.load([str(key.ti_id) for key in keys if key.is_active])
+        pending_ids = {
+            ti_id for ti_id, record in active_records.items() if is_pending(OpenRequest.leniently(record))
+        }
+        closed_keys = [key for key in keys if str(key.ti_id) not in pending_ids]
+        if len(closed_keys) >= limit or len(keys) < fetch_limit:
+            return closed_keys[:limit]
+        fetch_limit *= 2
 
 
 def _by_attempt(entries: Iterable[Line]) -> defaultdict[str, list[Line]]:

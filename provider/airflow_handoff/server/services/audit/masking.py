@@ -18,7 +18,8 @@ def masked(values: Mapping[str, Any], not_secret: Collection[str] = ()) -> dict[
 
 def for_result(result: ShownResult | None) -> Redact:
     """Return a function that masks the form values of a request with this result."""
-    return functools.partial(masked, not_secret=result.not_secret if result else ())
+    not_secret = result.not_secret if result else ()
+    return functools.partial(masked, not_secret=not_secret)
 
 
 def masked_cell(column: str, value: Any, not_secret: Collection[str]) -> Any:

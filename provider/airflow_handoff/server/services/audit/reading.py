@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Container, Iterable, Sequence
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypedDict
 
 from pydantic import BaseModel, Field, field_validator
 
@@ -23,11 +23,37 @@ from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, Stor
 from airflow_handoff.server.services.audit import snapshots
 from airflow_handoff.server.services.users.identity import require_session
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 ANSWER = keys.Event.ANSWER
 _OUTCOME = keys.Event.OUTCOME
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MICROSECOND = timedelta(microseconds=1)
 _NO_ANSWER = entries.Answer()
+
+
+class AuditFields(TypedDict):
+    """The fields of an :class:`AuditEntry`, as dictionaries, lists and scalars."""
+
+    id: int
+    when: datetime
+    who: str | None
+    dag_id: str
+    run_id: str | None
+    task_id: str | None
+    map_index: int
+    iteration: int | None
+    try_number: int | None
+    approval_key: str | None
+    chosen_options: list[str]
+    params_input: dict[str, Any]
+    comment: str | None
+    channel: str | None
+    digest: str | None
+    for_whom: str | None
+    requester: str | None
+    question: dict[str, Any] | None
 
 
 class AuditQuery(BaseModel):
@@ -56,9 +82,10 @@ class AuditQuery(BaseModel):
 
     @field_validator("until", mode="before")
     @classmethod
-    def _include_the_last_day(cls, given: Any) -> Any:
-        is_date = isinstance(given, str) and re.fullmatch(r"\d{4}-\d\d-\d\d", given)
-        return f"{given}T23:59:59.999999" if is_date else given
+    def _include_the_last_day(cls, value: object) -> object:
+        if isinstance(value, str) and re.fullmatch(r"\d{4}-\d\d-\d\d", value):
+            return f"{value}T23:59:59.999999"
+        return value
 
     @property
     def filters(self) -> Filters:
@@ -73,59 +100,60 @@ class AuditQuery(BaseModel):
         )
 
 
-def read_entries(task_key: TaskKey, *events: str, limit: int, **narrower: Any) -> list[Line]:
+def read_entries(task_key: TaskKey, *events: str, limit: int, **filters: Any) -> list[Line]:
     """Read a task instance's audit log entries. Blocks on the database."""
-    where: Any = {name: value for name, value in task_key._asdict().items() if name != "dag_id"}
-    return audit_log.read_audit(events, dag_ids=[task_key.dag_id], limit=limit, **where, **narrower)
+    task_filters: Any = {name: value for name, value in task_key._asdict().items() if name != "dag_id"}
+    return audit_log.read_audit(events, dag_ids=[task_key.dag_id], limit=limit, **task_filters, **filters)
 
 
-def read_kind(task_key: TaskKey, kind: type[D], *, limit: int, **narrower: Any) -> list[LogEntry[D]]:
+def read_kind(task_key: TaskKey, kind: type[D], *, limit: int, **filters: Any) -> list[LogEntry[D]]:
     """Like :func:`read_entries`, for the readable entries of one kind."""
-    return audit_log.only(read_entries(task_key, kind.event, limit=limit, **narrower), kind)
+    return audit_log.only(read_entries(task_key, kind.event, limit=limit, **filters), kind)
 
 
-def respondent_of(line: Line) -> Respondent:
+def respondent_of(entry: Line) -> Respondent:
     """Return who gave an answer, as its request refers to them."""
-    user = line.details.respondent if isinstance(line.details, entries.Answer) else None
-    return Respondent(id=user.id, name=user.name) if user else Respondent.of(line.who or "")
+    details = entry.details
+    if isinstance(details, entries.Answer) and details.respondent:
+        return Respondent(id=details.respondent.id, name=details.respondent.name)
+    return Respondent.of(entry.who or "")
 
 
-def unreadable(line: LogEntry[entries.Unreadable]) -> str:
+def unreadable(entry: LogEntry[entries.Unreadable]) -> str:
     """Explain why an entry cannot be shown."""
-    return f"The audit log entry {line.id} ({line.event}) cannot be read. {line.details.problem}"
+    return f"The audit log entry {entry.id} ({entry.event}) cannot be read. {entry.details.problem}"
 
 
-def read(user: Any, query: AuditQuery) -> Audit:
+def read(user: BaseUser, query: AuditQuery) -> Audit:
     """List answers."""
-    lines, page = select(user, query, (ANSWER,))
-    page.entries = [AuditEntry(**fields_of(line)) for line in lines]
-    page.incomplete = unreadable_among(lines)
+    log_entries, page = select(user, query, (ANSWER,))
+    page.entries = [AuditEntry(**fields_of(entry)) for entry in log_entries]
+    page.incomplete = unreadable_among(log_entries)
     return page
 
 
-def read_stored(user: Any, dag_id: str | None, cursor: int, limit: int) -> StoredEntries:
+def read_stored(user: BaseUser, dag_id: str | None, cursor: int, limit: int) -> StoredEntries:
     """List entries of every kind as they are stored, for a backup.
 
     :raises ApiError: If the user may not read one of them, because the backup would be incomplete.
     """
-    found = audit_log.read_stored(dag_id, cursor, limit + 1)
-    page = found[:limit]
+    rows = audit_log.read_stored(dag_id, cursor, limit + 1)
+    page = rows[:limit]
     # Unlike ``permitted_dags``, this also covers deleted Dags.
-    for name in {dag_id, *(one["dag_id"] for one in page)}:
-        if not apiserver.may_access(user, "GET", "AUDIT_LOG", name):
+    for checked_dag_id in {dag_id, *(row["dag_id"] for row in page)}:
+        if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):
             scope = "all Dags" if dag_id is None else f"the Dag {dag_id}"
             raise ApiError(403, f"A backup requires permission to read the audit log of {scope}.")
-    return StoredEntries(
-        entries=[StoredEntry(**one) for one in page], next_cursor=page[-1]["id"] if found[limit:] else None
-    )
+    next_cursor = page[-1]["id"] if len(rows) > limit else None
+    return StoredEntries(entries=[StoredEntry(**row) for row in page], next_cursor=next_cursor)
 
 
-def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Line], Audit]:
+def select(user: BaseUser, query: AuditQuery, events: Sequence[str]) -> tuple[list[Line], Audit]:
     """Read a page of entries. Without audit log permission on a Dag, callers see only their own.
 
     :returns: The entries, and a response to add them to.
     """
-    name = str(user.get_name())
+    username = str(user.get_name())
     after = _position(query.cursor)
     since = _utc(query.since, "since")
     until = _utc(query.until, "until")
@@ -133,7 +161,7 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Li
         raise ApiError(400, "until must not be earlier than since.")
     if query.search and not apiserver.may_access(user, "GET", "HITL_DETAIL", query.dag_id):
         raise ApiError(403, "Searching requires permission to read requests.")
-    read_lines = functools.partial(
+    read_page = functools.partial(
         audit_log.read_audit,
         events,
         where=history.entry_conditions(Filters(dag=query.dag_id_contains, text=query.search)),
@@ -148,46 +176,50 @@ def select(user: Any, query: AuditQuery, events: Sequence[str]) -> tuple[list[Li
     )
     if after and query.dag_id is None:
         # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
-        lines = read_lines(dag_ids=None)
-        dag_ids, others = readable(user, {line.dag_id or "" for line in lines})
+        log_entries = read_page(dag_ids=None)
+        dag_ids, restricted_dags = readable(user, {entry.dag_id or "" for entry in log_entries})
     else:
-        named = audit_log.read_audited_dags(events) if query.dag_id is None else {query.dag_id}
-        dag_ids, others = readable(user, named)
-        if query.dag_id is not None and not dag_ids | others and not _may_back_up_deleted_dag(user, query):
+        candidate_dags = {query.dag_id} if query.dag_id is not None else audit_log.read_audited_dags(events)
+        dag_ids, restricted_dags = readable(user, candidate_dags)
+        may_read_any = bool(dag_ids or restricted_dags)
+        if query.dag_id is not None and not may_read_any and not _may_back_up_deleted_dag(user, query):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
-        lines = read_lines(dag_ids=sorted(dag_ids), own=(name, sorted(others)))
-    page = lines[: query.limit]
-    has_more = len(lines) > query.limit
-    return visible(page, name, dag_ids, others), Audit(
-        entries=[],
-        full=query.full,
-        next_offset=query.offset + query.limit if has_more and not after else None,
-        next_cursor=cursor_after(page[-1]) if has_more else None,
-        withheld=withheld(others),
+        log_entries = read_page(dag_ids=sorted(dag_ids), own=(username, sorted(restricted_dags)))
+    page = log_entries[: query.limit]
+    response = Audit(
+        entries=[], full=query.full, next_offset=None, next_cursor=None, withheld=withheld(restricted_dags)
     )
+    if len(log_entries) > query.limit:
+        response.next_cursor = cursor_after(page[-1])
+        if not after:
+            response.next_offset = query.offset + query.limit
+    return visible(page, username, dag_ids, restricted_dags), response
 
 
-def _may_back_up_deleted_dag(user: Any, query: AuditQuery) -> bool:
+def _may_back_up_deleted_dag(user: BaseUser, query: AuditQuery) -> bool:
     """Return whether to answer with no decisions and a note about the deleted Dag, instead of a denial."""
     if not query.full or query.dag_id is None or dags.read_teams([query.dag_id]):
         return False
     if not apiserver.may_access(user, "GET", "AUDIT_LOG", query.dag_id):
         return False
-    return bool(audit_log.read_stored(query.dag_id, 0, 1))
+    return bool(audit_log.read_stored(query.dag_id, after_id=0, limit=1))
 
 
-def visible(lines: Iterable[Line], name: str, audited: Container[str], others: Container[str]) -> list[Line]:
-    """Return all entries of the *audited* Dags, and those of the user *name* in the *others*."""
+def visible(
+    log_entries: Iterable[Line], username: str, audited_dags: Container[str], restricted_dags: Container[str]
+) -> list[Line]:
+    """Return all entries of *audited_dags*, and only the user's own entries of *restricted_dags*."""
     return [
-        one
-        for one in lines
-        if one.dag_id in audited or (one.dag_id in others and one.who == name and one.event != _OUTCOME)
+        entry
+        for entry in log_entries
+        if entry.dag_id in audited_dags
+        or (entry.dag_id in restricted_dags and entry.who == username and entry.event != _OUTCOME)
     ]
 
 
-def cursor_after(line: Line) -> str:
+def cursor_after(entry: Line) -> str:
     """Return the cursor of the page that follows an entry."""
-    return f"{(line.when - _EPOCH) // _MICROSECOND}-{line.id}"
+    return f"{(entry.when - _EPOCH) // _MICROSECOND}-{entry.id}"
 
 
 def _position(cursor: str | None) -> tuple[datetime, int] | None:
@@ -197,70 +229,75 @@ def _position(cursor: str | None) -> tuple[datetime, int] | None:
     return _EPOCH + microseconds * _MICROSECOND, entry_id
 
 
-def readable(user: Any, dag_ids: set[str]) -> tuple[set[str], set[str]]:
+def readable(user: BaseUser, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     """Split the readable Dags into those with and without audit log permission."""
-    audited = permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
-    others = permitted_dags(user, dag_ids - audited)
-    if audited != dag_ids:
+    audited_dags = permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
+    restricted_dags = permitted_dags(user, dag_ids - audited_dags)
+    if audited_dags != dag_ids:
         require_session(user)
-    return audited, others
+    return audited_dags, restricted_dags
 
 
 def withheld(dag_ids: set[str]) -> str | None:
     """Name the Dags for which a user sees only their own answers."""
     if not dag_ids:
         return None
-    named = few(dag_ids, "Dags")
-    return f"Showing only your own answers for {named}. Other answers require permission to read audit logs."
+    names = few(dag_ids, "Dags")
+    return f"Showing only your own answers for {names}. Other answers require permission to read audit logs."
 
 
-def unreadable_among(lines: Iterable[Line]) -> list[str]:
+def unreadable_among(log_entries: Iterable[Line]) -> list[str]:
     """Describe the unreadable entries in one sentence, if there are any."""
-    found = audit_log.only(lines, entries.Unreadable)
-    if len(found) <= 1:
-        return [unreadable(line) for line in found]
-    return [f"The audit log entries {few((str(line.id) for line in found), 'entries')} cannot be read."]
+    unreadable_entries = audit_log.only(log_entries, entries.Unreadable)
+    if len(unreadable_entries) <= 1:
+        return [unreadable(entry) for entry in unreadable_entries]
+    entry_ids = few((str(entry.id) for entry in unreadable_entries), "entries")
+    return [f"The audit log entries {entry_ids} cannot be read."]
 
 
 def few(names: Iterable[str], noun: str) -> str:
     """List the first five names, and count the others."""
-    listed = sorted(names)
-    first = ", ".join(listed[:5])
-    return f"{first} and {len(listed) - 5:,} more {noun}" if listed[5:] else first
+    sorted_names = sorted(names)
+    text = ", ".join(sorted_names[:5])
+    if len(sorted_names) > 5:
+        text += f" and {len(sorted_names) - 5:,} more {noun}"
+    return text
 
 
-def _utc(given: datetime | None, name: str) -> datetime | None:
-    if given is None:
+def _utc(timestamp: datetime | None, name: str) -> datetime | None:
+    if timestamp is None:
         return None
+    if timestamp.tzinfo is None:
+        timestamp = timestamp.replace(tzinfo=timezone.utc)
     try:
-        at = given.replace(tzinfo=timezone.utc) if given.tzinfo is None else given.astimezone(timezone.utc)
+        timestamp = timestamp.astimezone(timezone.utc)
     except OverflowError:
         raise ApiError(400, f"{name} is out of range.") from None
-    return max(at, _EPOCH)
+    return max(timestamp, _EPOCH)
 
 
-def fields_of(line: Line) -> dict[str, Any]:
+def fields_of(entry: Line) -> AuditFields:
     """Return the fields of an :class:`AuditEntry`. An unreadable entry has only Airflow's own columns."""
-    details = line.details if isinstance(line.details, entries.Decision) else _NO_ANSWER
+    details = entry.details if isinstance(entry.details, entries.Decision) else _NO_ANSWER
     answer = details if isinstance(details, entries.Answer) else _NO_ANSWER
     snapshot = snapshots.in_entry(details)
     return {
-        "id": line.id,
-        "when": line.when,
-        "who": line.who,
-        "dag_id": line.dag_id or "",
-        "run_id": line.run_id,
-        "task_id": line.task_id,
-        "map_index": -1 if line.map_index is None else line.map_index,
-        "iteration": line.iteration or details.iteration,
-        "try_number": line.try_number,
+        "id": entry.id,
+        "when": entry.when,
+        "who": entry.who,
+        "dag_id": entry.dag_id or "",
+        "run_id": entry.run_id,
+        "task_id": entry.task_id,
+        "map_index": -1 if entry.map_index is None else entry.map_index,
+        "iteration": entry.iteration or details.iteration,
+        "try_number": entry.try_number,
         "approval_key": details.approval_key,
         "chosen_options": details.chosen_options or [],
         "params_input": answer.params_input or {},
         "comment": answer.comment,
         "channel": details.channel,
         "digest": details.digest,
-        "for_whom": answer.on_behalf_of and answer.on_behalf_of.name,
-        "requester": details.requester and details.requester.name,
-        "question": snapshot and snapshots.as_json(snapshot),
+        "for_whom": answer.on_behalf_of.name if answer.on_behalf_of else None,
+        "requester": details.requester.name if details.requester else None,
+        "question": snapshots.as_json(snapshot) if snapshot else None,
     }

@@ -42,12 +42,14 @@ def of(
     :param values: The submitted form values.
     """
     form, types = _values_of(record, question, values, result)
-    shown = masking.masked({"subject": question.subject, "body": _audited_body(record, question)})
-    shown["values"] = masking.for_result(result)(form)
-    snapshot = of_files(result.table if result else None, attachments)
-    snapshot.subject = shortened(shown["subject"], MAX_SUBJECT_CHARS)
-    snapshot.body = shortened(shown["body"], MAX_BODY_CHARS)
-    snapshot.values = _fitted(shown["values"])
+    masked_fields = masking.masked({"subject": question.subject, "body": _audited_body(record, question)})
+    mask_secrets = masking.for_result(result)
+    masked_fields["values"] = mask_secrets(form)
+    table = result.table if result else None
+    snapshot = of_files(table, attachments)
+    snapshot.subject = shortened(masked_fields["subject"], MAX_SUBJECT_CHARS)
+    snapshot.body = shortened(masked_fields["body"], MAX_BODY_CHARS)
+    snapshot.values = _fitted(masked_fields["values"])
     if result is not None and result.attached:
         snapshot.attached_values = stored_file(result.attached.file)
     if result is not None and result.value is None:
@@ -56,9 +58,9 @@ def of(
     if result is not None:
         snapshot.body_is_result = not result.is_private
     if isinstance(snapshot.values, str):
-        content = json.dumps({"values": shown["values"], "types": types}).encode()
+        content = json.dumps({"values": masked_fields["values"], "types": types}).encode()
         snapshot.file = stored_file(request_files.keep(record, "values.json", content))
-        snapshot.values = _fitted(_counted(shown["values"]))
+        snapshot.values = _fitted(_counted(masked_fields["values"]))
         # Earlier releases ignore the file, and must still see that the entry is not complete.
         snapshot.truncated = True
     elif result is not None:
@@ -68,19 +70,19 @@ def of(
     return snapshot
 
 
-def with_result(record: RequestRecord, asked: Snapshot, result: ShownResult) -> Snapshot:
+def with_result(record: RequestRecord, snapshot: Snapshot, result: ShownResult) -> Snapshot:
     """Return an answer's snapshot with the result that the task has made of that answer."""
-    whole = complete(record, asked)
-    values = whole.values if isinstance(whole.values, dict) else {}
-    types = whole.types or {}
-    in_result = by_field(result, {})[0]
+    full_snapshot = complete(record, snapshot)
+    values = full_snapshot.values if isinstance(full_snapshot.values, dict) else {}
+    types = full_snapshot.types or {}
+    result_values, _ = by_field(result, {})
     form = {
         name: FormField(name, types.get(name, {}), has_default=True, value=value)
         for name, value in values.items()
-        if name not in in_result
+        if name not in result_values
     }
-    question = Question(subject=asked.subject, body=asked.body, options=(), form=form)
-    return of(record, question, {}, result, [as_file(one) for one in asked.attachments])
+    question = Question(subject=snapshot.subject, body=snapshot.body, options=(), form=form)
+    return of(record, question, {}, result, [as_file(file) for file in snapshot.attachments])
 
 
 def _values_of(
@@ -93,25 +95,31 @@ def _values_of(
         form = {}  # The defaults are not what was sent.
     if result is None:
         return form, {name: field.schema for name, field in fields.items()}
-    released, types = by_field(
-        result, {name: form[name] for name in form if form[name] != fields[name].value}
-    )
-    editing = {field_name(key) for key in result.edited if key in released}
-    editing |= set(PATCH_FIELDS if result.table else ())
-    # A field of the request's own form must not replace a value of the result.
-    own = {f"form.{name}" if name in released else name: name for name in form if name not in editing}
-    released |= {key: form[name] for key, name in own.items()}
-    return released, types | {key: fields[name].schema for key, name in own.items()}
+    changed_values = {name: value for name, value in form.items() if value != fields[name].value}
+    result_values, result_schemas = by_field(result, changed_values)
+    correction_fields = {field_name(key) for key in result.edited if key in result_values}
+    if result.table:
+        correction_fields.update(PATCH_FIELDS)
+    all_values = dict(result_values)
+    schemas = dict(result_schemas)
+    for name, value in form.items():
+        if name in correction_fields:
+            continue
+        # A field of the request's own form must not replace a value of the result.
+        key = f"form.{name}" if name in result_values else name
+        all_values[key] = value
+        schemas[key] = fields[name].schema
+    return all_values, schemas
 
 
 def of_files(table: ShownTable | None, attachments: Sequence[File]) -> Snapshot:
     """Return a snapshot that only lists a request's files."""
     snapshot = Snapshot(subject="")
     if attachments:
-        snapshot.attachments = [stored_file(one) for one in attachments]
+        snapshot.attachments = [stored_file(file) for file in attachments]
     if table:
-        described = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes"})
-        snapshot.table = StoredTable.model_validate(described)
+        table_fields = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes"})
+        snapshot.table = StoredTable.model_validate(table_fields)
     return snapshot
 
 
@@ -132,14 +140,18 @@ def shown_table(table: StoredTable) -> ShownTable:
 
 def _fitted(values: Mapping[str, Any]) -> Any:
     text = json.dumps(values, ensure_ascii=False)
-    return values if len(text) <= MAX_VALUES_CHARS else shortened(text, MAX_VALUES_CHARS)
+    if len(text) <= MAX_VALUES_CHARS:
+        return values
+    return shortened(text, MAX_VALUES_CHARS)
 
 
 def _counted(value: Any) -> Any:
     """Replace each list of rows with their number."""
     if isinstance(value, Mapping):
-        return {name: _counted(one) for name, one in value.items()}
-    return f"{len(value):,} rows" if _is_rows(value) else value
+        return {name: _counted(member) for name, member in value.items()}
+    if _is_rows(value):
+        return f"{len(value):,} rows"
+    return value
 
 
 def _is_rows(value: Any) -> bool:
@@ -155,17 +167,21 @@ def searchable(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
     """Add the first values of the rows that only a file has, column by column, for the history's search."""
     if not (snapshot.file or snapshot.table):
         return snapshot
-    keys = shown_table(snapshot.table).key_columns if snapshot.table else ()
-    room = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(as_json(snapshot))))
+    key_columns = shown_table(snapshot.table).key_columns if snapshot.table else ()
+    available_chars = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(as_json(snapshot))))
     cells: dict[str, None] = {}
-    for cell in _cells(released(record, snapshot) or (), keys):
+    for cell in _cells(released(record, snapshot) or (), key_columns):
         cells[cell] = None
-        if 2 * len(cells) > room:  # Each needs at least one character and a space.
+        if 2 * len(cells) > available_chars:  # Each needs at least one character and a space.
             break
     text = json.dumps(" ".join(cells))
-    found = snapshot.model_copy()
-    found.cells = json.loads(text if len(text) <= room else f'"{text[1:room].rpartition(" ")[0]}"')
-    return found
+    if len(text) > available_chars:
+        # Cut the JSON string at a space, which cannot be part of an escape sequence.
+        whole_words = text[1:available_chars].rpartition(" ")[0]
+        text = f'"{whole_words}"'
+    searchable_snapshot = snapshot.model_copy()
+    searchable_snapshot.cells = json.loads(text)
+    return searchable_snapshot
 
 
 def _cells(tables: Sequence[AuditTable], keys: Sequence[str]) -> Iterator[str]:
@@ -176,9 +192,11 @@ def _cells(tables: Sequence[AuditTable], keys: Sequence[str]) -> Iterator[str]:
 
 def as_json(snapshot: Snapshot) -> dict[str, Any]:
     """Return a snapshot as the API shows it."""
-    shown = snapshot.model_dump(exclude_unset=True, exclude={"cells"})
+    fields = snapshot.model_dump(exclude_unset=True, exclude={"cells"})
     # Earlier releases did not mark a shortened subject.
-    return {**shown, "truncated": True} if _lacks_text(snapshot) else shown
+    if _lacks_text(snapshot):
+        fields["truncated"] = True
+    return fields
 
 
 def in_entry(details: AboutRequest) -> Snapshot | None:
@@ -201,25 +219,29 @@ def is_truncated(snapshot: Snapshot) -> bool:
 
 def complete(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
     """Return a snapshot with the values that it keeps in a file, if that is still stored."""
-    content = request_files.read(source, as_file(snapshot.file)) if snapshot.file else None
-    return snapshot if content is None else _with_values(snapshot, content)
+    if snapshot.file is None:
+        return snapshot
+    content = request_files.read(source, as_file(snapshot.file))
+    if content is None:
+        return snapshot
+    return _with_values(snapshot, content)
 
 
 def _with_values(snapshot: Snapshot, content: bytes) -> Snapshot:
-    kept = load_json(content)
-    whole = snapshot.model_copy()
-    whole.values = kept["values"]
-    whole.types = kept["types"]
-    whole.truncated = is_truncated(snapshot)
-    return whole
+    file_fields = load_json(content)
+    full_snapshot = snapshot.model_copy()
+    full_snapshot.values = file_fields["values"]
+    full_snapshot.types = file_fields["types"]
+    full_snapshot.truncated = is_truncated(snapshot)
+    return full_snapshot
 
 
 def row_files(snapshot: Snapshot) -> dict[str, File]:
     """Return the ``proposed``, ``before`` and ``released`` files of a snapshot's table."""
     if (table := snapshot.table) is None:
         return {}
-    stored = {"proposed": table.proposed, "before": table.before, "released": table.released}
-    return {name: as_file(file) for name, file in stored.items() if file}
+    files_by_role = {"proposed": table.proposed, "before": table.before, "released": table.released}
+    return {name: as_file(file) for name, file in files_by_role.items() if file}
 
 
 def files_in(snapshot: Snapshot | None, *, is_released: bool = True) -> list[File]:
@@ -229,12 +251,12 @@ def files_in(snapshot: Snapshot | None, *, is_released: bool = True) -> list[Fil
     """
     if snapshot is None:
         return []
-    found: list[StoredFile | None] = list(snapshot.attachments)
+    files: list[StoredFile | None] = list(snapshot.attachments)
     if table := snapshot.table:
-        found += [table.proposed, table.before]
+        files += [table.proposed, table.before]
         if is_released:
-            found += [table.released, table.patch]
-    return [as_file(one) for one in (*found, snapshot.file) if one]
+            files += [table.released, table.patch]
+    return [as_file(file) for file in (*files, snapshot.file) if file]
 
 
 def released(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditTable] | None:
@@ -247,7 +269,9 @@ def released(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditT
     if snapshot.table is None:
         return tables
     content = request_files.read(source, as_file(snapshot.table.released))
-    return None if content is None else [_as_table(snapshot.table, content), *tables]
+    if content is None:
+        return None
+    return [_as_table(snapshot.table, content), *tables]
 
 
 def tables_of_file(snapshot: Snapshot, file: File, content: bytes) -> list[AuditTable]:
@@ -260,7 +284,9 @@ def tables_of_file(snapshot: Snapshot, file: File, content: bytes) -> list[Audit
 
 
 def _as_table(table: StoredTable, content: bytes) -> AuditTable:
-    columns = {name: type_of(one).schema.get("format") for name, one in json.loads(table.columns).items()}
+    columns = {
+        name: type_of(schema).schema.get("format") for name, schema in json.loads(table.columns).items()
+    }
     # Validation would copy every row.
     return AuditTable.model_construct(field=table.field or "result", columns=columns, rows=load_json(content))
 
@@ -268,30 +294,37 @@ def _as_table(table: StoredTable, content: bytes) -> AuditTable:
 def tables_in(snapshot: Snapshot) -> list[AuditTable]:
     """Return every list of rows in the values of a snapshot."""
 
-    def find(value: Any, schema: Mapping[str, Any], *path: str) -> Iterator[AuditTable]:
+    def find_nested_tables(value: Any, schema: Mapping[str, Any], *path: str) -> Iterator[AuditTable]:
         if isinstance(value, Mapping):
             for name, item in value.items():
-                member = schema.get("properties", {}).get(name)
-                yield from find(item, member if isinstance(member, Mapping) else {}, *path, name)
+                item_schema = schema.get("properties", {}).get(name)
+                if not isinstance(item_schema, Mapping):
+                    item_schema = {}
+                yield from find_nested_tables(item, item_schema, *path, name)
         elif _is_rows(value):
-            row = kind.item if isinstance(kind := type_of(schema), ListOf) else None
-            record = row if isinstance(row, Record) else Record({}, members={})
-            columns = {name: record.member(name).schema.get("format") for name in record.names(*value)}
+            list_type = type_of(schema)
+            row_type = Record({}, members={})
+            if isinstance(list_type, ListOf) and isinstance(list_type.item, Record):
+                row_type = list_type.item
+            columns = {name: row_type.member(name).schema.get("format") for name in row_type.names(*value)}
             yield AuditTable(field=".".join(path), columns=columns, rows=value)
 
-    return list(find(snapshot.values, {"properties": snapshot.types or {}}))
+    return list(find_nested_tables(snapshot.values, {"properties": snapshot.types or {}}))
 
 
 def description(snapshot: Snapshot) -> str:
     """Return a snapshot's body, unless the values repeat it."""
-    return "" if snapshot.body_is_result else snapshot.body or ""
+    if snapshot.body_is_result:
+        return ""
+    return snapshot.body or ""
 
 
 def values_as_markdown(snapshot: Snapshot, formats: Formats) -> str:
     """Format a snapshot's values. Truncated values are JSON text."""
     values = snapshot.values or {}
     types = snapshot.types or {}
-    values = values if isinstance(values, Mapping) else {"beginning_of_the_values": values}
+    if not isinstance(values, Mapping):
+        values = {"beginning_of_the_values": values}
     return display.as_markdown(
         {name: FormField(name, schema) for name, schema in types.items()}, values, formats
     )
@@ -301,11 +334,14 @@ def _audited_body(record: RequestRecord, question: Question) -> str:
     """Return the body without a callback's payload or progress message, which are never audited."""
     body = question.body or ""
     is_waiting = callback.RECEIVED in question.options
-    before, prefix, _ = body.partition(callback.PROGRESS_PREFIX if is_waiting else callback.FATAL_PREFIX)
+    marker = callback.PROGRESS_PREFIX if is_waiting else callback.FATAL_PREFIX
+    before, prefix, _ = body.partition(marker)
     # A requester must not be able to hide the body of another request by quoting the prefix.
     if not prefix or not _is_callback(record):
         return body
-    return before.rstrip() if is_waiting else f"{before}{prefix} (payload omitted)"
+    if is_waiting:
+        return before.rstrip()
+    return f"{before}{prefix} (payload omitted)"
 
 
 def _is_callback(record: RequestRecord) -> bool:

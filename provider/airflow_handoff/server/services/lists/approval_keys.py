@@ -5,13 +5,16 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import unwrapped
 from airflow_handoff._store import dags, records
 from airflow_handoff.hitl.guards import graph
 from airflow_handoff.server.known_dags import KNOWN_DAGS
+
+if TYPE_CHECKING:
+    from uuid import UUID
 
 #: The template field that holds the key.
 MARK = "approval_key"
@@ -36,16 +39,18 @@ def _of_version(dag_id: str, dag_version_id: str, _period: float) -> Mapping[str
 
 
 def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
-    found = {}
+    keys_by_task = {}
     for task_id, task in tasks.items():
         if graph.is_request(task):
-            of_all = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
-            key = unwrapped(task.get(MARK) or of_all.get(MARK))
-            found[task_id] = key if key and isinstance(key, str) else task_id
-    return found
+            partial_kwargs = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
+            key = unwrapped(task.get(MARK) or partial_kwargs.get(MARK))
+            keys_by_task[task_id] = key if key and isinstance(key, str) else task_id
+    return keys_by_task
 
 
-def read_graph(dag_id: str, dag_version_id: Any, dag_hash: str | None = None) -> graph.Graph | None:
+def read_graph(
+    dag_id: str, dag_version_id: UUID | str | None, dag_hash: str | None = None
+) -> graph.Graph | None:
     """Return the structure of a Dag version, or ``None`` if it has no Handoff HITL task.
 
     :param dag_hash: The version's current hash, which saves a query.
@@ -60,10 +65,10 @@ def read_graph(dag_id: str, dag_version_id: Any, dag_hash: str | None = None) ->
 def _graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
     if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
         raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
-    found = graph.read(serialized)
-    if found is not None:
+    dag_graph = graph.read(serialized)
+    if dag_graph is not None:
         KNOWN_DAGS.add(dag_id)
-    return found
+    return dag_graph
 
 
 _graph_of_version = lru_cache(maxsize=4096)(_graph)

@@ -5,18 +5,21 @@ from __future__ import annotations
 import dataclasses
 import json
 import time
-from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Any, Final, Literal, NamedTuple
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.permissions import permitted_dags
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.cache import LruCache
 from airflow_handoff.server.services.request import OpenRequest, RequestStatus
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import require_session
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")
@@ -30,7 +33,7 @@ READERS = 4_096
 
 
 class Listed(NamedTuple):
-    """One page of a list. If *capped*, there are more than *total* requests."""
+    """One page of a list. If it is capped, there are more than *total* requests."""
 
     requests: tuple[OpenRequest, ...]
     total: int
@@ -40,32 +43,39 @@ class Listed(NamedTuple):
 
 
 def listed(
-    user: Any, view: View, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int
+    user: BaseUser, view: View, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int
 ) -> Listed:
     """List the requests that *user* may read. Blocks on the database.
 
     :param view: ``mine`` (waiting for the user), ``votes`` (those that already have votes), ``all``
         (pending) or ``asked`` (from runs that the user triggered).
     """
-    personal = view in ("mine", "votes")
+    is_personal = view in ("mine", "votes")
     if view == "asked":
         filters = dataclasses.replace(filters, started_by=apiserver.names(user))
     keys = inbox.keys(filters, order, active=view != "asked", with_votes=view == "votes")
-    pending_in = {key.dag_id for key in keys}
-    dag_ids = permitted_dags(user, pending_in, *((READ, ANSWER) if personal else (READ,)))
-    if dag_ids != pending_in:
+    listed_dags = {key.dag_id for key in keys}
+    permissions = (READ, ANSWER) if is_personal else (READ,)
+    dag_ids = permitted_dags(user, listed_dags, *permissions)
+    if dag_ids != listed_dags:
         require_session(user)
     keys = [key for key in keys if key.dag_id in dag_ids]
-    processing = {} if view == "asked" else _still_pending(keys)
-    keys = [key for key in keys if key.is_open or key.ti_id in processing or view == "asked"]
-    cap = max(MAX_COUNT, offset + limit) if personal else len(keys)
-    if personal:
+    resumed_requests = {}
+    if view != "asked":
+        resumed_requests = _still_pending(keys)
+        keys = [key for key in keys if key.is_open or key.ti_id in resumed_requests]
+    count_limit = len(keys)
+    if is_personal:
+        count_limit = max(MAX_COUNT, offset + limit)
         viewer = Viewer(user)
         viewer.assume_permission(dag_ids)
-        keys = list(islice(_waiting_for(viewer, keys, processing, view == "votes"), cap + 1))
+        answerable_keys = _waiting_for(viewer, keys, resumed_requests, with_votes=view == "votes")
+        keys = list(islice(answerable_keys, count_limit + 1))
     page = keys[offset : offset + limit]
-    requests = tuple(map(OpenRequest.leniently, inbox.load([key.ti_id for key in page]).values()))
-    return Listed(requests, min(len(keys), cap), len(keys) > cap, page[-1] if page else None)
+    records = inbox.load([key.ti_id for key in page])
+    requests = tuple(OpenRequest.leniently(record) for record in records.values())
+    last_key = page[-1] if page else None
+    return Listed(requests, total=min(len(keys), count_limit), capped=len(keys) > count_limit, last=last_key)
 
 
 def is_pending(request: OpenRequest) -> bool:
@@ -83,47 +93,51 @@ def _still_pending(keys: Sequence[inbox.Key]) -> dict[str, OpenRequest]:
 
 
 def _waiting_for(
-    viewer: Viewer, keys: Sequence[inbox.Key], processing: dict[str, OpenRequest], with_votes: bool
+    viewer: Viewer, keys: Sequence[inbox.Key], resumed_requests: dict[str, OpenRequest], with_votes: bool
 ) -> Iterator[inbox.Key]:
     """Yield the requests that the user may answer and has not voted on."""
 
-    def may_concern_user(text: str) -> bool:
+    def may_concern_user(assignees_json: str) -> bool:
         # The row lacks a delegation that was made while the task was running, or directly in the Variable.
-        assignees = [Respondent.of(one) for one in json.loads(text) or ()]
-        names = {name.lower() for one in assignees for name in one.known_by}
+        assignees = [Respondent.of(assignee) for assignee in json.loads(assignees_json) or ()]
+        names = {name.lower() for assignee in assignees for name in assignee.known_by}
         delegates = [
-            Respondent.of(one.receiver)
-            for one in viewer.delegations
-            if names & set(map(str.lower, one.delegator_names))
+            Respondent.of(delegation.receiver)
+            for delegation in viewer.delegations
+            if names & set(map(str.lower, delegation.delegator_names))
         ]
-        return viewer.admission((*assignees, *delegates))[1]
+        _, is_admitted = viewer.admission((*assignees, *delegates))
+        return is_admitted
 
     # Only these requests are loaded.
     candidates = set(filter(may_concern_user, {key.assignees for key in keys}))
-    assigned = (key for key in keys if key.assignees in candidates)
-    while batch := list(islice(assigned, MAX_COUNT + 1)):
+    candidate_keys = (key for key in keys if key.assignees in candidates)
+    while batch := list(islice(candidate_keys, MAX_COUNT + 1)):
         records = inbox.load([key.ti_id for key in batch])
-        for key in (key for key in batch if key.ti_id in records):
-            request = processing.get(key.ti_id) or OpenRequest.leniently(records[key.ti_id])
+        for key in batch:
+            if key.ti_id not in records:
+                continue
+            request = resumed_requests.get(key.ti_id) or OpenRequest.leniently(records[key.ti_id])
             if with_votes and not (request.state and request.state.votes):
                 continue
-            if (access := viewer.access(request)).denial is None and not access.has_voted:
+            access = viewer.access(request)
+            if access.denial is None and not access.has_voted:
                 yield key
 
 
 #: The cached timestamp and count for each user ID.
-_counted: OrderedDict[str, tuple[float, int]] = OrderedDict()
+_counted: LruCache[str, tuple[float, int]] = LruCache(READERS)
 
 
-def number_for(user: Any, *, is_fresh: bool = False) -> int:
+def number_for(user: BaseUser, *, is_fresh: bool = False) -> int:
     """Return the number of requests that wait for *user*, cached for some seconds unless *is_fresh*."""
-    name = str(user.get_id())
+    user_id = str(user.get_id())
     now = time.monotonic()
-    then, number = _counted.get(name, (now - 2 * REMEMBERED, 0))
-    if is_fresh or now - then > REMEMBERED:
-        number = listed(user, "mine", inbox.Filters(), "oldest", 0, 0).total
-        _counted[name] = (now, number)
-        _counted.move_to_end(name)
-        while len(_counted) > READERS:
-            _counted.popitem(last=False)
-    return number
+    cache_entry = _counted.get(user_id)
+    if cache_entry is not None and not is_fresh:
+        counted_at, count = cache_entry
+        if now - counted_at <= REMEMBERED:
+            return count
+    count = listed(user, "mine", inbox.Filters(), "oldest", limit=0, offset=0).total
+    _counted.put(user_id, (now, count))
+    return count

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta, timezone
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
 
 from pydantic import BaseModel, Field
@@ -29,7 +29,7 @@ from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.lists.inbox import ANSWER, READ, is_pending
-from airflow_handoff.server.services.lists.inbox import listed as inbox_page
+from airflow_handoff.server.services.lists.inbox import listed as list_inbox_requests
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.users.access import Access, Viewer
 from airflow_handoff.server.services.users.identity import require_session
@@ -37,6 +37,9 @@ from airflow_handoff.server.services.users.respondents import (
     unknown_users,
     unknown_warning,
 )
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 #: Filters of Airflow's list in all supported versions. Newer ones are passed on undocumented.
 _TEXT_FILTERS = ["dag_id_pattern", "task_id", "task_id_pattern", "subject_search", "body_search"]
@@ -65,7 +68,7 @@ FILTERS = [
 ]
 
 
-async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: AirflowClient) -> Requests:
+async def listed(filters: Sequence[tuple[str, str]], user: BaseUser, airflow: AirflowClient) -> Requests:
     """List the requests that the caller may read."""
     for name, value in filters:
         if name in ("map_index", "limit", "offset") and len(value) > _MAX_DIGITS:
@@ -82,9 +85,8 @@ async def listed(filters: Sequence[tuple[str, str]], user: Any, airflow: Airflow
         path_filters.get("run_id") or "~",
         "hitlDetails",
     )
-    page = _content(
-        await airflow.call(*path, query=[pair for pair in filters if pair[0] not in path_filters])
-    )
+    query = [(name, value) for name, value in filters if name not in path_filters]
+    page = _content(await airflow.call(*path, query=query))
     await run_in_threadpool(_enrich, page["hitl_details"], user)
     return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
 
@@ -95,10 +97,11 @@ class _Query(BaseModel):
     task_id: str = Field("", max_length=1000)
     limit: int = Field(100, ge=1, le=1000)
 
-    def filters_for(self, user: Any) -> inbox.Filters:
+    def filters_for(self, user: BaseUser) -> inbox.Filters:
         if not apiserver.may_access(user, *READ, self.dag_id or None):
             raise ApiError(403, "You do not have permission to read these requests.")
-        return inbox.Filters([self.dag_id] if self.dag_id else None, "", self.run_id, self.task_id)
+        dag_ids = [self.dag_id] if self.dag_id else None
+        return inbox.Filters(dag_ids, run_id=self.run_id, task_id=self.task_id)
 
 
 class PendingQuery(_Query):
@@ -116,36 +119,40 @@ class InboxQuery(_Query):
     )
 
 
-def oldest(user: Any, query: InboxQuery) -> bytes:
+def oldest(user: BaseUser, query: InboxQuery) -> bytes:
     """Return a page of the inbox as the JSON of ``PendingRequests``. Blocks on the database."""
     filters = query.filters_for(user)
     cursor = None
     if query.cursor:
         microseconds, ti_id = query.cursor.split("-")
         filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
-    found = inbox_page(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
-    if (found.capped or found.total > query.limit) and found.last:
-        cursor = f"{(found.last.created_at - _EPOCH) // _MICROSECOND}-{UUID(found.last.ti_id).hex}"
-    return _page(found.requests, _Viewer(user), cursor)
+    page = list_inbox_requests(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
+    if (page.capped or page.total > query.limit) and page.last:
+        cursor = f"{(page.last.created_at - _EPOCH) // _MICROSECOND}-{UUID(page.last.ti_id).hex}"
+    return _page(page.requests, _Viewer(user), cursor)
 
 
-def pending(user: Any, query: PendingQuery) -> bytes:
+def pending(user: BaseUser, query: PendingQuery) -> bytes:
     """Return a page of pending requests as the JSON of ``PendingRequests``. Blocks on the database.
 
     Each request is serialized immediately, because holding thousands of them as objects is slow.
     """
     filters = query.filters_for(user)
-    page = inbox.ids_after(filters, str(query.cursor) if query.cursor else None, query.limit)
-    readable = permitted_dags(user, set(page.values()), READ)
-    writable = permitted_dags(user, readable, ANSWER)
-    if writable != set(page.values()):
+    after_ti_id = str(query.cursor) if query.cursor else None
+    dags_by_attempt = inbox.ids_after(filters, after_ti_id, query.limit)
+    readable_dags = permitted_dags(user, set(dags_by_attempt.values()), READ)
+    answerable_dags = permitted_dags(user, readable_dags, ANSWER)
+    if answerable_dags != set(dags_by_attempt.values()):
         require_session(user)
-    found = inbox.stream([ti_id for ti_id, dag_id in page.items() if dag_id in readable])
-    viewer = _Viewer(user)
-    viewer.assume_permission(writable)
-    return _page(
-        map(OpenRequest.leniently, found), viewer, list(page)[-1] if len(page) == query.limit else None
+    request_records = inbox.stream(
+        [ti_id for ti_id, dag_id in dags_by_attempt.items() if dag_id in readable_dags]
     )
+    viewer = _Viewer(user)
+    viewer.assume_permission(answerable_dags)
+    next_cursor = None
+    if len(dags_by_attempt) == query.limit:
+        next_cursor = list(dags_by_attempt)[-1]
+    return _page(map(OpenRequest.leniently, request_records), viewer, next_cursor)
 
 
 def _page(requests: Iterable[OpenRequest], viewer: _Viewer, cursor: str | None) -> bytes:
@@ -161,8 +168,10 @@ def _detail(record: records.RequestRecord) -> dict[str, Any]:
     row = cast("records.RequestRow", record.row)
     task = {name: getattr(record, name) for name in ("dag_id", "task_id", "map_index", "state", "try_number")}
     task |= {"id": record.ti_id, "dag_run_id": record.run_id}
-    task |= record.region._asdict() if record.region else {}
-    task |= {"loop_iteration": {"iteration": record.iteration}} if record.iteration else {}
+    if record.region:
+        task |= record.region._asdict()
+    if record.iteration:
+        task["loop_iteration"] = {"iteration": record.iteration}
     question = ("subject", "body", "options", "defaults", "multiple", "created_at")
     return {name: getattr(row, name) for name in question} | {
         "task_instance": task,
@@ -175,61 +184,64 @@ def _detail(record: records.RequestRecord) -> dict[str, Any]:
 class _Viewer(Viewer):
     """The caller, with lookups that are shared by all requests in one response."""
 
-    def __init__(self, user: Any) -> None:
+    def __init__(self, user: BaseUser) -> None:
         super().__init__(user)
         self.resume_delay = resume_delay()
         self.unknown_users = functools.cache(unknown_users)
 
 
 async def shown(
-    task_key: TaskKey, try_number: int | None, user: Any, airflow: AirflowClient
+    task_key: TaskKey, try_number: int | None, user: BaseUser, airflow: AirflowClient
 ) -> dict[str, Any]:
     """Return one request that the caller may read, or an earlier try of it."""
     # Airflow's endpoint needs the region of a request in a loop.
-    known = await run_in_threadpool(records.read_request, *task_key) if HAS_REGIONS else None
+    record = None
+    if HAS_REGIONS:
+        record = await run_in_threadpool(records.read_request, *task_key)
     if (
-        known is None
+        record is None
         and task_key.iteration is not None
         and apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id)
     ):
         raise ApiError(404, f"There is no task instance {task_key}.")
-    tries = () if try_number is None or not HAS_ANSWER_HISTORY else ("tries", str(try_number))
-    found: dict[str, Any] = _content(
-        await airflow.call(
-            *("dags", task_key.dag_id, "dagRuns", task_key.run_id, "taskInstances", task_key.task_id),
-            *(str(task_key.map_index), "hitlDetails", *tries),
-            query=known.region.query if known and known.region else {},
-        )
-    )
-    is_latest = try_number in (None, (found.get("task_instance") or {}).get("try_number"))
+    path = ["dags", task_key.dag_id, "dagRuns", task_key.run_id, "taskInstances", task_key.task_id]
+    path += [str(task_key.map_index), "hitlDetails"]
+    if try_number is not None and HAS_ANSWER_HISTORY:
+        path += ["tries", str(try_number)]
+    query = record.region.query if record and record.region else {}
+    detail = _content(await airflow.call(*path, query=query))
+    is_latest = try_number in (None, (detail.get("task_instance") or {}).get("try_number"))
     if not is_latest and not HAS_ANSWER_HISTORY:
         raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
     if is_latest:
-        await run_in_threadpool(_enrich, [found], user)
-    return {"handoff": None, **found}
+        await run_in_threadpool(_enrich, [detail], user)
+    return {"handoff": None, **detail}
 
 
-def _content(reply: BufferedResponse) -> Any:
+def _content(reply: BufferedResponse) -> dict[str, Any]:
     body = reply.json()
     if reply.status == 200 and isinstance(body, dict):
         return body
     detail = body.get("detail") if isinstance(body, dict) else None
     if reply.status >= 500 or detail is None:
         raise ApiError(502, "Airflow's API returned an error. Check the API server log.")
-    text = detail if isinstance(detail, str) else "Airflow did not accept the request."
-    raise ApiError(reply.status, text, **({} if isinstance(detail, str) else {"reasons": detail}))
+    if isinstance(detail, str):
+        raise ApiError(reply.status, detail)
+    raise ApiError(reply.status, "Airflow did not accept the request.", reasons=detail)
 
 
-def _enrich(items: list[dict[str, Any]], user: Any) -> None:
+def _enrich(details: list[dict[str, Any]], user: BaseUser) -> None:
     """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
-    task_keys = [shown_question.task_key_of(item) for item in items]
-    known = {one.coordinates: one for one in records.read_requests([key for key in task_keys if key])}
+    task_keys = [shown_question.task_key_of(detail) for detail in details]
+    records_by_key = {
+        record.coordinates: record for record in records.read_requests([key for key in task_keys if key])
+    }
     viewer = _Viewer(user)
-    for task_key, item in zip(task_keys, items, strict=True):
-        record = known.get(task_key) if task_key else None
-        item.update(
-            _additions(OpenRequest.leniently(record), viewer) if record else {"handoff": None, "mine": False}
-        )
+    for task_key, detail in zip(task_keys, details, strict=True):
+        if task_key is not None and task_key in records_by_key:
+            detail.update(_additions(OpenRequest.leniently(records_by_key[task_key]), viewer))
+        else:
+            detail.update(handoff=None, mine=False)
 
 
 def _additions(request: OpenRequest, viewer: _Viewer) -> dict[str, Any]:
@@ -241,10 +253,16 @@ def _additions(request: OpenRequest, viewer: _Viewer) -> dict[str, Any]:
 def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts:
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
-    users = open_to(state, now)
-    decision = progress(state, now)
+    assignees = open_to(state, now)
+    vote_progress = progress(state, now)
     suspended_at = access.request.record.updated_at
-    unknown = viewer.unknown_users(tuple(users))
+    unknown_assignees = viewer.unknown_users(tuple(assignees))
+    answerable_at = None
+    if suspended_at is not None:
+        answerable_at = suspended_at + viewer.resume_delay
+    table = None
+    if state.table:
+        table = TableFacts.model_validate(state.table, from_attributes=True)
     return HandoffFacts(
         approval_key=state.approval_key,
         kind=state.kind,
@@ -252,11 +270,11 @@ def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts
         level=state.level,
         asked_at=state.asked_at,
         expires_at=state.deadline,
-        answerable_at=None if suspended_at is None else suspended_at + viewer.resume_delay,
+        answerable_at=answerable_at,
         mine=access.denial is None,
-        assigned=_people(users),
-        assigned_checked=unknown is not None,
-        warnings=[unknown_warning(user) for user in unknown or ()],
+        assigned=_people(assignees),
+        assigned_checked=unknown_assignees is not None,
+        warnings=[unknown_warning(user) for user in unknown_assignees or ()],
         votes=[
             Vote(
                 by=vote.respondent.name if vote.respondent else None,
@@ -269,19 +287,19 @@ def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts
             )
             for vote in state.votes
         ],
-        progress=decision,
+        progress=vote_progress,
         voted=describe_vote(state, access.respondent),
         refused=[
             Vote(
-                by=invalid.respondent.name if invalid.respondent else None,
-                at=invalid.at,
-                options=list(invalid.chosen_options),
-                reasons=list(invalid.reasons),
+                by=refusal.respondent.name if refusal.respondent else None,
+                at=refusal.at,
+                options=list(refusal.chosen_options),
+                reasons=list(refusal.reasons),
             )
-            for invalid in state.refused
+            for refusal in state.refused
         ],
         files=list(state.files),
-        table=TableFacts.model_validate(state.table, from_attributes=True) if state.table else None,
+        table=table,
     )
 
 

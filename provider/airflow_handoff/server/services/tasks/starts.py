@@ -20,9 +20,9 @@ _compiled = functools.lru_cache(maxsize=4096)(StartCheck)
 
 def enforce(ti_id: str) -> tuple[str, str] | None:
     """Stop the task instance if it must not start, and return its new state with the reason."""
-    if (found := starts.dag_version_of(ti_id)) is None:
+    if (version_info := starts.dag_version_of(ti_id)) is None:
         raise LookupError(f"Task instance {ti_id} no longer exists.")
-    dag_id, task_id, version, dag_hash = found
+    dag_id, task_id, version, dag_hash = version_info
     graph = approval_keys.read_graph(dag_id, version, dag_hash)
     if graph is None or not graph.deciders_of.get(task_id):
         return None
@@ -40,70 +40,93 @@ def enforce(ti_id: str) -> tuple[str, str] | None:
 
 def _evidence(check: StartCheck, record: RequestRecord) -> dict[str, Evidence]:
     graph = check.graph
-    mapped = [one for one in check.deciders if one.is_mapped]
-    items = recorded_items(graph, record, mapped)
-    own = [one.task_id for one in mapped if check.needs_only_own_index(one, items.get(one.task_id, Items()))]
-    stored = _records(_select(graph, record, [one.task_id for one in check.deciders], own))
-    earlier = {
-        one.task_id: earlier_formats.earlier_items(graph, one, stored.get(one.task_id, {}).values())
-        for one in mapped
-        if one.task_id not in (*items, *own)
-    }
-    items |= _confirmed(graph, record, earlier)
-    return {
-        one.task_id: Evidence(
-            {n: evidence.decision_of(graph, one, found) for n, found in stored.get(one.task_id, {}).items()},
-            items.get(one.task_id, Items()),
+    mapped_deciders = [decider for decider in check.deciders if decider.is_mapped]
+    items = recorded_items(graph, record, mapped_deciders)
+    own_index_tasks = [
+        decider.task_id
+        for decider in mapped_deciders
+        if check.needs_only_own_index(decider, items.get(decider.task_id, Items()))
+    ]
+    records_by_task = _records(
+        _select(graph, record, [decider.task_id for decider in check.deciders], own_index_tasks)
+    )
+    legacy_items = {
+        decider.task_id: earlier_formats.earlier_items(
+            graph, decider, records_by_task.get(decider.task_id, {}).values()
         )
-        for one in check.deciders
+        for decider in mapped_deciders
+        if decider.task_id not in (*items, *own_index_tasks)
     }
+    items |= _confirmed(graph, record, legacy_items)
+    evidence_by_task = {}
+    for decider in check.deciders:
+        decisions = {
+            index: evidence.decision_of(graph, decider, instance_records)
+            for index, instance_records in records_by_task.get(decider.task_id, {}).items()
+        }
+        evidence_by_task[decider.task_id] = Evidence(decisions, items.get(decider.task_id, Items()))
+    return evidence_by_task
+
+
+def _may_be_marked(instance: Records) -> bool:
+    """Return whether a user may have set the state of an instance."""
+    return instance.state == "skipped" or (instance.state in ("success", "failed") and not instance.outcomes)
 
 
 def _records(instances: starts.Instances) -> dict[str, dict[int, Records]]:
     """Read the records of each instance, by task and map index."""
-    found = {(name, index): Records(**fields) for name, index, fields in instances.attempts()}
-    for name, index, key, value in instances.xcoms():
-        found.get((name, index), Records(None)).xcoms[key] = value
+    records_by_instance = {
+        (task_id, index): Records(**fields) for task_id, index, fields in instances.attempts()
+    }
+    for task_id, index, key, value in instances.xcoms():
+        if (task_id, index) in records_by_instance:
+            records_by_instance[task_id, index].xcoms[key] = value
     # The audit log is large, and adds nothing to the outcome XCom unless a user has marked the instance.
-    if any(
-        one.state == "skipped" or (one.state in ("success", "failed") and not one.outcomes)
-        for one in found.values()
-    ):
-        for name, index, event, details in instances.entries():
-            found.get((name, index), Records(None)).entries[event] = details
+    if any(map(_may_be_marked, records_by_instance.values())):
+        for task_id, index, event, details in instances.entries():
+            if (task_id, index) in records_by_instance:
+                records_by_instance[task_id, index].entries[event] = details
     by_task: dict[str, dict[int, Records]] = {}
-    for (name, index), one in found.items():
-        by_task.setdefault(name, {})[index] = one
+    for (task_id, index), instance_records in records_by_instance.items():
+        by_task.setdefault(task_id, {})[index] = instance_records
     return by_task
 
 
 def recorded_items(graph: Graph, record: RequestRecord, deciders: Collection[Node]) -> dict[str, Items]:
-    """Return the confirmed matches of those mapped tasks in the run of *record* that have recorded any."""
-    found: dict[str, Items] = {}
-    for name, stored in _select(graph, record, [one.task_id for one in deciders]).items() if deciders else ():
-        items = Items.parse(stored)
-        found[name] = items.merged(found.get(name, items))
-    return _confirmed(graph, record, found)
+    """Return which downstream tasks have the map indexes of each mapped task, if it has recorded that."""
+    if not deciders:
+        return {}
+    instances = _select(graph, record, [decider.task_id for decider in deciders])
+    items_by_task: dict[str, Items] = {}
+    for task_id, xcom_value in instances.items():
+        items = Items.parse(xcom_value)
+        items_by_task[task_id] = items.merged(items_by_task.get(task_id, items))
+    return _confirmed(graph, record, items_by_task)
 
 
 def _confirmed(graph: Graph, record: RequestRecord, items: Mapping[str, Items]) -> dict[str, Items]:
-    names = {name for one in items.values() for counted in one.same.values() for name in counted}
-    counts = _select(graph, record, (names & graph.nodes.keys()) | items.keys()).counts() if names else {}
-    return {name: one.confirmed(counts, counts.get(name, 0)) for name, one in items.items()}
+    """Keep only the matches between tasks that have the same number of instances."""
+    task_ids: set[str] = set()
+    for task_items in items.values():
+        task_ids.update(*task_items.same.values())
+    counts = {}
+    if task_ids:
+        counts = _select(graph, record, (task_ids & graph.nodes.keys()) | items.keys()).counts()
+    return {
+        task_id: task_items.confirmed(counts, counts.get(task_id, 0)) for task_id, task_items in items.items()
+    }
 
 
 def _select(
-    graph: Graph, record: RequestRecord, names: Collection[str], own_index: Collection[str] = ()
+    graph: Graph, record: RequestRecord, task_ids: Collection[str], own_index_tasks: Collection[str] = ()
 ) -> starts.Instances:
     """Select the relevant iteration of each task, and only the map index of *record* for some of them."""
     iterations = {None: None, graph.nodes[record.task_id].loop: record.iteration}
-    for loop in {graph.nodes[name].loop for name in names} - iterations.keys():
-        members = [name for name, node in graph.nodes.items() if node.loop == loop]
+    for loop in {graph.nodes[task_id].loop for task_id in task_ids} - iterations.keys():
+        members = [task_id for task_id, node in graph.nodes.items() if node.loop == loop]
         iterations[loop] = starts.latest_iteration(record.dag_id, record.run_id, members)
-    selected = {
-        name: starts.Selection(
-            record.map_index if name in own_index else None, iterations[graph.nodes[name].loop]
-        )
-        for name in names
-    }
-    return starts.Instances(record.dag_id, record.run_id, selected)
+    selectors = {}
+    for task_id in task_ids:
+        map_index = record.map_index if task_id in own_index_tasks else None
+        selectors[task_id] = starts.Selection(map_index, iterations[graph.nodes[task_id].loop])
+    return starts.Instances(record.dag_id, record.run_id, selectors)

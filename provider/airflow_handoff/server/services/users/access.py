@@ -6,7 +6,7 @@ import functools
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff.hitl.approvers import MayNot, eligibility, open_to
@@ -22,6 +22,9 @@ from airflow_handoff.server.services.users.respondents import (
     read_delegations,
     with_live_rules,
 )
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 
 @dataclass(frozen=True)
@@ -52,9 +55,9 @@ class Access:
     def has_voted(self) -> bool:
         """Whether the user or their delegator has a vote that counts."""
         state = self.request.state
-        return state is not None and bool(
-            state.vote_of(self.respondent) or state.vote_of(self.on_behalf_of or self.respondent)
-        )
+        if state is None:
+            return False
+        return bool(state.vote_of(self.respondent) or state.vote_of(self.on_behalf_of or self.respondent))
 
     @property
     def closed_options(self) -> tuple[str, ...]:
@@ -62,7 +65,9 @@ class Access:
         if self.denial is not None:
             return self.request.question.options
         state = self.request.state
-        return closed_options(state, self.respondent, self.on_behalf_of) if state else ()
+        if state is None:
+            return ()
+        return closed_options(state, self.respondent, self.on_behalf_of)
 
 
 class Viewer:
@@ -71,7 +76,7 @@ class Viewer:
     :param user: The auth manager's user, or a :class:`SignedUser`.
     """
 
-    def __init__(self, user: Any) -> None:
+    def __init__(self, user: BaseUser | SignedUser) -> None:
         self.user = user
         self._dag_denials: dict[str, Denial | None] = {}
         self._admitted: dict[tuple[Respondent, ...], tuple[Respondent, bool]] = {}
@@ -84,22 +89,25 @@ class Viewer:
     def access(self, request: OpenRequest) -> Access:
         """Return whether the user may answer, whatever the answer is."""
         has_assignees = request.state is not None and bool(request.state.question.assigned_users)
-        request = with_live_rules(request, self.user, self.delegations if has_assignees else ())
+        delegations = self.delegations if has_assignees else ()
+        request = with_live_rules(request, self.user, delegations)
         state = request.state
         now = datetime.now(timezone.utc)
-        approver, admitted = self.admission(open_to(state, now) if state else ())
+        assignees = open_to(state, now) if state else ()
+        approver, is_admitted = self.admission(assignees)
         if denial := self.dag_denial(request.record.dag_id):
             return Access(request, approver, denial)
         if state is None:
             return Access(request, approver, self._row_denial(request))
-        found = eligibility(state, approver, now, admitted=admitted)
-        if isinstance(found, MayNot):
-            return Access(request, approver, Denial(found.reason, found.because))
-        return Access(request, approver, self._inherited_vote(state, approver), found.on_behalf_of)
+        user_eligibility = eligibility(state, approver, now, admitted=is_admitted)
+        if isinstance(user_eligibility, MayNot):
+            return Access(request, approver, Denial(user_eligibility.reason, user_eligibility.because))
+        return Access(request, approver, self._inherited_vote(state, approver), user_eligibility.on_behalf_of)
 
     def admission(self, assignees: Iterable[Respondent]) -> tuple[Respondent, bool]:
         """Return the user as these assignees refer to them, and whether the auth manager admits them."""
-        if (key := tuple(assignees)) not in self._admitted:
+        key = tuple(assignees)
+        if key not in self._admitted:
             self._admitted[key] = respondent(self.user, key), may_answer(self.user, key)
         return self._admitted[key]
 
@@ -112,20 +120,25 @@ class Viewer:
         if accounts.is_deactivated(self.user):
             return Denial("Your account is deactivated.", None)
         if dag_id not in self._dag_denials:
-            if isinstance(self.user, SignedUser):
-                reason = link_denial(self.user, dag_id)
-                code = "barred"
-            else:
-                allowed = apiserver.may_access(self.user, "PUT", "HITL_DETAIL", dag_id)
-                reason = None if allowed else f"You may not answer requests of the Dag {dag_id}."
-                code = None
-            self._dag_denials[dag_id] = Denial(reason, code) if reason else None
+            self._dag_denials[dag_id] = self._look_up_dag_denial(dag_id)
         return self._dag_denials[dag_id]
+
+    def _look_up_dag_denial(self, dag_id: str) -> Denial | None:
+        if isinstance(self.user, SignedUser):
+            reason = link_denial(self.user, dag_id)
+            return Denial(reason, "barred") if reason else None
+        if apiserver.may_access(self.user, "PUT", "HITL_DETAIL", dag_id):
+            return None
+        return Denial(f"You may not answer requests of the Dag {dag_id}.", None)
 
     def _row_denial(self, request: OpenRequest) -> Denial | None:
         """Apply Airflow's rule, which compares only IDs, to another provider's or a program's request."""
-        assigned = [one["id"] for one in request.record.row.assignees] if request.record.row else []
-        if isinstance(self.user, SignedUser) or (assigned and not apiserver.admits(self.user, assigned)):
+        assignee_ids = []
+        if request.record.row:
+            assignee_ids = [assignee["id"] for assignee in request.record.row.assignees]
+        if isinstance(self.user, SignedUser) or (
+            assignee_ids and not apiserver.admits(self.user, assignee_ids)
+        ):
             return Denial(f"{self.user.get_name()} is not assigned to this request.", "not_assigned")
         return None
 

@@ -10,7 +10,7 @@ import logging
 import time
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._schema import entries
@@ -35,6 +35,9 @@ from airflow_handoff.server.services.users.respondents import (
     without_inherited,
 )
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
+
 log = logging.getLogger(__name__)
 
 
@@ -43,13 +46,13 @@ def listed() -> list[Delegated]:
     return _holding(variables.stored(delegation.VARIABLE))
 
 
-def _holding(stored: str | None) -> list[Delegated]:
+def _holding(variable_value: str | None) -> list[Delegated]:
     now = datetime.now(timezone.utc)
-    return [one for one in without_inherited(delegation.read(stored)) if one.until > now]
+    return [grant for grant in without_inherited(delegation.read(variable_value)) if grant.until > now]
 
 
 def delegate(
-    user: Any, delegator: str | None, receiver: str, until: datetime, start: datetime | None = None
+    user: BaseUser, delegator: str | None, receiver: str, until: datetime, start: datetime | None = None
 ) -> tuple[Delegated, int]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
@@ -67,20 +70,19 @@ def delegate(
     if until <= start:
         expected = "in the future" if start == now else "after start"
         raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
-    to = Respondent.of(receiver)
-    if unknown_users([to]):
+    receiving_user = Respondent.of(receiver)
+    if unknown_users([receiving_user]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
     if receiver in (delegator, delegator_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
-    if not _may_answer(user if delegator_id else identity.find_account(Respondent.of(delegator)), None):
+    delegator_account = user if delegator_id else identity.find_account(Respondent.of(delegator))
+    if not _may_answer(delegator_account, None):
         raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
-    if not _may_answer(identity.find_account(to), None):
+    if not _may_answer(identity.find_account(receiving_user), None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
-    email = (
-        accounts.email_of(user if delegator_id else identity.find_account(Respondent.of(delegator))) or None
-    )
+    email = accounts.email_of(delegator_account) or None
     first_logins.record([delegator, receiver])
-    made = Delegated(
+    new_delegation = Delegated(
         delegator=delegator,
         delegator_id=delegator_id,
         delegator_email=email,
@@ -91,81 +93,96 @@ def delegate(
         at=now,
     )
 
-    def add(known: list[Delegated]) -> list[Delegated]:
+    def add_delegation(delegations: list[Delegated]) -> list[Delegated]:
         retained = [
-            one
-            for one in known
-            if (one.delegator, one.receiver) != (delegator, receiver)
-            or one.until <= start
-            or (one.start or now) >= until
+            grant
+            for grant in delegations
+            if (grant.delegator, grant.receiver) != (delegator, receiver)
+            or grant.until <= start
+            or (grant.start or now) >= until
         ]
         if len(retained) >= delegation.MOST:
             raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
-        if sum(one.delegator == delegator for one in retained) >= delegation.MAX_PER_USER:
+        if sum(grant.delegator == delegator for grant in retained) >= delegation.MAX_PER_USER:
             raise ApiError(
                 409, f"{delegator} already has {delegation.MAX_PER_USER} delegates. End a delegation first."
             )
-        return [*retained, made]
+        return [*retained, new_delegation]
 
-    fields = made.model_dump(mode="json", by_alias=True, exclude=None if made.start else {"start"})
-    updated = _change(approver, add, entries.Delegation.model_validate(fields))
-    if made.start is None:
-        _notify_delegate(made, updated)
-    return made, len(updated)
-
-
-def _aware(at: datetime) -> datetime:
-    return at.replace(tzinfo=at.tzinfo or timezone.utc)
+    omitted_fields = None if new_delegation.start else {"start"}
+    fields = new_delegation.model_dump(mode="json", by_alias=True, exclude=omitted_fields)
+    updated_records = _change(approver, add_delegation, entries.Delegation.model_validate(fields))
+    if new_delegation.start is None:
+        _notify_delegate(new_delegation, updated_records)
+    return new_delegation, len(updated_records)
 
 
-def _notify_delegate(made: Delegated, updated: Sequence[RequestRecord]) -> None:
+def _aware(timestamp: datetime) -> datetime:
+    return timestamp.replace(tzinfo=timestamp.tzinfo or timezone.utc)
+
+
+def _notify_delegate(new_delegation: Delegated, updated_records: Sequence[RequestRecord]) -> None:
     """Send one notification for all pending requests: that of the most urgent one, which counts the rest."""
     now = datetime.now(timezone.utc)
-    receiver = Respondent.of(made.receiver)
-    waiting = []
-    for request in map(OpenRequest.leniently, updated):
+    receiver = Respondent.of(new_delegation.receiver)
+    pending_requests = []
+    for request in map(OpenRequest.leniently, updated_records):
         if (state := request.state) is not None:
-            state = state.model_copy(update={"delegations": made.within(state)})
-            slots = (slot for one, slot in turns(state, now).items() if slot and one.is_one_of([receiver]))
+            state = state.model_copy(update={"delegations": new_delegation.within(state)})
+            slots = (
+                slot for voter, slot in turns(state, now).items() if slot and voter.is_one_of([receiver])
+            )
             if any(state.vote_of(slot) is None for slot in slots):
-                waiting.append((state, request.record.ti_id))
-    inbox = f"{apiserver.base_url().rstrip('/')}/handoff/inbox"
-    note = f"You now answer {len(waiting)} pending requests for {made.delegator}. See all of them at {inbox}"
-    waiting.sort(key=lambda one: (one[0].deadline or delegation.NO_EXPIRY, one[0].asked_at or now))
-    any(_notify_assignees(state, ti_id, note if len(waiting) > 1 else "") for state, ti_id in waiting)
+                pending_requests.append((state, request.record.ti_id))
+    note = ""
+    if len(pending_requests) > 1:
+        inbox_url = f"{apiserver.base_url().rstrip('/')}/handoff/inbox"
+        note = (
+            f"You now answer {len(pending_requests)} pending requests for {new_delegation.delegator}. "
+            f"See all of them at {inbox_url}"
+        )
+
+    def get_urgency(pending_request: tuple[RequestState, str]) -> tuple[datetime, datetime]:
+        request_state, _ = pending_request
+        return request_state.deadline or delegation.NO_EXPIRY, request_state.asked_at or now
+
+    for state, ti_id in sorted(pending_requests, key=get_urgency):
+        if _notify_assignees(state, ti_id, note):
+            return
 
 
-def concerning(user: Any) -> tuple[list[Delegated], list[Delegated]]:
+def concerning(user: BaseUser) -> tuple[list[Delegated], list[Delegated]]:
     """Return the current and scheduled delegations from *user* and those to them, earliest first."""
     approver = respondent(user)
     now = datetime.now(timezone.utc)
-    known = sorted(listed(), key=lambda one: (one.start or now, one.until))
-    given = [one for one in known if one.delegator in approver.known_by]
-    return given, [one for one in known if one.receiver in approver.known_by]
+    delegations = sorted(listed(), key=lambda grant: (grant.start or now, grant.until))
+    outgoing = [grant for grant in delegations if grant.delegator in approver.known_by]
+    incoming = [grant for grant in delegations if grant.receiver in approver.known_by]
+    return outgoing, incoming
 
 
-def end(user: Any, delegator: str | None, receiver: str, until: datetime | None = None) -> int:
+def end(user: BaseUser, delegator: str | None, receiver: str, until: datetime | None = None) -> int:
     """End the delegations between two users, and return how many open requests that changed.
 
     :param until: End only the one with this expiry.
     """
     delegator, _ = _resolve_delegator(user, delegator)
 
-    def remove(known: list[Delegated]) -> list[Delegated]:
+    def remove_delegation(delegations: list[Delegated]) -> list[Delegated]:
         retained = [
-            one
-            for one in known
-            if (one.delegator, one.receiver) != (delegator, receiver) or until not in (None, one.until)
+            grant
+            for grant in delegations
+            if (grant.delegator, grant.receiver) != (delegator, receiver) or until not in (None, grant.until)
         ]
-        if len(retained) == len(known):
+        if len(retained) == len(delegations):
             raise ApiError(404, f"There is no delegation from {delegator} to {receiver}.")
         return retained
 
-    ended = entries.Delegation(delegator=delegator, receiver=receiver, ended=datetime.now(timezone.utc))
-    return len(_change(respondent(user), remove, ended))
+    details = entries.Delegation(delegator=delegator, receiver=receiver, ended=datetime.now(timezone.utc))
+    return len(_change(respondent(user), remove_delegation, details))
 
 
-def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], list[Respondent]]:
+def reassignable(request: OpenRequest, user: BaseUser) -> tuple[list[Respondent], list[Respondent]]:
     """Return the assignments that *user* may reassign, as their own and those of other users.
 
     Reassigning another user, even a deactivated one, requires permission to edit Variables, which also allows
@@ -174,17 +191,21 @@ def reassignable(request: OpenRequest, user: Any) -> tuple[list[Respondent], lis
     access = Viewer(user).access(request)
     if (state := access.request.state) is None or request.status is not RequestStatus.OPEN:
         return [], []
-    users = state.question.assigned_users
-    mine = list[Respondent]()
-    if access.denial is None:
-        mine = (
-            [access.on_behalf_of] if access.on_behalf_of else [*filter(access.respondent.is_same_as, users)]
-        )
-    others = users if apiserver.may_edit_variable(user, delegation.VARIABLE) else ()
-    return mine, [one for one in others if one not in mine]
+    assignees = state.question.assigned_users
+    if access.denial is not None:
+        own_assignments = []
+    elif access.on_behalf_of:
+        own_assignments = [access.on_behalf_of]
+    else:
+        own_assignments = [assignee for assignee in assignees if access.respondent.is_same_as(assignee)]
+    if not apiserver.may_edit_variable(user, delegation.VARIABLE):
+        return own_assignments, []
+    return own_assignments, [assignee for assignee in assignees if assignee not in own_assignments]
 
 
-def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: str, note: str) -> Delegation:
+def reassign(
+    request: OpenRequest, user: BaseUser, delegator: str | None, receiver: str, note: str
+) -> Delegation:
     """Reassign a request from *delegator*, which defaults to the caller, to *receiver*.
 
     This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
@@ -194,33 +215,43 @@ def reassign(request: OpenRequest, user: Any, delegator: str | None, receiver: s
     state = request.state
     record = request.record
     caller = respondent(user)
-    new = Respondent.of(receiver)
+    new_assignee = Respondent.of(receiver)
     if state is None or not state.question.assigned_users:
         raise ApiError(
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
-    own, others = reassignable(request, user)
-    found = [one for one in (*own, *others) if delegator in one.known_by] if delegator else own
-    if not found:
-        names = ", ".join(one.name for one in state.question.assigned_users)
+    own_assignments, other_assignments = reassignable(request, user)
+    candidates = own_assignments
+    if delegator:
+        candidates = [
+            assignee for assignee in (*own_assignments, *other_assignments) if delegator in assignee.known_by
+        ]
+    if not candidates:
+        names = ", ".join(assignee.name for assignee in state.question.assigned_users)
         raise ApiError(
             403,
             f"Assignees ({names}) can reassign only their own assignment. Reassigning another "
             "user requires permission to edit Variables.",
         )
-    assignee = found[0]
-    if objection := _against(with_live_rules(request, user).state or state, record.dag_id, new):
+    assignee = candidates[0]
+    current_state = with_live_rules(request, user).state or state
+    if objection := _against(current_state, record.dag_id, new_assignee):
         raise ApiError(400, objection)
-    given = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
-    reassignments = (*(one for one in state.reassignments if one.delegator != assignee.id), given)
+    reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
+    reassignments = (
+        *(earlier for earlier in state.reassignments if earlier.delegator != assignee.id),
+        reassignment,
+    )
     users = open_to(state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc))
     kwargs = RequestState.amended(record.next_kwargs, reassignments=reassignments)
-    detail = f"{new.name} for {assignee.name}, reassigned by {caller.name}"
+    detail = f"{new_assignee.name} for {assignee.name}, reassigned by {caller.name}"
     details = entries.Reassigned(detail=detail, note=note, delegator=assignee.id, receiver=receiver)
-    if not answers.reassign(record, kwargs, [one.model_dump() for one in users], caller.name, details):
+    if not answers.reassign(
+        record, kwargs, [assignee.model_dump() for assignee in users], caller.name, details
+    ):
         raise ApiError(409, "This request has changed. Reload it and try again.")
     _notify_assignees(state, record.ti_id, note)
-    return given
+    return reassignment
 
 
 def _notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
@@ -250,38 +281,44 @@ def _against(state: RequestState, dag_id: str, user: Respondent) -> str | None:
     return None
 
 
-def may_delegate(user: Any) -> bool:
+def may_delegate(user: BaseUser) -> bool:
     """Return whether *user* may answer the requests of any Dag, and so has something to delegate."""
     return _may_answer(user, None)
 
 
-def _may_answer(account: Any, dag_id: str | None) -> bool:
+def _may_answer(account: BaseUser | None, dag_id: str | None) -> bool:
     """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
     return account is None or apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
 
 
-def _resolve_delegator(user: Any, delegator: str | None) -> tuple[str, str | None]:
+def _resolve_delegator(user: BaseUser, delegator: str | None) -> tuple[str, str | None]:
     """Return the delegator's name, and their ID if the delegator is the caller."""
     approver = respondent(user)
-    delegator = delegator and identity.as_in_account(delegator)
+    if delegator:
+        delegator = identity.as_in_account(delegator)
     if not delegator or delegator in approver.known_by:
-        return (approver.name if approver.name in approver.known_by else approver.id), approver.id
+        name = approver.name if approver.name in approver.known_by else approver.id
+        return name, approver.id
     _check_variables(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
     return delegator, None
 
 
-def _check_variables(user: Any, approver: str, name: str, what: str) -> None:
+def _check_variables(user: BaseUser, approver: str, variable_name: str, action: str) -> None:
     """Require that the caller is *approver* or has permission to edit Variables."""
-    if approver not in respondent(user).known_by and not apiserver.may_edit_variable(user, name):
-        raise ApiError(403, f"Only {approver}, or a user with permission to edit Variables, can {what}.")
+    if approver not in respondent(user).known_by and not apiserver.may_edit_variable(user, variable_name):
+        raise ApiError(403, f"Only {approver}, or a user with permission to edit Variables, can {action}.")
 
 
-def _sentence(holding: Any) -> str:
-    descriptions = [f"{one.receiver} for {one.delegator} until {one.until.isoformat()}" for one in holding]
-    return f"Active delegations: {', '.join(descriptions)}." if descriptions else "No active delegations."
+def _sentence(delegations: Sequence[Delegation]) -> str:
+    descriptions = [
+        f"{grant.receiver} for {grant.delegator} until {grant.until.isoformat()}" for grant in delegations
+    ]
+    if not descriptions:
+        return "No active delegations."
+    return f"Active delegations: {', '.join(descriptions)}."
 
 
-def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
+def revoke_links(user: BaseUser, approver: str) -> tuple[datetime, int]:
     """Revoke all existing links of *approver*, given by ID or name.
 
     :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
@@ -291,31 +328,40 @@ def revoke_links(user: Any, approver: str) -> tuple[datetime, int]:
     _check_variables(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
     entry = audit_log.entry(entries.LinksRevoked(person=approver, ended=now), None, caller.name)
     variables.change(
-        revocations.VARIABLE, lambda stored: revocations.add_revocation(stored, approver, now), entry
+        revocations.VARIABLE,
+        lambda variable_value: revocations.add_revocation(variable_value, approver, now),
+        entry,
     )
     states = (OpenRequest.leniently(record).state for record in answers.pending([approver]))
     return now, sum(state.signed_links for state in states if state)
 
 
 def _change(
-    who: Respondent, changed: Callable[[list[Delegated]], list[Delegated]], details: entries.Delegation
+    caller: Respondent,
+    apply_change: Callable[[list[Delegated]], list[Delegated]],
+    details: entries.Delegation,
 ) -> list[RequestRecord]:
     """Change the delegations, and return the pending requests that were updated."""
     affected: set[Delegated] = set()
 
-    def update(stored: str | None) -> str:
-        after = changed(before := _holding(stored))
+    def compute_value(variable_value: str | None) -> str:
+        before = _holding(variable_value)
+        after = apply_change(before)
         affected.update(set(before) ^ set(after))
         return delegation.written(after)
 
-    variables.change(delegation.VARIABLE, update, audit_log.entry(details, None, who.name))
-    names = {name for one in affected for name in one.delegator_names}
+    variables.change(delegation.VARIABLE, compute_value, audit_log.entry(details, None, caller.name))
+    names = {name for grant in affected for name in grant.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
     changed_at = datetime.now(timezone.utc)
-    while any(_is_suspending(one, changed_at) for one in answers.pending(names, running=True)):
+    while any(_is_suspending(record, changed_at) for record in answers.pending(names, running=True)):
         time.sleep(POLL_INTERVAL)
-    active = listed()
-    return [record for record in answers.pending(names) if _update_request(record, active, who.name)]
+    active_delegations = listed()
+    return [
+        record
+        for record in answers.pending(names)
+        if _update_request(record, active_delegations, caller.name)
+    ]
 
 
 def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
@@ -325,18 +371,23 @@ def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
     return datetime.now(timezone.utc) - timedelta(seconds=RUNNING_WAIT) < record.queued_at <= changed_at
 
 
-def _update_request(record: RequestRecord, active: list[Delegated], who: str) -> bool:
+def _update_request(record: RequestRecord, active_delegations: list[Delegated], username: str) -> bool:
     """Update a request's copy of the delegations, which is used for the inbox and for notifications."""
     state = OpenRequest.leniently(record).state
     if state is None:
         return False
-    current = delegation.concerning(active, state, datetime.now(timezone.utc))
-    users = [one.model_dump() for one in open_to(state.model_copy(update={"delegations": current}))]
-    if set(current) == set(state.delegations):
+    applicable_delegations = delegation.concerning(active_delegations, state, datetime.now(timezone.utc))
+    users = [
+        assignee.model_dump()
+        for assignee in open_to(state.model_copy(update={"delegations": applicable_delegations}))
+    ]
+    if set(applicable_delegations) == set(state.delegations):
         return False
     try:
-        kwargs = RequestState.amended(record.next_kwargs, delegations=current)
-        return answers.reassign(record, kwargs, users, who, entries.Delegation(detail=_sentence(current)))
+        kwargs = RequestState.amended(record.next_kwargs, delegations=applicable_delegations)
+        return answers.reassign(
+            record, kwargs, users, username, entries.Delegation(detail=_sentence(applicable_delegations))
+        )
     except Exception:
         log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)
         return False

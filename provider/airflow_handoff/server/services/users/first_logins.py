@@ -69,50 +69,57 @@ def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[
 
     This also records the accounts that first logins have created.
     """
-    created = accounts.creations({name for name, _ in references})
-    newer = {(name, at) for name, at in references if name in created and created[name].is_after(at)}
-    if not newer or not accounts.first_login_creates_account():
-        return newer
+    creations = accounts.creations({name for name, _ in references})
+    predating_references = {
+        (name, referenced_at)
+        for name, referenced_at in references
+        if name in creations and creations[name].is_after(referenced_at)
+    }
+    if not predating_references or not accounts.first_login_creates_account():
+        return predating_references
     if (holders := _read()) is None:
-        return newer
-    recorded = {name for name, _ in newer if name.lower() in holders.names}
-    holders = _update(recorded, created) or Holders()
+        return predating_references
+    recorded_names = {name for name, _ in predating_references if name.lower() in holders.names}
+    holders = _update(recorded_names, creations) or Holders()
 
-    def is_first_login(name: str, at: datetime) -> bool:
-        if name not in recorded:
+    def is_first_login(name: str, referenced_at: datetime) -> bool:
+        if name not in recorded_names:
             # Earlier releases recorded nothing, and trusted every new account if users can register.
             return accounts.has_self_registration() and not name.isdecimal()
         holder = holders.names.get(name.lower())
-        return holder is not None and holder.since <= at
+        return holder is not None and holder.since <= referenced_at
 
-    return {reference for reference in newer if not is_first_login(*reference)}
+    return {reference for reference in predating_references if not is_first_login(*reference)}
 
 
-def _update(names: Collection[str], created: Mapping[str, accounts.Creation]) -> Holders | None:
+def _update(names: Collection[str], creations: Mapping[str, accounts.Creation]) -> Holders | None:
     """Store the current account of each name, and return all holders, or ``None`` if they are unreadable."""
 
-    def updated(holders: Holders) -> Holders:
-        current = {
-            name.lower(): _holder(holders.names.get(name.lower()), created.get(name)) for name in names
+    def merge_current_accounts(holders: Holders) -> Holders:
+        current_holders = {
+            name.lower(): _holder(holders.names.get(name.lower()), creations.get(name)) for name in names
         }
-        return Holders(names={**holders.names, **current})
+        return Holders(names={**holders.names, **current_holders})
 
-    if (holders := _read()) is None or updated(holders) == holders:
+    holders = _read()
+    if holders is None or merge_current_accounts(holders) == holders:
         return holders
-    variables.change(keys.Variable.FIRST_LOGINS, lambda text: updated(_parse(text)).model_dump_json())
+    variables.change(
+        keys.Variable.FIRST_LOGINS, lambda text: merge_current_accounts(_parse(text)).model_dump_json()
+    )
     return _read()
 
 
-def _holder(known: Holder | None, creation: accounts.Creation | None) -> Holder:
+def _holder(previous_holder: Holder | None, creation: accounts.Creation | None) -> Holder:
     account = None if creation is None else f"{creation.id} {creation.created_on}"
     now = datetime.now(timezone.utc)
-    if known is None and accounts.has_self_registration():
+    if previous_holder is None and accounts.has_self_registration():
         # The links and delegations of earlier releases, which recorded nothing, must stay valid.
         return Holder(since=datetime.fromtimestamp(0, timezone.utc), account=account)
-    if known is None:
+    if previous_holder is None:
         return Holder(since=now - _TOLERANCE, account=account)
-    if known.account in (None, account):
-        return Holder(since=known.since, account=account)
+    if previous_holder.account in (None, account):
+        return Holder(since=previous_holder.since, account=account)
     # Without a tolerance, because even a link of a moment ago may have been sent to the deleted account.
     return Holder(since=now, account=account)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.accounts import Account
@@ -17,6 +17,9 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 
 @dataclass(frozen=True)
@@ -35,7 +38,9 @@ class SignedUser:
     def of(cls, claim: LinkClaim) -> SignedUser:
         """Return the link's user, identified by their account if it can be found."""
         account = find_account(claim.person)
-        return cls(claim.person if account is None else respondent(account, [claim.person]), claim)
+        if account is None:
+            return cls(claim.person, claim)
+        return cls(respondent(account, [claim.person]), claim)
 
     def get_id(self) -> str:
         """Return the ID."""
@@ -46,7 +51,7 @@ class SignedUser:
         return self.person.name
 
 
-def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
+def respondent(user: BaseUser | SignedUser, assignees: Iterable[Respondent] = ()) -> Respondent:
     """Return *user* with their account ID, under the name by which *assignees* refer to them.
 
     That is the username, unless they are listed in another case or only by email address. Tasks cannot look
@@ -57,22 +62,28 @@ def respondent(user: Any, assignees: Iterable[Respondent] = ()) -> Respondent:
     if not assignees or approver.is_one_of(assignees):
         return approver
     # Only the IDs of assignees are compared, because a name next to an ID may be a display name.
-    spelled = next((one.id for one in assignees if one.id.lower() == approver.name.lower()), None)
-    if spelled is not None and accounts.ignores_case():
-        return Respondent(id=approver.id, name=spelled)
+    listed_name = next(
+        (assignee.id for assignee in assignees if assignee.id.lower() == approver.name.lower()), None
+    )
+    if listed_name is not None and accounts.ignores_case():
+        return Respondent(id=approver.id, name=listed_name)
     if not (email := accounts.email_of(user)):
         return approver
-    listed = (name for one in assignees for name in one.known_by if name.lower() == email.lower())
-    return Respondent(id=approver.id, name=next(listed, approver.name))
+    listed_emails = (
+        name for assignee in assignees for name in assignee.known_by if name.lower() == email.lower()
+    )
+    return Respondent(id=approver.id, name=next(listed_emails, approver.name))
 
 
 def as_in_account(name: str) -> str:
-    """Return a username that a user has typed in the case in which its account has it."""
+    """Correct the capitalization of a username to that of its account."""
     account = accounts.find([name]).get(name)
-    return account.username if account and account.username.lower() == name.lower() else name
+    if account and account.username.lower() == name.lower():
+        return account.username
+    return name
 
 
-def require_session(user: Any) -> None:
+def require_session(user: BaseUser | SignedUser) -> None:
     """Raise 401 if the user's session has expired. Call this before omitting anything from a response.
 
     The Keycloak auth manager then denies every permission, so an empty result would look complete.
@@ -86,15 +97,16 @@ def aliases(account: Account) -> list[Respondent]:
     return [Respondent(id=account.id, name=name) for name in (account.username, account.email) if name]
 
 
-def find_account(user: Respondent) -> Any:
+def find_account(user: Respondent) -> BaseUser | None:
     """Return the auth manager's active user, or ``None`` if there is none or it cannot look users up."""
     try:
-        return accounts.account(user.id, user.name)
+        account: BaseUser | None = accounts.account(user.id, user.name)
     except accounts.NoAccount:
         return None
+    return account
 
 
-def account_of(user: Any) -> Any:
+def account_of(user: BaseUser | SignedUser) -> BaseUser | None:
     """Return the auth manager's user behind a login or a link, if there is one."""
     if not isinstance(user, SignedUser):
         return user
@@ -116,16 +128,17 @@ class Requester(NamedTuple):
         """Whether any user could be the requester."""
         return self.is_user and not self.candidates and accounts.has_directory()
 
-    def may_be(self, user: Any) -> bool:
+    def may_be(self, user: BaseUser | SignedUser) -> bool:
         """Return whether *user* is one of the candidates."""
-        return any(respondent(user).is_same_as(aliases(one)[0]) for one in self.candidates)
+        return any(respondent(user).is_same_as(aliases(candidate)[0]) for candidate in self.candidates)
 
 
 def requester_of(record: RequestRecord) -> Requester:
     """Identify the requester of a task's Dag run. Blocks on the database."""
     name = record.started_by
-    is_user = record.triggered_by in ("ui", "rest_api")
-    if name and (account := requesters.recorded(record)):
+    if not name:
+        return Requester((), is_user=False)
+    if account := requesters.recorded(record):
         return Requester((Account(**account),), is_user=True)
-    found = accounts.called(name, requesters.usernames_once_called(name)) if name else []
-    return Requester(tuple(found), is_user and bool(name))
+    candidates = accounts.called(name, requesters.usernames_once_called(name))
+    return Requester(tuple(candidates), is_user=record.triggered_by in ("ui", "rest_api"))

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timezone
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow import accounts, apiserver
 from airflow_handoff._store import variables
@@ -20,6 +20,9 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.request import OpenRequest
 from airflow_handoff.server.services.users import first_logins, identity
 from airflow_handoff.server.services.users.identity import SignedUser, account_of, respondent
+
+if TYPE_CHECKING:
+    from airflow_handoff._store.airflow_types import BaseUser
 
 log = logging.getLogger(__name__)
 
@@ -35,10 +38,10 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
     claim = user.claim
     if claim is None:
         return None
-    stored = variables.stored(revocations.VARIABLE)
+    variable_value = variables.stored(revocations.VARIABLE)
     names = identity.aliases(accounts.Account.of(account_of(user) or user))
-    if ended := revocations.ended_at(stored, (*names, claim.person), claim.made_at):
-        return f"All links of {approver.name} created before {ended:%Y-%m-%d %H:%M} UTC were revoked."
+    if revoked_at := revocations.ended_at(variable_value, (*names, claim.person), claim.made_at):
+        return f"All links of {approver.name} created before {revoked_at:%Y-%m-%d %H:%M} UTC were revoked."
     try:
         account = accounts.account(approver.id, approver.name)
     except accounts.NoAccount as error:
@@ -57,7 +60,7 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
     return None
 
 
-def _is_successor(account: Any, claim: LinkClaim) -> bool:
+def _is_successor(account: BaseUser, claim: LinkClaim) -> bool:
     """Return whether a link was sent to an earlier account with the same name."""
     if claim.made_at is None or not accounts.is_newer(account, claim.made_at):
         return False
@@ -66,7 +69,7 @@ def _is_successor(account: Any, claim: LinkClaim) -> bool:
     return bool(first_logins.check_successors([(name, claim.made_at)]))
 
 
-def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
+def may_answer(user: BaseUser | SignedUser, assignees: Iterable[Respondent]) -> bool:
     """Ask the auth manager whether *user* may answer a request assigned to *assignees*.
 
     This does not check the permission on the Dag; see :func:`airflow_handoff._airflow.apiserver.may_access`.
@@ -78,7 +81,7 @@ def may_answer(user: Any, assignees: Iterable[Respondent]) -> bool:
     account = account_of(user)
     if account is None:
         # Without an account, match the assignees directly. The worker created the link for one of them.
-        return not assignees or user.person.is_one_of(assignees)
+        return not assignees or (isinstance(user, SignedUser) and user.person.is_one_of(assignees))
     ids: list[Any] = [approver.id for approver in assignees]
     # Auth managers compare only IDs, without converting types. Add the user's own if they match otherwise.
     if respondent(account, assignees).is_one_of(assignees):
@@ -97,11 +100,13 @@ def unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | N
 
 def unknown_warning(user: Respondent) -> str:
     """Return the warning about an unknown assignee."""
-    called = user.id if user.id == user.name else f"{user.id} or {user.name}"
-    return f"Unknown user {called} is assigned to this request. Check the username."
+    label = user.id if user.id == user.name else f"{user.id} or {user.name}"
+    return f"Unknown user {label} is assigned to this request. Check the username."
 
 
-def with_live_rules(request: OpenRequest, user: Any, delegations: Delegations | None = None) -> OpenRequest:
+def with_live_rules(
+    request: OpenRequest, user: BaseUser | SignedUser, delegations: Delegations | None = None
+) -> OpenRequest:
     """Update a request's state with the current delegations and the requester's identity.
 
     The copies in the resume kwargs may be outdated. Blocks on the database.
@@ -111,7 +116,8 @@ def with_live_rules(request: OpenRequest, user: Any, delegations: Delegations | 
     if (state := request.state) is None:
         return request
     if state.question.assigned_users:
-        delegations = read_delegations() if delegations is None else delegations
+        if delegations is None:
+            delegations = read_delegations()
         active = delegation.concerning(delegations, state, datetime.now(timezone.utc))
         state = state.model_copy(update={"delegations": active})
     if state.policy is not None:
@@ -123,9 +129,8 @@ def read_delegations() -> Delegations:
     """Read all delegations from the database or a secrets backend."""
     try:
         name = delegation.VARIABLE
-        return without_inherited(
-            delegation.read(variables.stored(name) or variables.of_secrets_backend(name))
-        )
+        variable_value = variables.stored(name) or variables.of_secrets_backend(name)
+        return without_inherited(delegation.read(variable_value))
     except HandoffError as error:
         log.error("Ignoring all delegations: %s", error)
         return ()
@@ -133,61 +138,75 @@ def read_delegations() -> Delegations:
 
 def without_inherited(delegations: Delegations) -> Delegations:
     """Drop the delegations from or to a deleted account whose name a new account has taken."""
-    dated = {one: {(one.delegator, one.at), (one.receiver, one.at)} for one in delegations if one.at}
-    inherited = first_logins.check_successors(set().union(*dated.values()))
-    return tuple(one for one in delegations if inherited.isdisjoint(dated.get(one, ())))
+    references = {
+        grant: {(grant.delegator, grant.at), (grant.receiver, grant.at)} for grant in delegations if grant.at
+    }
+    stale_references = first_logins.check_successors(set().union(*references.values()))
+    return tuple(grant for grant in delegations if stale_references.isdisjoint(references.get(grant, ())))
 
 
-def _further_exclusions(request: OpenRequest, rules: Rules, user: Any) -> Iterator[Excluded]:
+def _further_exclusions(
+    request: OpenRequest, rules: Rules, user: BaseUser | SignedUser
+) -> Iterator[Excluded]:
     """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
     approver = respondent(user)
     is_user = False
-    if by_name := rules.excludes_by_name(request.record.started_by):
+    if name_exclusion := rules.excludes_by_name(request.record.started_by):
         requester = identity.requester_of(request.record)
         aliases = [alias for account in requester.candidates for alias in identity.aliases(account)]
-        yield from (Excluded(person=alias, reason=by_name.reason) for alias in aliases)
+        yield from (Excluded(person=alias, reason=name_exclusion.reason) for alias in aliases)
         if requester.unknown:
-            reason = f"The account of {by_name.person.name}, who triggered this run, is unknown, so "
+            reason = f"The account of {name_exclusion.person.name}, who triggered this run, is unknown, so "
             yield Excluded(
                 person=approver, reason=f"{reason}self-approval cannot be ruled out. Trigger a new run."
             )
         is_user = requester.is_user
     if not (isinstance(user, SignedUser) and user.claim and account_of(user) is None):
         return
-    excluded = [one.person for one in rules.excluded if is_user or one is not by_name]
-    if not _is_distinguishable(approver, excluded, rules):
+    excluded_users = [
+        exclusion.person for exclusion in rules.excluded if is_user or exclusion is not name_exclusion
+    ]
+    if not _is_distinguishable(approver, excluded_users, rules):
         reason = "This link does not identify your account, which this approval requires. Log in to answer."
         yield Excluded(person=approver, reason=reason)
 
 
-def _is_distinguishable(user: Respondent, excluded: Sequence[Respondent], rules: Rules) -> bool:
+def _is_distinguishable(user: Respondent, excluded_users: Sequence[Respondent], rules: Rules) -> bool:
     """Return whether a link without an account certainly belongs to no excluded user and no other voter."""
     if not rules.first and needed_approvals(rules) > 1:
         return False  # There are no assignees through which a link and a login could be matched.
-    for user_id in {one.id for one in excluded}:
-        names = {name for one in excluded if one.id == user_id for name in (one.id, one.name)}
+    for user_id in {excluded_user.id for excluded_user in excluded_users}:
+        names = {
+            name
+            for excluded_user in excluded_users
+            if excluded_user.id == user_id
+            for name in (excluded_user.id, excluded_user.name)
+        }
         if any(names & assignee.known_by for assignee in rules.first):
             continue  # They are listed as another assignee.
-        comparable = (
-            any("@" in name for name in names) if "@" in user.id else len(names) > 1 or user.id == user.name
-        )
-        if not comparable:
+        if "@" in user.id:
+            is_comparable = any("@" in name for name in names)
+        else:
+            is_comparable = len(names) > 1 or user.id == user.name
+        if not is_comparable:
             return False
     return True
 
 
-def with_exclusions(user: Any, state: RequestState) -> RequestState:
+def with_exclusions(user: BaseUser | SignedUser, state: RequestState) -> RequestState:
     """Extend an exclusion under any of *user*'s names to their account ID."""
     if state.policy is None or not state.policy.excluded or (account := account_of(user)) is None:
         return state
-    spelled = respondent(account, (one.person for one in state.policy.excluded)).name
-    names = filter(None, (*apiserver.names(account), accounts.email_of(account), spelled))
+    listed_name = respondent(account, (exclusion.person for exclusion in state.policy.excluded)).name
+    names = filter(None, (*apiserver.names(account), accounts.email_of(account), listed_name))
     reasons = filter(None, (state.policy.excludes(Respondent.of(name)) for name in names))
     return _excluding(state, (Excluded(person=respondent(user), reason=reason) for reason in reasons))
 
 
-def _excluding(state: RequestState, more: Iterable[Excluded]) -> RequestState:
-    rules = state.policy and state.policy.model_copy(update={"excluded": (*state.policy.excluded, *more)})
+def _excluding(state: RequestState, exclusions: Iterable[Excluded]) -> RequestState:
+    rules = state.policy
+    if rules is not None:
+        rules = rules.model_copy(update={"excluded": (*rules.excluded, *exclusions)})
     return state.model_copy(update={"policy": rules})
 
 
@@ -198,13 +217,14 @@ def screen_recipients(users: Iterable[Respondent], dag_id: str) -> list[str]:
     """
     users = list(users)
     first_logins.record([user.id for user in users])
-    found = []
+    unauthorized_ids = []
     for user in users:
         try:
             account = accounts.account(user.id, user.name)
         except accounts.NoAccount as error:
-            found += [user.id] if error.certain else []
+            if error.certain:
+                unauthorized_ids.append(user.id)
         else:
             if account is not None and not apiserver.may_access(account, "GET", "HITL_DETAIL", dag_id):
-                found.append(user.id)
-    return found
+                unauthorized_ids.append(user.id)
+    return unauthorized_ids
