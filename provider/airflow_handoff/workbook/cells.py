@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import csv
 import io
 import json
@@ -26,27 +27,29 @@ _FORMULA = re.compile(r"\A(?=[\t\r])|(?:\A|(?<=[;\t\r\n]))(?=[ \"]{0,20}[-=+@])"
 _SIGNED_NUMBER = re.compile(r"[-+][0-9]+([.,][0-9]+)*")
 
 
-def to_python(value: Any, text_format: Any) -> Any:
+def to_python(value: Any, text_format: object) -> Any:
     """Convert a JSON value to the class that its JSON Schema format names, if it is valid as one."""
-    kind = _TYPES.get(text_format) if isinstance(value, str) and isinstance(text_format, str) else None
+    if not isinstance(value, str) or not isinstance(text_format, str) or text_format not in _TYPES:
+        return value
     try:
-        return kind.to_python(value) if kind else value
+        return _TYPES[text_format].to_python(value)
     except ValueError:
         return value
 
 
-def to_cell(value: Any, text_format: Any = None) -> Cell:
+def to_cell(value: Any, text_format: object = None) -> Cell:
     """Convert a JSON value to a cell. It stays text if a spreadsheet cannot hold it exactly."""
     return from_python(to_python(value, text_format), value)
 
 
-def from_python(value: Any, original: Any) -> Cell:
+def from_python(value: Any, original: object) -> Cell:
     """Like :func:`to_cell`, for a value that :func:`to_python` has made of *original*."""
     if isinstance(value, (str, bool)):
         return value
     if isinstance(value, float):
         # XlsxWriter rounds to 16 digits, which would make the largest floats infinite.
-        return value if math.isfinite(value) and abs(value) < 1e308 else json.dumps(value)
+        is_representable = math.isfinite(value) and abs(value) < 1e308
+        return value if is_representable else json.dumps(value)
     if value is None:
         return ""
     if isinstance(value, int):
@@ -54,11 +57,17 @@ def from_python(value: Any, original: Any) -> Cell:
     if isinstance(value, Decimal):
         return value if _fits(value) else str(value)
     if isinstance(value, date) and (value.year, value.month) >= _FIRST_DAY:
-        try:
-            return in_utc(value) if isinstance(value, datetime) else value
-        except OverflowError:
-            pass
-    return original if isinstance(original, str) else json.dumps(original, ensure_ascii=False)
+        if not isinstance(value, datetime):
+            return value
+        with contextlib.suppress(OverflowError):
+            return in_utc(value)
+    return _format_as_text(original)
+
+
+def _format_as_text(value: object) -> str:
+    if isinstance(value, str):
+        return value
+    return json.dumps(value, ensure_ascii=False)
 
 
 def _fits(value: Decimal) -> bool:
@@ -67,9 +76,11 @@ def _fits(value: Decimal) -> bool:
     return is_short and isinstance(exponent, int) and abs(exponent) <= 30
 
 
-def in_utc(at: datetime) -> datetime:
+def in_utc(timestamp: datetime) -> datetime:
     """Remove the time zone, which a cell cannot have."""
-    return at.astimezone(timezone.utc).replace(tzinfo=None) if at.tzinfo else at
+    if timestamp.tzinfo is None:
+        return timestamp
+    return timestamp.astimezone(timezone.utc).replace(tzinfo=None)
 
 
 def as_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> bytes:
@@ -78,15 +89,15 @@ def as_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> byt
     :param columns: The JSON Schema format of each column, or ``None``.
     """
 
-    def cell(value: Any, text_format: Any) -> Any:
+    def format_cell(value: Any, text_format: object) -> Any:
         if value is None or type(value) in (int, float) or isinstance(to_cell(value, text_format), Decimal):
             return value
-        return csv_text(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+        return csv_text(_format_as_text(value))
 
     file = io.StringIO()
     writer = csv.writer(file)
     writer.writerow(map(csv_text, columns))
-    writer.writerows([cell(row.get(name), columns[name]) for name in columns] for row in rows)
+    writer.writerows([format_cell(row.get(name), columns[name]) for name in columns] for row in rows)
     return file.getvalue().encode("utf-8-sig", "replace")
 
 

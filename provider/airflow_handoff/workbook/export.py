@@ -57,17 +57,21 @@ class Export:
             for change in entry.get("changes") or ():
                 self._add_change(change, cells)
             for table in entry.get("tables") or ():
-                sheet = self._add_rows(table, cells) if table["rows"] else ""
+                sheet = ""
+                if table["rows"]:
+                    sheet = self._add_rows(table, cells)
                 self._add_release(table, cells, sheet)
 
     def describe(self, about: Mapping[str, Any], warnings: Sequence[str]) -> None:
         """Add a last sheet with the filters and control totals, which show whether anything is missing."""
         about = {**about, "now": datetime.now(timezone.utc).replace(microsecond=0)}
-        lines: list[tuple[str, Cell]] = [
-            (label, value.isoformat() if isinstance(value := about[name], datetime) else value)
-            for name, label in _ABOUT.items()
-            if about.get(name) not in (None, "")
-        ]
+        lines: list[tuple[str, Cell]] = []
+        for name, label in _ABOUT.items():
+            value = about.get(name)
+            if isinstance(value, datetime):
+                lines.append((label, value.isoformat()))
+            elif value is not None and value != "":
+                lines.append((label, value))
         if warnings:
             lines.append(("Incomplete", " ".join(warnings)))
         lines += sorted(self._gaps.items())
@@ -76,9 +80,9 @@ class Export:
         for table in (self._decisions, self._changes, *self._released.values()):
             lines.append((f"{table.title}: rows", table.rows))
             sums = self._sheet_sums.get(table, ())
-            groups = Counter(total["column"] for total in sums)
+            sums_per_column = Counter(total["column"] for total in sums)
             for total in sums:
-                if groups[total["column"]] == 1 and not total["note"]:
+                if sums_per_column[total["column"]] == 1 and not total["note"]:
                     lines.append(
                         (f"{table.title}: sum of {total['column']}", to_cell(total["sum"], "decimal"))
                     )
@@ -92,12 +96,12 @@ class Export:
             cells |= _NO_AUTHOR
         self._changes.append(cells.get(name, "") for name in CHANGE_COLUMNS)
 
-    def _add_release(self, released: Mapping[str, Any], decision: Mapping[str, Cell], sheet: str) -> None:
+    def _add_release(self, release: Mapping[str, Any], decision: Mapping[str, Cell], sheet: str) -> None:
         """Write one line for each sum of a released list, or a single line if it has none."""
         if self._releases is None:
             self._releases = sheets.Table(self._book, "Releases", _headings(RELEASE_COLUMNS))
-        cells = {**decision, "field": released["field"], "sheet": sheet, "rows": len(released["rows"])}
-        for total in released.get("sums") or [{}]:
+        cells = {**decision, "field": release["field"], "sheet": sheet, "rows": len(release["rows"])}
+        for total in release.get("sums") or [{}]:
             cells |= {name: total.get(name) or "" for name in ("column", "currency", "note")}
             cells["sum"] = to_cell(total.get("sum"), "decimal")
             cells["group"] = ", ".join(
@@ -106,23 +110,27 @@ class Export:
             self._releases.append(cells[name] for name in RELEASE_COLUMNS)
             cells["rows"] = ""
 
-    def _add_rows(self, released: Mapping[str, Any], decision: Mapping[str, Cell]) -> str:
+    def _add_rows(self, release: Mapping[str, Any], decision: Mapping[str, Cell]) -> str:
         """Write the rows of a released list, and return the name of their sheet."""
-        columns = released["columns"]
-        rows = released["rows"]
+        columns = release["columns"]
+        rows = release["rows"]
         is_new = tuple(columns) not in self._released
         if len(columns) > _MAX_COLUMNS or (is_new and len(self._released) >= MAX_TABLES):
             columns = {"JSON": None}
             rows = [{"JSON": row} for row in rows]
-        if (names := tuple(columns)) not in self._released:
+        names = tuple(columns)
+        if names not in self._released:
             headings = [*_headings(ROW_COLUMNS), *((name, sheets.WIDTH) for name in names)]
             self._released[names] = sheets.Table(self._book, "Released rows", headings)
         table = self._released[names]
-        self._sheet_sums[table] = () if table.rows else released.get("sums", ())
-        place = {**decision, "field": released["field"]}
+        if table.rows == 0:
+            self._sheet_sums[table] = release.get("sums", ())
+        else:
+            self._sheet_sums[table] = ()
+        leading_cells = {**decision, "field": release["field"]}
         for number, row in enumerate(rows, 1):
-            place["row"] = number
-            cells = [place[name] for name in ROW_COLUMNS]
+            leading_cells["row"] = number
+            cells = [leading_cells[name] for name in ROW_COLUMNS]
             cells += [to_cell(row.get(name), text_format) for name, text_format in columns.items()]
             table.append(cells)
         return table.title
@@ -157,7 +165,7 @@ def _time(value: str | datetime) -> Cell:
 
 
 def _files(files: Iterable[Mapping[str, Any]]) -> Cell:
-    return "\n".join(f"{one['name']} ({one['size']} bytes, SHA-256 {one['sha256']})" for one in files)
+    return "\n".join(f"{file['name']} ({file['size']} bytes, SHA-256 {file['sha256']})" for file in files)
 
 
 _FORMATTERS: dict[str, Callable[[Any], Cell]] = {

@@ -33,7 +33,9 @@ class Book:
         self._book = book
         self._titles = Counter[str]()
         self._heading = book.add_format({"bold": True, "bottom": 1})
-        self._format = functools.cache(lambda code, **more: book.add_format({"num_format": code, **more}))
+        self._format = functools.cache(
+            lambda number_format, **options: book.add_format({"num_format": number_format, **options})
+        )
         # The format "@" keeps a cell as text even after a user edits it.
         self._text = self._format("@")
         #: The number of cells whose text was too long.
@@ -46,7 +48,9 @@ class Book:
         """
         self._titles[title] += 1
         number = self._titles[title]
-        sheet = self._book.add_worksheet(f"{title} {number}" if number > 1 else title)
+        if number > 1:
+            title = f"{title} {number}"
+        sheet = self._book.add_worksheet(title)
         sheet.freeze_panes(1, 0)
         sheet.autofilter(0, 0, MAX_ROWS, max(len(columns) - 1, 0))
         for column, (heading, width) in enumerate(columns):
@@ -59,12 +63,12 @@ class Book:
         sheet = self._book.add_worksheet(title)
         sheet.set_column(0, 0, 56)
         sheet.set_column(1, 1, 100, self._format("General", align="left"))
-        wrapped = self._format("@", text_wrap=True, valign="top")
+        wrapping_style = self._format("@", text_wrap=True, valign="top")
         for row, (label, value) in enumerate(lines):
             self._write_text(sheet, row, 0, label, self._format("@", valign="top"))
             if isinstance(value, str):
                 sheet.set_row(row, 15 * (1 + len(value) // 100))  # Not every program fits a row to its text.
-                self._write_text(sheet, row, 1, value, wrapped)
+                self._write_text(sheet, row, 1, value, wrapping_style)
             else:
                 self._write_value(sheet, row, 1, value, align="left")
 
@@ -78,14 +82,13 @@ class Book:
 
     def _write_value(self, sheet: Any, row: int, column: int, value: Cell, **style: str) -> None:
         if isinstance(value, date):
-            code = "yyyy-mm-dd hh:mm:ss" if isinstance(value, datetime) else "yyyy-mm-dd"
-            sheet.write_datetime(row, column, value, self._format(code, align="left", indent=1))
+            number_format = "yyyy-mm-dd hh:mm:ss" if isinstance(value, datetime) else "yyyy-mm-dd"
+            sheet.write_datetime(row, column, value, self._format(number_format, align="left", indent=1))
         elif isinstance(value, bool):
             sheet.write_boolean(row, column, value)
         else:
-            places = len(f"{value:f}".partition(".")[2]) if isinstance(value, Decimal) else 0
-            code = f"#,##0.{'0' * places}" if places else "General" if isinstance(value, float) else "0"
-            sheet.write_number(row, column, value, self._format(code, **style))
+            number_format = _choose_number_format(value)
+            sheet.write_number(row, column, value, self._format(number_format, **style))
 
     def _write_text(self, sheet: Any, row: int, column: int, text: str, style: Any) -> None:
         if not text.isascii():
@@ -98,10 +101,23 @@ class Book:
 
     def _fitted(self, text: str, limit: int) -> str:
         """Shorten a string to *limit* code units."""
-        if len(text) <= limit // 2 or len(units := text.encode("utf-16-le")) <= 2 * limit:
+        if len(text) <= limit // 2:
+            return text
+        encoded = text.encode("utf-16-le")
+        if len(encoded) <= 2 * limit:
             return text
         self.truncated_cells += 1
-        return units[: 2 * (limit - len(_TRUNCATED))].decode("utf-16-le", "ignore") + _TRUNCATED
+        return encoded[: 2 * (limit - len(_TRUNCATED))].decode("utf-16-le", "ignore") + _TRUNCATED
+
+
+def _choose_number_format(value: Cell) -> str:
+    if isinstance(value, float):
+        return "General"
+    if isinstance(value, Decimal):
+        decimal_places = len(f"{value:f}".partition(".")[2])
+        if decimal_places:
+            return "#,##0." + "0" * decimal_places
+    return "0"
 
 
 class Table:
