@@ -51,21 +51,24 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
             findings = examine(
                 probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True)
             )
-    errors = sum(one.level == "error" for one in findings)
-    warnings = sum(one.level == "warning" for one in findings)
+    error_count = sum(finding.level == "error" for finding in findings)
+    warning_count = sum(finding.level == "warning" for finding in findings)
     if as_json:
-        rows = [asdict(one) for one in findings]
-        click.echo(json.dumps({"errors": errors, "warnings": warnings, "findings": rows}))
+        rows = [asdict(finding) for finding in findings]
+        click.echo(json.dumps({"errors": error_count, "warnings": warning_count, "findings": rows}))
     else:
-        shown = [one for one in findings if everything or one.level != "ok"]
-        width = max((len(one.check) for one in shown), default=0)
-        for one in shown:
-            click.echo(f"{one.level:<7}  {one.check:<{width}}  {one.subject}: {one.said}")
-            if one.advice:
-                click.echo(f"{'':<7}  {'':<{width}}  -> {one.advice}")
-        click.echo(f"{len(findings)} checks: {_counted(errors, 'error')}, {_counted(warnings, 'warning')}.")
-    raise SystemExit(1 if errors else 0)
+        visible_findings = [finding for finding in findings if everything or finding.level != "ok"]
+        width = max((len(finding.check) for finding in visible_findings), default=0)
+        for finding in visible_findings:
+            click.echo(f"{finding.level:<7}  {finding.check:<{width}}  {finding.subject}: {finding.said}")
+            if finding.advice:
+                click.echo(f"{'':<7}  {'':<{width}}  -> {finding.advice}")
+        totals = f"{_counted(error_count, 'error')}, {_counted(warning_count, 'warning')}"
+        click.echo(f"{len(findings)} checks: {totals}.")
+    raise SystemExit(1 if error_count else 0)
 
 
 def _counted(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
+    if number == 1:
+        return f"1 {noun}"
+    return f"{number} {noun}s"

@@ -30,14 +30,16 @@ def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
 
     :param arguments: Further arguments of ``DAG``, such as ``schedule`` or ``default_args={"queue": ...}``.
     """
-    approval = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")
+    operator_class = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")
     with DAG(dag_id, **{"doc_md": _DESCRIPTION, "tags": ["handoff"], **arguments}) as dag:
         task(retries=0)(check_worker)()
         items = task(list_items)()
-        ask = approval.partial(task_id="skipped_approval", pre_execute=_skip).expand(subject=items)
+        approval_task = operator_class.partial(task_id="skipped_approval", pre_execute=_skip).expand(
+            subject=items
+        )
         # The success of list_items satisfies this trigger rule, so only the start check stops the task.
         probe = task(trigger_rule="none_failed_min_one_success", retries=0)(must_not_start)
-        ask >> probe.expand(item=items)
+        approval_task >> probe.expand(item=items)
     return dag  # type: ignore[no-any-return]
 
 
@@ -49,9 +51,9 @@ def check_worker(ti: Any = None) -> None:
     if not plugin_calls.checks_starts(ti):
         message = "the server that this worker calls does not run the start check"
         findings.append(Finding("guard-off", "error", "execution API", message, START_CHECK_REMEDY))
-    for one in findings:
-        log.log(_LEVELS[one.level], "%s", _line(one))
-    if errors := [one for one in findings if one.level == "error"]:
+    for finding in findings:
+        log.log(_LEVELS[finding.level], "%s", _line(finding))
+    if errors := [finding for finding in findings if finding.level == "error"]:
         raise AirflowFailException("\n".join(map(_line, errors)))
 
 
@@ -68,7 +70,7 @@ def must_not_start(item: str) -> None:
     )
 
 
-def _skip(context: Any) -> None:
+def _skip(context: object) -> None:
     raise AirflowSkipException("This approval only tests the start check.")
 
 

@@ -40,13 +40,13 @@ def check_audit_log() -> Iterator[Finding]:
     """Report an audit log that was cleaned while a run with a request is still open."""
     try:
         run = retention.oldest_open_run()
-        first_entry = retention.first_log_entry()
+        first_entry_at = retention.first_log_entry()
     except Exception:
         return  # check_access reports this.
-    if run is None or first_entry is None or first_entry <= run.started_at + _FIRST_ENTRY_DELAY:
+    if run is None or first_entry_at is None or first_entry_at <= run.started_at + _FIRST_ENTRY_DELAY:
         return
     message = (
-        f"it starts on {first_entry:%Y-%m-%d %H:%M}, but run {run.run_id} of {run.dag_id} has been open "
+        f"it starts on {first_entry_at:%Y-%m-%d %H:%M}, but run {run.run_id} of {run.dag_id} has been open "
         f"since {run.started_at:%Y-%m-%d %H:%M}, so a retry can lose its votes"
     )
     advice = "retain the log table for longer than any run stays open"

@@ -56,7 +56,10 @@ def versions() -> dict[str, str]:
 
 def plugin_registered() -> bool:
     """Return whether Handoff's plugin is registered as an entry point."""
-    return any(one.name == "handoff" for one in importlib.metadata.entry_points(group="airflow.plugins"))
+    return any(
+        entry_point.name == "handoff"
+        for entry_point in importlib.metadata.entry_points(group="airflow.plugins")
+    )
 
 
 def link_key_texts() -> list[str]:
@@ -68,23 +71,23 @@ def invalid_settings() -> list[str]:
     """Return an error message for each invalid numeric or boolean ``[handoff]`` option."""
     from airflow.configuration import conf
 
-    found = []
-    declared = get_provider_info()["config"]["handoff"]["options"]
+    errors = []
+    declared_options = get_provider_info()["config"]["handoff"]["options"]
     for name, (lowest, highest) in settings.BOUNDS.items():
-        if name not in declared:
+        if name not in declared_options:
             continue
         value = str(conf.get("handoff", name, fallback=settings.default(name)))
         if value == settings.default(name):
             continue
         try:
-            fits = lowest <= float(value) <= highest
+            is_in_range = lowest <= float(value) <= highest
         except ValueError:
-            fits = False
-        if not fits:
-            found.append(f"[handoff] {name} is {value!r}, expected a number from {lowest:g} to {highest:g}")
-    booleans = {name for name, option in declared.items() if option["type"] == "boolean"}
-    for name in sorted({*booleans, *settings.GUARDS}):
+            is_in_range = False
+        if not is_in_range:
+            errors.append(f"[handoff] {name} is {value!r}, expected a number from {lowest:g} to {highest:g}")
+    boolean_options = {name for name, option in declared_options.items() if option["type"] == "boolean"}
+    for name in sorted({*boolean_options, *settings.GUARDS}):
         value = str(conf.get("handoff", name, fallback="")).strip()
         if value and value.lower() not in settings.BOOLEANS:
-            found.append(f"[handoff] {name} is {value!r}, expected True or False")
-    return found
+            errors.append(f"[handoff] {name} is {value!r}, expected True or False")
+    return errors

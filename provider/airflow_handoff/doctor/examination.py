@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from airflow_handoff._airflow import accounts, assignees
 from airflow_handoff._schema import keys
 from airflow_handoff._store import inbox, variables
+from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import database, deployment, exercises, patches, runtimes
@@ -30,22 +31,22 @@ _MAX_REQUESTS = 20
 def configuration() -> tuple[list[Finding], dict[str, Any]]:
     """Check the configuration without starting any program, and return the findings and valid runtimes."""
     coordinators, findings = runtimes.load("sdk", "coordinators")
-    routes, more = runtimes.load("sdk", "queue_to_coordinator")
-    own, again = runtimes.load("handoff", "runtimes")
-    findings += [*more, *again]
+    routes, route_findings = runtimes.load("sdk", "queue_to_coordinator")
+    runtime_specs, spec_findings = runtimes.load("handoff", "runtimes")
+    findings += [*route_findings, *spec_findings]
     findings += runtimes.queues(routes, coordinators)
-    made, problems = runtimes.make("sdk", "coordinators", coordinators)
-    handoff_runtimes, more = runtimes.make("handoff", "runtimes", own)
-    findings += [*problems, *more, *server(), *requests(), *stored_variables()]
+    sdk_runtimes, sdk_findings = runtimes.make("sdk", "coordinators", coordinators)
+    handoff_runtimes, handoff_findings = runtimes.make("handoff", "runtimes", runtime_specs)
+    findings += [*sdk_findings, *handoff_findings, *server(), *requests(), *stored_variables()]
     findings += [*database.check_audit_log(), *database.check_registration_role()]
     findings += [*exercises.exercise_features(), *exercises.check_providers()]
-    return findings, {**made, **handoff_runtimes}
+    return findings, {**sdk_runtimes, **handoff_runtimes}
 
 
 def server() -> Iterator[Finding]:
     """Check the versions, plugin, base URL, keys and options that HITL requires."""
-    found = ", ".join(f"{name} {version}" for name, version in deployment.versions().items())
-    yield Finding("versions", "ok", "Airflow", found)
+    version_list = ", ".join(f"{name} {version}" for name, version in deployment.versions().items())
+    yield Finding("versions", "ok", "Airflow", version_list)
     yield from _limits(deployment.versions())
     yield from patches.check_guards()
     yield from patches.check_guards_work()
@@ -77,42 +78,41 @@ def server() -> Iterator[Finding]:
 def requests() -> Iterator[Finding]:
     """Find unanswerable requests, undelivered notifications and roles that cannot see the inbox."""
     try:
-        alone = inbox.load([key.ti_id for key in assignees.abandoned()[:_MAX_REQUESTS]]).values()
-        undelivered = inbox.undelivered(_MAX_REQUESTS)
-        hidden = accounts.roles_without_inbox()
+        abandoned_ids = [key.ti_id for key in assignees.abandoned()[:_MAX_REQUESTS]]
+        abandoned_records = inbox.load(abandoned_ids).values()
+        undelivered_records = inbox.undelivered(_MAX_REQUESTS)
+        roles_without_inbox = accounts.roles_without_inbox()
     except Exception as error:
         # Workers have no database access. The API server reports these at /v1/health.
         if database.is_readable():
             yield exercises.report_failure("pending requests", error)
         return
-    for role in hidden:
+    for role in roles_without_inbox:
         message = "users with this role can answer requests but cannot see the inbox"
         advice = f"airflow roles add-perms '{role}' --action can_read --resource Plugins"
         yield Finding("inbox-hidden", "warning", f"role {role}", message, advice)
-    for check, found, message, advice in (
-        (
-            *("nobody-left", alone, "none of the assignees can log in any longer"),
-            "reassign it: handoff hand-over REQUEST --from USER --to USER",
-        ),
-        (
-            *("nobody-told", undelivered, "no notification could be delivered"),
-            "see the request page or the task's log for the cause",
-        ),
-    ):
-        for one in found:
-            mapped = f"/{one.map_index}" if one.map_index >= 0 else ""
-            name = f"{one.dag_id}/{one.run_id}/{one.task_id}{mapped}"
-            yield Finding(check, "warning", name, message, advice)
+    for record in abandoned_records:
+        message = "none of the assignees can log in any longer"
+        advice = "reassign it: handoff hand-over REQUEST --from USER --to USER"
+        yield Finding("nobody-left", "warning", _format_request_name(record), message, advice)
+    for record in undelivered_records:
+        message = "no notification could be delivered"
+        advice = "see the request page or the task's log for the cause"
+        yield Finding("nobody-told", "warning", _format_request_name(record), message, advice)
+
+
+def _format_request_name(record: RequestRecord) -> str:
+    return str(TaskKey(record.dag_id, record.run_id, record.task_id, record.map_index))
 
 
 def stored_variables() -> Iterator[Finding]:
     """Check that the Variables that authorization depends on can be decrypted and parsed."""
-    for name, read in (
+    for name, parse_value in (
         (keys.Variable.REVOKED_LINKS, revocations.read),
         (keys.Variable.DELEGATIONS, delegation.read),
     ):
         try:
-            read(variables.stored(name))
+            parse_value(variables.stored(name))
         except HandoffError as error:
             yield Finding(
                 "unreadable-variable", "error", f"Variable {name}", str(error), "repair the Variable"
@@ -122,21 +122,24 @@ def stored_variables() -> Iterator[Finding]:
 
 
 def _limits(versions: dict[str, str]) -> Iterator[Finding]:
-    airflow = versions.get("apache-airflow-core", "")
-    fastapi = versions.get("fastapi", "")
+    airflow_version = versions.get("apache-airflow-core", "")
+    fastapi_version = versions.get("fastapi", "")
     if not HAS_PARAM_SCHEMAS:
         message = (
             "before 3.1.3, the Airflow UI does not support Handoff's form fields. On 3.1.0, the inbox and "
             "other pages that need a login do not work either (signed links, the API and the CLI do), and "
             "allow_self_approval=False requires the plugin"
         )
-        yield Finding("version-limit", "warning", f"Airflow {airflow}", message, "upgrade to the latest 3.1")
+        yield Finding(
+            "version-limit", "warning", f"Airflow {airflow_version}", message, "upgrade to the latest 3.1"
+        )
     if IS_UNTESTED:
-        message = f"Handoff was tested up to Airflow {'.'.join(map(str, LATEST_TESTED))}, not with {airflow}"
+        tested_version = ".".join(map(str, LATEST_TESTED))
+        message = f"Handoff was tested up to Airflow {tested_version}, not with {airflow_version}"
         yield Finding("untested-version", "warning", "Airflow", message, "upgrade Handoff")
-    parts = fastapi.split(".")
-    if airflow.startswith("3.2.") and len(parts) > 1 and parts[1].isdigit() and int(parts[1]) >= 137:
-        message = f"Airflow {airflow} does not start with fastapi {fastapi}"
+    parts = fastapi_version.split(".")
+    if airflow_version.startswith("3.2.") and len(parts) > 1 and parts[1].isdigit() and int(parts[1]) >= 137:
+        message = f"Airflow {airflow_version} does not start with fastapi {fastapi_version}"
         yield Finding("version-limit", "error", "fastapi", message, "pip install 'fastapi<0.137'")
 
 
@@ -147,15 +150,16 @@ def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda li
     :param probing: Whether to start each bundle and wait for it to connect, and to call the execution API.
     :param progress: Called with a progress message before each slow step.
     """
-    findings, made = configuration()
+    findings, valid_runtimes = configuration()
     routes, _ = runtimes.load("sdk", "queue_to_coordinator")
     findings += database.check_access()
     progress("reading task queues")
-    findings += runtimes.used_queues(routes, made)
+    findings += runtimes.used_queues(routes, valid_runtimes)
     findings += [*check_imports(), *patches.check_patches(), *patches.check_routes()]
     findings += [*patches.check_dag_parsers(), *runtimes.left_behind()]
-    findings += patches.check_execution_api() if probing else ()
-    for name, coordinator in made.items():
+    if probing:
+        findings += patches.check_execution_api()
+    for name, coordinator in valid_runtimes.items():
         findings += runtimes.interpreters(name, coordinator)
         findings += runtimes.modules(name, coordinator)
         findings += runtimes.bundles(name, coordinator)
@@ -164,24 +168,32 @@ def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda li
     return findings
 
 
-def _probes(name: str, coordinator: Any, progress: Callable[[str], None]) -> Iterator[Finding]:
-    if not isinstance(coordinator, Language) or not hasattr(coordinator, "prepare"):
-        return
-    targets = [(name, SimpleNamespace(dag_id="", task_id=""))] if coordinator.finds_itself else []
-    usable = [
-        r.exists() and not runtimes.holds_more_than(runtimes.MOST_ENTRIES, r) for r in coordinator.roots
-    ]
-    if usable and all(usable):
+def _list_probe_targets(name: str, coordinator: Language) -> list[tuple[str, SimpleNamespace]]:
+    """Return the name of each program to start, with a stand-in for a task instance that it would run."""
+    targets = []
+    if coordinator.finds_itself:
+        targets.append((name, SimpleNamespace(dag_id="", task_id="")))
+    roots = coordinator.roots
+    if roots and all(
+        root.exists() and not runtimes.holds_more_than(runtimes.MOST_ENTRIES, root) for root in roots
+    ):
         catalogue = coordinator.index().scan()
         if coordinator.kind == "jar" and catalogue.entries:
             targets.append((name, SimpleNamespace(dag_id="", task_id="")))
         for bundle in list(catalogue.bundles())[:_MAX_PROBES]:
-            for dag_id in list(bundle.metadata.dags)[:1]:
-                targets.append((str(bundle.path), SimpleNamespace(dag_id=dag_id, task_id="")))
-    for subject, what in targets:
+            if bundle.metadata.dags:
+                first_dag_id = next(iter(bundle.metadata.dags))
+                targets.append((str(bundle.path), SimpleNamespace(dag_id=first_dag_id, task_id="")))
+    return targets
+
+
+def _probes(name: str, coordinator: object, progress: Callable[[str], None]) -> Iterator[Finding]:
+    if not isinstance(coordinator, Language) or not hasattr(coordinator, "prepare"):
+        return
+    for subject, task_instance in _list_probe_targets(name, coordinator):
         progress(f"starting {subject}")
         try:
-            prepared = coordinator.prepare(what)
+            prepared = coordinator.prepare(task_instance)
         except HandoffError as error:
             # Duplicate bundles and unsupported schemas have already been reported.
             if coordinator.kind == "jar" or coordinator.finds_itself:

@@ -16,25 +16,28 @@ _PACKAGE = Path(__file__).parents[1]
 
 def check_imports() -> Iterator[Finding]:
     """Report each missing name. Older Airflow versions are skipped, because they lack newer features."""
-    for (module, name), users in _required_imports().items() if IS_LATEST_OR_NEWER else ():
+    if not IS_LATEST_OR_NEWER:
+        return
+    for (module, name), importers in _required_imports().items():
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")
                 getattr(__import__(module, fromlist=[name]), name)
         except (ImportError, AttributeError):
-            message = f"cannot be imported, but is required by {', '.join(sorted(users))}"
+            message = f"cannot be imported, but is required by {', '.join(sorted(importers))}"
             advice = "upgrade Handoff, or use a supported Airflow version"
             yield Finding("airflow-incompatible", "error", f"{module}.{name}", message, advice)
 
 
 @functools.cache
 def _required_imports() -> dict[tuple[str, str], set[str]]:
-    found: dict[tuple[str, str], set[str]] = {}
+    importers: dict[tuple[str, str], set[str]] = {}
     for path in sorted(_PACKAGE.rglob("*.py")):
-        if b"from airflow." in (source := path.read_bytes()):
-            for imported in _unconditional_imports(ast.parse(source)):
-                found.setdefault(imported, set()).add(str(path.relative_to(_PACKAGE)))
-    return found
+        source = path.read_bytes()
+        if b"from airflow." in source:
+            for module_and_name in _unconditional_imports(ast.parse(source)):
+                importers.setdefault(module_and_name, set()).add(str(path.relative_to(_PACKAGE)))
+    return importers
 
 
 def _unconditional_imports(node: ast.AST) -> Iterator[tuple[str, str]]:

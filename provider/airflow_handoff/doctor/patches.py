@@ -11,7 +11,6 @@ import urllib.request
 from collections.abc import Iterator, Mapping
 from http.client import HTTPException
 from itertools import chain
-from typing import Any
 
 from airflow.sdk import DAG, BaseOperator
 
@@ -53,7 +52,9 @@ def check_patches() -> Iterator[Finding]:
 def _problems(patch: Patch) -> list[str]:
     problems = incompatibilities(patch.requires)
     try:
-        return problems + [f"{one} does not exist" for one in patch.routes if one not in routes.installed()]
+        return problems + [
+            f"{route} does not exist" for route in patch.routes if route not in routes.installed()
+        ]
     except (ImportError, AttributeError) as error:
         return [*problems, f"Airflow's routes cannot be listed: {error}"]
 
@@ -61,10 +62,10 @@ def _problems(patch: Patch) -> list[str]:
 def check_routes() -> Iterator[Finding]:
     """Report the state-changing routes that this release of Handoff does not know."""
     try:
-        unknown = routes.unreviewed()
+        unknown_routes = routes.unreviewed()
     except (ImportError, AttributeError):  # check_patches reports this.
         return
-    for route in unknown:
+    for route in unknown_routes:
         message = "Handoff does not know this route, so users might get past an approval with it"
         yield Finding("unreviewed-route", "warning", route, message, _UPGRADE)
 
@@ -81,18 +82,17 @@ def check_guards() -> Iterator[Finding]:
 def check_guards_work() -> Iterator[Finding]:
     """Load the guards, and check that a small Dag that this Airflow serializes would be guarded."""
     try:
-        for name in ("middleware.marks", "services.starts"):
+        for name in ("middleware.marks", "services.tasks.starts"):
             importlib.import_module(f"airflow_handoff.server.{name}")
         from airflow_handoff._airflow.supervisor.serialization import dump_dag
 
+        operator_class = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")
         with DAG("handoff_doctor", auto_register=False) as dag:
-            ask = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")(
-                task_id="ask", subject="Pay?"
-            )
-            ask >> BaseOperator(task_id="prepare") >> BaseOperator(task_id="pay")
-        guarded = graph.read(dump_dag(dag))
-        pending = {"ask": Evidence({-1: Decision("deferred")})}
-        is_denied = guarded and StartCheck(guarded, "pay").evaluate(pending, -1)
+            approval = operator_class(task_id="ask", subject="Pay?")
+            approval >> BaseOperator(task_id="prepare") >> BaseOperator(task_id="pay")
+        dag_graph = graph.read(dump_dag(dag))
+        pending_evidence = {"ask": Evidence({-1: Decision("deferred")})}
+        is_denied = dag_graph and StartCheck(dag_graph, "pay").evaluate(pending_evidence, -1)
         problem = None if is_denied else "a task after a pending approval would start"
     except Exception as error:
         problem = f"Dags with approvals cannot run, but other Dags can: {type(error).__name__}: {error}"
@@ -126,15 +126,16 @@ def check_execution_api() -> Iterator[Finding]:
 
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):
-    def redirect_request(self, *arguments: Any, **options: Any) -> None:
+    def redirect_request(self, *arguments: object, **options: object) -> None:
         """Report the redirect itself, instead of the status of a login page."""
 
 
 def _status_of(url: str) -> int:
     """Return the status of a GET request, unless it is a server error."""
     context = ssl.create_default_context()
-    for path in filter(None, (deployment.text("api", name) for name in ("ssl_cert", "ssl_ca_file"))):
-        context.load_verify_locations(path)  # Workers trust these too.
+    for option in ("ssl_cert", "ssl_ca_file"):  # Workers trust these too.
+        if path := deployment.text("api", option):
+            context.load_verify_locations(path)
     if certificate := deployment.text("api", "client_ssl_cert"):
         context.load_cert_chain(certificate, deployment.text("api", "client_ssl_key") or None)
     opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context), _NoRedirects)
@@ -162,9 +163,9 @@ def check_dag_parsers() -> Iterator[Finding]:
     except Exception:  # The runtime checks report invalid coordinator settings.
         return
     for bundle, fallback in bundles.items():
-        effect = (
-            f"Handoff patches Airflow to use {fallback!r}" if fallback else "programs cause import errors"
-        )
+        effect = "programs cause import errors"
+        if fallback:
+            effect = f"Handoff patches Airflow to use {fallback!r}"
         message = f"several coordinators could parse its native Dags, so {effect}"
         advice = f"add {json.dumps({bundle: fallback or 'COORDINATOR'})} to [sdk] dag_bundle_to_coordinator"
         yield Finding("ambiguous-parser", "warning", f"Dag bundle {bundle!r}", message, advice)

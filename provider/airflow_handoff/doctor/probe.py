@@ -43,7 +43,7 @@ def probe(subject: str, coordinator: Any, launch: Launch, environment: dict[str,
 
     :param environment: The complete environment of the program.
     """
-    began = time.monotonic()
+    started_at = time.monotonic()
     try:
         with Run() as run:
             run.launch(coordinator.settings, Prepared(launch, environment=environment))
@@ -52,7 +52,7 @@ def probe(subject: str, coordinator: Any, launch: Launch, environment: dict[str,
         failure = str(error)
     else:
         if run.started is not None:
-            message = f"connected after {run.started - began:.1f} s"
+            message = f"connected after {run.started - started_at:.1f} s"
             return Finding("connects", "ok", subject, message)
     message = masked(str(failure))
     if "did not connect within" in message:

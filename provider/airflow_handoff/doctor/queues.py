@@ -36,18 +36,14 @@ def explain(queue: str, queues: Mapping[str, Any]) -> str:
 # -- invalid coordinator configuration
 
 #: Suggestions for a misspelled class path.
-_KNOWN = tuple(
-    f"{module}.{name}"
-    for module, names in (
-        (
-            "airflow_handoff.coordinators",
-            ("ExecutableCoordinator", "JavaCoordinator", "NodeCoordinator", "PythonCoordinator"),
-        ),
-        ("airflow.sdk.coordinators.executable", ("ExecutableCoordinator",)),
-        ("airflow.sdk.coordinators.java", ("JavaCoordinator",)),
-        ("airflow.sdk.coordinators.node", ("NodeCoordinator",)),
-    )
-    for name in names
+_KNOWN = (
+    "airflow_handoff.coordinators.ExecutableCoordinator",
+    "airflow_handoff.coordinators.JavaCoordinator",
+    "airflow_handoff.coordinators.NodeCoordinator",
+    "airflow_handoff.coordinators.PythonCoordinator",
+    "airflow.sdk.coordinators.executable.ExecutableCoordinator",
+    "airflow.sdk.coordinators.java.JavaCoordinator",
+    "airflow.sdk.coordinators.node.NodeCoordinator",
 )
 #: Arguments that Airflow 3.4 removed from its coordinators and that Handoff's still accept.
 _REMOVED_ARGUMENTS = ("executables_root", "jars_root")
@@ -65,30 +61,34 @@ def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coo
     if not isinstance(spec, Mapping):
         return f"{setting} has no {key!r}{did_you_mean(key, coordinators)}"
     classpath = str(spec.get("classpath", ""))
-    where = f"{setting} names {classpath!r} for {key!r}"
+    context = f"{setting} names {classpath!r} for {key!r}"
     module_name, _, name = classpath.rpartition(".")
     try:
         module = importlib.import_module(module_name)
     except Exception as error:
         hint = did_you_mean(classpath, _KNOWN)
-        return f"{where}, which cannot be imported ({type(error).__name__}: {error}){hint}"
+        return f"{context}, which cannot be imported ({type(error).__name__}: {error}){hint}"
     try:
         cls = getattr(module, name)
     except AttributeError:
-        offered = [f"{module_name}.{other}" for other in dir(module) if other[0] != "_"]
-        return f"{where}, but the module has no {name!r}{did_you_mean(classpath, [*_KNOWN, *offered])}"
+        exported = [f"{module_name}.{other}" for other in dir(module) if other[0] != "_"]
+        hint = did_you_mean(classpath, [*_KNOWN, *exported])
+        return f"{context}, but the module has no {name!r}{hint}"
     if not hasattr(cls, "execute_task"):
-        return f"{where}, which is not a coordinator: it has no execute_task method"
+        return f"{context}, which is not a coordinator: it has no execute_task method"
     kwargs = spec.get("kwargs") or {}
-    takes = inspect.signature(cls).parameters
-    if not any(one.kind is one.VAR_KEYWORD for one in takes.values()):
-        for given in kwargs:
-            if given not in takes:
-                ended = given in _REMOVED_ARGUMENTS and classpath.startswith("airflow.sdk.")
-                hint = f"; airflow_handoff.coordinators.{name} does" if ended else did_you_mean(given, takes)
-                return f"{where}, which does not take {given!r}{hint}"
+    parameters = inspect.signature(cls).parameters
+    if not any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values()):
+        for keyword in kwargs:
+            if keyword in parameters:
+                continue
+            if keyword in _REMOVED_ARGUMENTS and classpath.startswith("airflow.sdk."):
+                hint = f"; airflow_handoff.coordinators.{name} does"
+            else:
+                hint = did_you_mean(keyword, parameters)
+            return f"{context}, which does not take {keyword!r}{hint}"
     try:
         inspect.signature(cls).bind(**kwargs)
     except TypeError as error:
-        return f"{where}, but its kwargs are invalid: {error}"
+        return f"{context}, but its kwargs are invalid: {error}"
     return None
