@@ -17,8 +17,10 @@ class AnswersUnreadable(HandoffError):
     """The answers file is unreadable or invalid."""
 
 
-def _seconds(value: Any) -> Any:
-    return int(value) if isinstance(value, str) and value.isdecimal() else value
+def _seconds(value: object) -> object:
+    if isinstance(value, str) and value.isdecimal():
+        return int(value)
+    return value
 
 
 class _Item(BaseModel):
@@ -56,12 +58,20 @@ class _Item(BaseModel):
     def scripted(self) -> ScriptedAnswer:
         """Return the answer."""
         if self.calls_back:
-            rest = {"map_index": self.map_index, "after": self.after, "refused": self.refused}
-            return called_back(self.task, self.call_back, status=self.status or "success", **rest)
-        chosen = [self.choose] if isinstance(self.choose, str) else self.choose or ()
+            return called_back(
+                self.task,
+                self.call_back,
+                status=self.status or "success",
+                map_index=self.map_index,
+                after=self.after,
+                refused=self.refused,
+            )
+        options = self.choose or []
+        if isinstance(self.choose, str):
+            options = [self.choose]
         return ScriptedAnswer(
             task=self.task,
-            options=tuple(chosen),
+            options=tuple(options),
             by=self.by,
             form=self.form,
             comment=self.comment,
@@ -87,13 +97,12 @@ def read_answers(path: Path) -> list[ScriptedAnswer]:
     return [_read(path, number, item) for number, item in enumerate(items, 1)]
 
 
-def _read(path: Path, number: int, item: Any) -> ScriptedAnswer:
+def _read(path: Path, number: int, item: object) -> ScriptedAnswer:
     if not isinstance(item, dict):
         raise AnswersUnreadable(f"{path}: answer {number}: expected a mapping with `task` and `choose`.")
-    chosen = item.get("choose")
-    if chosen is not None and not all(
-        isinstance(one, str) for one in (chosen if isinstance(chosen, list) else [chosen])
-    ):
+    choice = item.get("choose")
+    options = choice if isinstance(choice, list) else [choice]
+    if choice is not None and not all(isinstance(option, str) for option in options):
         raise AnswersUnreadable(
             f"{path}: answer {number}: choose: expected an option or a list of options. "
             'Quote options such as "Yes" or "1", which YAML would read as a boolean or a number.'
@@ -101,8 +110,8 @@ def _read(path: Path, number: int, item: Any) -> ScriptedAnswer:
     try:
         return _Item.model_validate(item).scripted()
     except ValidationError as error:
-        reasons = "; ".join(
-            f"{'.'.join(map(str, found['loc'])) or 'answer'}: {found['msg']}"
-            for found in error.errors(include_url=False, include_context=False, include_input=False)
-        )
-        raise AnswersUnreadable(f"{path}: answer {number}: {reasons}.") from None
+        reasons = []
+        for problem in error.errors(include_url=False, include_context=False, include_input=False):
+            location = ".".join(map(str, problem["loc"])) or "answer"
+            reasons.append(f"{location}: {problem['msg']}")
+        raise AnswersUnreadable(f"{path}: answer {number}: {'; '.join(reasons)}.") from None

@@ -8,7 +8,7 @@ import sys
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, TextIO
+from typing import TYPE_CHECKING, Any, TextIO
 
 import click
 
@@ -23,6 +23,8 @@ from airflow_handoff.testing.script import (
     UnusedAnswers,
 )
 
+if TYPE_CHECKING:
+    from airflow_handoff.testing.human import FinishedRun, TaskKey
 FAILED = 1
 NO_ANSWER = 3
 
@@ -89,9 +91,9 @@ def test(
 
         script.answers += read_answers(answers_file)
     with own_output(quiet) as out, tempfile.TemporaryDirectory(prefix="handoff-test-") as folder:
-        report = Reporter(out, as_json)
+        reporter = Reporter(out, as_json)
         try:
-            outcome = _run(dag, dag_id, configuration, script, interactive, serve, Path(folder), report)
+            outcome = _run(dag, dag_id, configuration, script, interactive, serve, Path(folder), reporter)
         except UnansweredRequest as error:
             click.echo(
                 f"handoff: There is no answer for this request:\n  {error.request}\n"
@@ -102,7 +104,7 @@ def test(
         except (UnexpectedRequest, AnswerNotAccepted, UnusedAnswers) as error:
             click.echo(f"handoff: {error}", err=True)
             sys.exit(NO_ANSWER)
-        report.finished(outcome)
+        reporter.finished(outcome)
     if outcome.state != "success":
         sys.exit(FAILED)
 
@@ -131,7 +133,7 @@ class Reporter:
         if not self.as_json:
             print(text, file=self.out, flush=True)
 
-    def finished(self, run: Any) -> None:
+    def finished(self, run: FinishedRun) -> None:
         """Print the result of the run."""
         states = {_name(key): state for key, state in run.states.items()}
         if self.as_json:
@@ -140,7 +142,9 @@ class Reporter:
                 "run_id": run.run_id,
                 "state": run.state,
                 "states": states,
-                "errors": {_name(key): f"{type(e).__name__}: {e}" for key, e in run.errors.items()},
+                "errors": {
+                    _name(key): f"{type(error).__name__}: {error}" for key, error in run.errors.items()
+                },
                 "asked": [_asked(request) for request in run.asked],
             }
             print(json.dumps(document, indent=2, default=str), file=self.out, flush=True)
@@ -153,14 +157,19 @@ class Reporter:
         self.line(f"{run.end.dag_id}: {run.state}")
 
 
-def _name(key: Any) -> str:
-    return key if isinstance(key, str) else f"{key[0]}[{key[1]}]"
+def _name(key: TaskKey) -> str:
+    if isinstance(key, str):
+        return key
+    task_id, map_index = key
+    return f"{task_id}[{map_index}]"
 
 
 def _asked(request: AskedRequest) -> dict[str, Any]:
     names = ("task_id", "map_index", "approval_key", "subject", "body", "options", "form", "assigned_users")
-    looped = () if request.iteration is None else ("iteration",)
-    return {name: getattr(request, name) for name in (*names, "try_number", "round", *looped)}
+    fields = {name: getattr(request, name) for name in (*names, "try_number", "round")}
+    if request.iteration is not None:
+        fields["iteration"] = request.iteration
+    return fields
 
 
 def _run(
@@ -171,8 +180,8 @@ def _run(
     interactive: bool,
     serve: bool,
     folder: Path,
-    report: Reporter,
-) -> Any:
+    reporter: Reporter,
+) -> FinishedRun:
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff test")
@@ -181,18 +190,19 @@ def _run(
     from airflow_handoff.testing.serving import HttpResponder, serve_inprocess
     from airflow_handoff.testing.terminal import PrintingResponder, PromptingResponder
 
-    folder_of_dags = inprocess.configured_dags_folder()
+    dags_folder = inprocess.configured_dags_folder()
     inprocess.use_private_database(folder)
     path = Path(dag)
     if not path.is_file():
-        path = _file_of(dag, folder_of_dags)
+        path = _file_of(dag, dags_folder)
         dag_id = dag
-    found = dag_of(path, dag_id)
+    loaded_dag = dag_of(path, dag_id)
     if serve:
-        with serve_inprocess(folder, report.line) as address:
-            return run_scripted(found, conf, HttpResponder(script, report.line, address), RealClock())
-    responder = (PromptingResponder if interactive else PrintingResponder)(script, report.line)
-    run = run_scripted(found, conf, responder, VirtualClock())
+        with serve_inprocess(folder, reporter.line) as url:
+            return run_scripted(loaded_dag, conf, HttpResponder(script, reporter.line, url), RealClock())
+    responder_class = PromptingResponder if interactive else PrintingResponder
+    responder = responder_class(script, reporter.line)
+    run = run_scripted(loaded_dag, conf, responder, VirtualClock())
     script.check_used()
     return run
 
@@ -204,14 +214,14 @@ def _file_of(dag_id: str, folder: Path) -> Path:
     """
     from airflow_handoff._airflow.inprocess import DagFileUnreadable, load_dags
 
-    searched = 0
+    file_count = 0
     for path in sorted(folder.rglob("*.py")):
-        searched += 1
+        file_count += 1
         if dag_id not in path.read_text(encoding="utf-8", errors="replace"):
             continue
         with contextlib.suppress(DagFileUnreadable):
             if dag_id in load_dags(path):
                 return path
     raise Unusable(
-        f"{dag_id} is neither a file nor a Dag in {folder} ({searched} files searched). Pass a file path."
+        f"{dag_id} is neither a file nor a Dag in {folder} ({file_count} files searched). Pass a file path."
     )

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_core import to_jsonable_python
 
@@ -116,12 +116,12 @@ class FinishedRun:
 
     def tries(self, task_id: str, map_index: int = -1) -> int:
         """Return the number of attempts of a task."""
-        found = [task for task in self.end.tasks if (task.task_id, task.map_index) == (task_id, map_index)]
-        if not found:
+        matches = [task for task in self.end.tasks if (task.task_id, task.map_index) == (task_id, map_index)]
+        if not matches:
             raise KeyError(
                 f"No task {task_id!r} with map index {map_index}. Tasks: {sorted(map(str, self.states))}"
             )
-        return found[-1].try_number
+        return matches[-1].try_number
 
     def xcom(
         self, task_id: str, key: str = "return_value", map_index: int = -1, iteration: int | None = None
@@ -137,8 +137,8 @@ class FinishedRun:
 
         :param task: A task ID or approval key.
         """
-        wanted = ScriptedAnswer(task, map_index=map_index)
-        return [request for request in self.asked if request.is_for(wanted)]
+        pattern = ScriptedAnswer(task, map_index=map_index)
+        return [request for request in self.asked if request.is_for(pattern)]
 
     @property
     def order(self) -> list[str]:
@@ -147,7 +147,9 @@ class FinishedRun:
 
 
 def _key(task: dagtest.TaskEnd) -> TaskKey:
-    return task.task_id if task.map_index < 0 else (task.task_id, task.map_index)
+    if task.map_index < 0:
+        return task.task_id
+    return task.task_id, task.map_index
 
 
 class Human:
@@ -293,15 +295,16 @@ def dag_of(dag: Any, dag_id: str | None) -> DAG:
     if isinstance(dag, (str, Path)):
         path = Path(dag)
         is_program = path.is_file() and defines_dags(path)
-        found = native_dags(path, dag_id) if is_program else inprocess.load_dags(path)
-        if dag_id is None and len(found) == 1:
-            return next(iter(found.values()))
-        if dag_id in found:
-            return found[dag_id]
+        dags = native_dags(path, dag_id) if is_program else inprocess.load_dags(path)
+        if dag_id is None and len(dags) == 1:
+            return next(iter(dags.values()))
+        if dag_id in dags:
+            return dags[dag_id]
         problem = "Specify a dag_id" if dag_id is None else f"Dag {dag_id!r} was not found"
-        raise inprocess.DagFileUnreadable(f"{problem}. {dag} defines {', '.join(sorted(found))}.")
-    made: DAG = dag() if callable(dag) and not hasattr(dag, "task_dict") else dag
-    return made
+        raise inprocess.DagFileUnreadable(f"{problem}. {dag} defines {', '.join(sorted(dags))}.")
+    if callable(dag) and not hasattr(dag, "task_dict"):  # A function that is decorated with @dag.
+        dag = dag()
+    return cast("DAG", dag)
 
 
 def run_scripted(
@@ -335,55 +338,64 @@ class Responder:
         self.script = script
         self.clock = VirtualClock()
         self.asked: list[AskedRequest] = []
-        self._seen: dict[str, Any] = {}
+        #: By attempt ID, the latest request and the values that identify it.
+        self._seen: dict[str, tuple[object, AskedRequest]] = {}
         self._began: dict[str, datetime] = {}
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
         """Return the next scripted response; see :data:`airflow_handoff._airflow.dagtest.Decide`."""
-        requests = [self.request(one) for one in waiting]
+        requests = [self.request(task) for task in waiting]
         request, answer = self.script.next_for(requests)
-        one = waiting[requests.index(request)]
+        task = waiting[requests.index(request)]
         if answer.times_out:
-            return self._let_time_pass(one, request, answer)
-        due = self._began[one.ti_id] + answer.after
-        if one.deadline is not None and answer.after and due > one.deadline:
-            return self._let_time_pass(one, request, None)
+            return self._let_time_pass(task, request, answer)
+        due_at = self._began[task.ti_id] + answer.after
+        if task.deadline is not None and answer.after and due_at > task.deadline:
+            return self._let_time_pass(task, request, None)
         if answer.after:
-            self.clock.move_to(due)
-        response, error = response_of(one, request, answer)
-        if bool(error) is not answer.refused:
-            what = "was accepted, but the test declared it with refused=True."
-            if error:
-                what = f"was not accepted: {' '.join(error)} Example of a valid answer: {request.example}."
-            raise AnswerNotAccepted(f"The answer {answer} {what}\n  {request}")
+            self.clock.move_to(due_at)
+        response, errors = response_of(task, request, answer)
+        if bool(errors) is not answer.refused:
+            problem = "was accepted, but the test declared it with refused=True."
+            if errors:
+                reasons = " ".join(errors)
+                problem = f"was not accepted: {reasons} Example of a valid answer: {request.example}."
+            raise AnswerNotAccepted(f"The answer {answer} {problem}\n  {request}")
         self.script.use(answer)
-        return None if error else (one, response)
+        if errors:
+            return None
+        return task, response
 
     def _let_time_pass(
-        self, one: dagtest.Waiting, request: AskedRequest, used: ScriptedAnswer | None
+        self, task: dagtest.Waiting, request: AskedRequest, answer: ScriptedAnswer | None
     ) -> tuple[dagtest.Waiting, dagtest.Response]:
-        if one.deadline is None:
+        if task.deadline is None:
             raise AnswerNotAccepted(
                 "The request cannot time out because it has no response_timeout. "
                 f"Set one, or answer with {request.example}.\n  {request}"
             )
-        self.clock.move_to(one.deadline)
-        state = state_of(one)
-        ends = state.deadline if state else None
-        if used is not None and (ends is None or one.deadline >= ends or self.script.has_more(request)):
-            self.script.use(used)
-        return one, dagtest.Response(None)
+        self.clock.move_to(task.deadline)
+        state = state_of(task)
+        final_deadline = state.deadline if state else None
+        if answer is not None and (
+            final_deadline is None or task.deadline >= final_deadline or self.script.has_more(request)
+        ):
+            self.script.use(answer)
+        return task, dagtest.Response(None)
 
     def request(self, one: dagtest.Waiting) -> AskedRequest:
         """Return a task's current request, and record it if it is new."""
         state = state_of(one)
-        known = self._seen.get(one.ti_id)
-        mark = (one.row["created_at"], one.try_number, state.digest if state else None, str(one.next_kwargs))
-        if known is not None and known[0] == mark:
-            return known[1]  # type: ignore[no-any-return]
-        rounds = 0 if known is None else known[1].round + 1
+        digest = state.digest if state else None
+        fingerprint = (one.row["created_at"], one.try_number, digest, str(one.next_kwargs))
+        rounds = 0
+        if one.ti_id in self._seen:
+            previous_fingerprint, previous_request = self._seen[one.ti_id]
+            if previous_fingerprint == fingerprint:
+                return previous_request
+            rounds = previous_request.round + 1
         request = asked_request(one, state, rounds)
-        self._seen[one.ti_id] = (mark, request)
+        self._seen[one.ti_id] = (fingerprint, request)
         self._began.setdefault(one.ti_id, self.clock.now())
         self.asked.append(request)
         self.on_request(request)
@@ -400,65 +412,68 @@ def state_of(one: dagtest.Waiting) -> RequestState | None:
 
 def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int) -> AskedRequest:
     """Build a request from Handoff's state or, if there is none, from Airflow's row."""
-    row = one.row
-    if state is not None:
-        question = state.question
-        form: dict[str, dict[str, Any]] = {
-            name: {
-                "schema": item.schema,
-                "description": item.description,
-                **({"default": item.value} if item.has_default else {}),
-            }
-            for name, item in question.form.items()
-        }
-        review = _review(one, state)
-        return AskedRequest(
-            task_id=one.task_id,
-            map_index=one.map_index,
-            iteration=one.iteration,
-            approval_key=state.approval_key,
-            subject=question.subject,
-            body=question.body,
-            content=in_full(state),
-            attachments={file.name: dagtest.read_file(one, file.sha256) or b"" for file in state.attachments},
-            rows=list(review.released.values()) if review else (),
-            options=question.options,
-            form=form,
-            assigned_users=tuple(user.id for user in question.assigned_users),
-            try_number=one.try_number,
-            round=rounds,
-            answers_next=_answers_next(state) if question.assigned_users else None,
-        )
-    # Before Airflow 3.1.3, the standard operators store plain values.
-    params = {
-        name: value if isinstance(value, dict) and "value" in value else {"value": value}
-        for name, value in (row["params"] or {}).items()
-    }
-    fields = {
-        name: {
-            "schema": value.get("schema") or {},
-            "description": value.get("description"),
-            "default": value.get("value"),
-        }
-        for name, value in params.items()
-    }
+    if state is None:
+        return _build_request_from_row(one, rounds)
+    return _build_request_from_state(one, state, rounds)
+
+
+def _build_request_from_state(task: dagtest.Waiting, state: RequestState, rounds: int) -> AskedRequest:
+    question = state.question
+    form: dict[str, dict[str, Any]] = {}
+    for name, form_field in question.form.items():
+        form[name] = {"schema": form_field.schema, "description": form_field.description}
+        if form_field.has_default:
+            form[name]["default"] = form_field.value
+    review = _review(task, state)
     return AskedRequest(
-        task_id=one.task_id,
-        map_index=one.map_index,
-        iteration=one.iteration,
-        approval_key=one.task_id,
+        task_id=task.task_id,
+        map_index=task.map_index,
+        iteration=task.iteration,
+        approval_key=state.approval_key,
+        subject=question.subject,
+        body=question.body,
+        content=in_full(state),
+        attachments={file.name: dagtest.read_file(task, file.sha256) or b"" for file in state.attachments},
+        rows=list(review.released.values()) if review else (),
+        options=question.options,
+        form=form,
+        assigned_users=tuple(user.id for user in question.assigned_users),
+        try_number=task.try_number,
+        round=rounds,
+        answers_next=_answers_next(state) if question.assigned_users else None,
+    )
+
+
+def _build_request_from_row(task: dagtest.Waiting, rounds: int) -> AskedRequest:
+    row = task.row
+    fields = {}
+    for name, param in (row["params"] or {}).items():
+        if not (isinstance(param, dict) and "value" in param):
+            param = {"value": param}  # Before Airflow 3.1.3, the standard operators store plain values.
+        fields[name] = {
+            "schema": param.get("schema") or {},
+            "description": param.get("description"),
+            "default": param.get("value"),
+        }
+    return AskedRequest(
+        task_id=task.task_id,
+        map_index=task.map_index,
+        iteration=task.iteration,
+        approval_key=task.task_id,
         subject=row["subject"],
         body=row["body"],
         options=tuple(row["options"]),
         form=fields,
         assigned_users=tuple(str(user["id"]) for user in row["assigned_users"]),
-        try_number=one.try_number,
+        try_number=task.try_number,
         round=rounds,
     )
 
 
-def _review(one: dagtest.Waiting, state: RequestState) -> Review | None:
-    return Review.load(state.table, lambda file: dagtest.read_file(one, file.sha256)) if state.table else None
+def _review(task: dagtest.Waiting, state: RequestState) -> Review | None:
+    if not state.table:
+        return None
+    return Review.load(state.table, lambda file: dagtest.read_file(task, file.sha256))
 
 
 def _patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str, Any]:
@@ -470,14 +485,16 @@ def _patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str
         changes[key] = {**changes.get(key, {}), **to_jsonable_python(cells)}
     reasons = {to_text(to_jsonable_python(key)): reason for key, reason in answer.exclude.items()}
     excluded = {key: reason for key, reason in {**patch.excluded, **reasons}.items() if reason is not None}
-    given = {CHANGES: answer.changes, EXCLUDED: answer.exclude}
-    return Patch(changes, excluded).values([name for name in given if given[name]])
+    scripted_fields = {CHANGES: answer.changes, EXCLUDED: answer.exclude}
+    return Patch(changes, excluded).values([name for name, value in scripted_fields.items() if value])
 
 
 def _answers_next(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
-    able = turns(state, datetime.now(timezone.utc))
-    return next((one.id for one, delegator in able.items() if state.vote_of(delegator or one) is None), None)
+    for user, delegator in turns(state, datetime.now(timezone.utc)).items():
+        if state.vote_of(delegator or user) is None:
+            return user.id
+    return None
 
 
 def response_of(
@@ -488,20 +505,28 @@ def response_of(
         user = Respondent.of(answer.by)
     else:
         user = Respondent.of(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
-    defaults = {name: item["default"] for name, item in request.form.items() if "default" in item}
-    values = {**defaults, **answer.form, **({COMMENT: answer.comment} if answer.comment else {})}
+    defaults = {name: spec["default"] for name, spec in request.form.items() if "default" in spec}
+    values = {**defaults, **answer.form}
+    if answer.comment:
+        values[COMMENT] = answer.comment
     values |= _patch_values(values, answer)
     response = dagtest.Response(answer.options, values, user.model_dump())
     state = state_of(one)
     if state is None:
         return response, ()
-    sent = Answer(chosen_options=answer.options, params_input=values, respondent=user)
+    submitted_answer = Answer(chosen_options=answer.options, params_input=values, respondent=user)
     review = _review(one, state)
-    given = review.normalized(state.question.form, sent) if review else sent
-    if isinstance(given, Refused):
-        return response, given.reasons
-    response = replace(response, params_input=given.params_input)
+    normalized_answer: Answer | Refused = submitted_answer
+    if review:
+        normalized_answer = review.normalized(state.question.form, submitted_answer)
+    if isinstance(normalized_answer, Refused):
+        return response, normalized_answer.reasons
+    response = replace(response, params_input=normalized_answer.params_input)
     now = datetime.now(timezone.utc)
-    eligible = open_to(state, now)
-    verdict = decide(state, given, now, admitted=not eligible or user.is_one_of(eligible))
-    return response, verdict.reasons if isinstance(verdict, Refused) else ()
+    eligible_users = open_to(state, now)
+    verdict = decide(
+        state, normalized_answer, now, admitted=not eligible_users or user.is_one_of(eligible_users)
+    )
+    if isinstance(verdict, Refused):
+        return response, verdict.reasons
+    return response, ()

@@ -35,8 +35,9 @@ class _Program(ExecutableCoordinator):
     @property
     def argv(self) -> list[str]:
         """The command line. A Python file is run through the SDK."""
-        by = [sys.executable, "-m", "airflow_handoff_sdk.run"] if self.path.suffix == ".py" else []
-        return [*by, str(self.path)]
+        if self.path.suffix == ".py":
+            return [sys.executable, "-m", "airflow_handoff_sdk.run", str(self.path)]
+        return [str(self.path)]
 
     def launch(self, what: Any, **kwargs: Any) -> Launch:
         """Start the program itself."""
@@ -59,8 +60,9 @@ def native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
         result = read_native_dags(program.argv, {**os.environ, **program.env}, timeout=60)
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
         raise DagFileUnreadable(f"Cannot read Dags from the program {path}: {error}") from error
-    if selected := [one for one in result["serialized_dags"] if one["data"]["dag"]["dag_id"] == dag_id]:
-        result = {"serialized_dags": selected}
+    selected_dags = [entry for entry in result["serialized_dags"] if entry["data"]["dag"]["dag_id"] == dag_id]
+    if selected_dags:
+        result = {"serialized_dags": selected_dags}
     if errors := finalize_result(copy.deepcopy(result), str(path))["import_errors"]:
         raise DagFileUnreadable("\n".join(errors.values()))
     if not result["serialized_dags"]:
@@ -70,29 +72,31 @@ def native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
 
 
 def _runnable_dag(entry: Mapping[str, Any], program: _Program) -> DAG:
-    serialized = {task["task_id"]: task for task in tasks_of(entry["data"]["dag"])}
+    serialized_tasks = {task["task_id"]: task for task in tasks_of(entry["data"]["dag"])}
 
     class Operator(RuntimeFunctionOperator):
         template_fields = ()
 
         def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
             """Pass references as in production, so that the arguments keep their types."""
-            return list(serialized[self.task_id].get("_arg_bindings", ()))
+            return list(serialized_tasks[self.task_id].get("_arg_bindings", ()))
 
-    def program_task(source: Any, dag: DAG, **options: Any) -> Any:
+    def build_program_task(source: Any, dag: DAG, **options: Any) -> Any:
         # The program finds its own item by the map index, so these lists only set the number of instances.
-        expand = serialized[source.task_id].get("op_kwargs_expand_input", {"value": {}})
-        lists = {name: _expand_input(value, dag) for name, value in content(expand["value"]).items()}
+        expand = serialized_tasks[source.task_id].get("op_kwargs_expand_input", {"value": {}})
+        expand_kwargs = {name: _expand_input(value, dag) for name, value in content(expand["value"]).items()}
 
         def stand_in() -> None: ...
 
-        names = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in lists]
-        stand_in.__signature__ = inspect.Signature(names)  # type: ignore[attr-defined]
+        parameters = [inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY) for name in expand_kwargs]
+        stand_in.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
         task: Any = function_decorator(Operator, runtime=program, dag=dag, **options)(stand_in)
-        return (task.expand(**lists) if lists else task()).operator
+        if expand_kwargs:
+            return task.expand(**expand_kwargs).operator
+        return task().operator
 
     # Airflow would create no task instances for a test run outside of the Dag's dates.
-    return build_dag(entry, program_task, schedule=None, start_date=None, end_date=None, catchup=False)
+    return build_dag(entry, build_program_task, schedule=None, start_date=None, end_date=None, catchup=False)
 
 
 def _expand_input(value: Any, dag: DAG) -> Any:

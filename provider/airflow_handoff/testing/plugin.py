@@ -26,10 +26,10 @@ def handoff_airflow(request: pytest.FixtureRequest, tmp_path_factory: pytest.Tem
     """
     from airflow_handoff._airflow import inprocess
 
-    began = time.perf_counter()
+    started_at = time.perf_counter()
     folder = tmp_path_factory.mktemp("handoff-airflow")
     inprocess.use_private_database(folder)
-    _startup_seconds.append(time.perf_counter() - began)
+    _startup_seconds.append(time.perf_counter() - started_at)
     return str(folder)
 
 

@@ -22,34 +22,35 @@ class _Program(ExternalRuntimeOperator):
     def _arguments(self, context: Context) -> Mapping[str, Any]:
         """Return the stub's arguments if this Airflow version would pass them."""
         stub: Any = context["task"]  # A copy with rendered templates.
-        has_arguments = newest_schema_version() >= SCHEMA_WITH_ARGUMENTS
-        return RuntimeFunctionOperator._arguments(stub, context) if has_arguments else {}
+        if newest_schema_version() < SCHEMA_WITH_ARGUMENTS:
+            return {}
+        return RuntimeFunctionOperator._arguments(stub, context)
 
 
 def host_stubs(dag: DAG) -> None:
     """Patch stub tasks to run their programs, because ``DAG.test`` does not use coordinators."""
     for task in dag.tasks:
-        mapped: Any = task if task.is_mapped else None
-        kind = mapped.operator_class if mapped else type(task)
-        if getattr(kind, "custom_operator_name", "") == "@task.stub":
-            if mapped:
-                mapped.unmap = functools.partial(_unmapped, mapped.unmap)
+        mapped_task: Any = task if task.is_mapped else None
+        operator_class = mapped_task.operator_class if mapped_task else type(task)
+        if getattr(operator_class, "custom_operator_name", "") == "@task.stub":
+            if mapped_task:
+                mapped_task.unmap = functools.partial(_unmapped, mapped_task.unmap)
             else:
                 _host(task)
 
 
-def _unmapped(unmap: Callable[..., Any], *given: Any, **named: Any) -> Any:
+def _unmapped(unmap: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     """Patch an instance of a mapped stub, which is created at run time."""
-    return _host(unmap(*given, **named))
+    return _host(unmap(*args, **kwargs))
 
 
 def _host(stub: Any) -> Any:
-    def program() -> _Program:
+    def build_runner() -> _Program:
         queues = configured("sdk", "queue_to_coordinator")
         if stub.queue not in queues:
             raise CoordinatorMisconfigured(explain(str(stub.queue), queues))
         return _Program(task_id=stub.task_id, runtime=queues[stub.queue])
 
-    stub.execute = lambda context: program()._run(context, None)
-    stub.resume_execution = lambda **given: program().resume_execution(**given)
+    stub.execute = lambda context: build_runner()._run(context, None)
+    stub.resume_execution = lambda **kwargs: build_runner().resume_execution(**kwargs)
     return stub

@@ -24,10 +24,10 @@ class UnansweredRequest(HandoffError, AssertionError):
     """
 
     def __init__(self, request: AskedRequest, left: Sequence[ScriptedAnswer] = ()) -> None:
-        others = f" Unused answers: {', '.join(map(str, left))}." if left else ""
+        unused_note = f" Unused answers: {', '.join(map(str, left))}." if left else ""
         super().__init__(
             f"The test has no answer for this request:\n  {request}\n"
-            f"Add, for example, {request.example}.{others}"
+            f"Add, for example, {request.example}.{unused_note}"
         )
         self.request = request
 
@@ -68,8 +68,9 @@ class ScriptedAnswer:
         return not self.options
 
     def __str__(self) -> str:
-        where = self.task if self.map_index is None else f"{self.task}[{self.map_index}]"
-        return f"{where}: {'time out' if self.times_out else ' | '.join(self.options)}"
+        label = self.task if self.map_index is None else f"{self.task}[{self.map_index}]"
+        action = "time out" if self.times_out else " | ".join(self.options)
+        return f"{label}: {action}"
 
 
 def called_back(task: str, payload: Any, *, status: str = "success", **rest: Any) -> ScriptedAnswer:
@@ -114,29 +115,32 @@ class AskedRequest:
         """Example test code that answers this request."""
         if self.options == (callback.RECEIVED,):
             return f"human.will_call_back({self.task_id!r}, {{}})"
-        arguments = [repr(self.task_id), repr(self.options[0] if self.options else "...")]
+        option = self.options[0] if self.options else "..."
+        arguments = [repr(self.task_id), repr(option)]
         if self.answers_next not in (None, *self.assigned_users[:1]):
             arguments.append(f"by={self.answers_next!r}")
-        missing = {
-            name: item.get("schema") or {} for name, item in self.form.items() if "default" not in item
+        required_fields = {
+            name: spec.get("schema") or {} for name, spec in self.form.items() if "default" not in spec
         }
-        if missing:
-            arguments.append(f"form={ {name: _sample(schema) for name, schema in missing.items()} }")
+        if required_fields:
+            form = {name: _sample(schema) for name, schema in required_fields.items()}
+            arguments.append(f"form={form}")
         return f"human.will({', '.join(arguments)})"
 
     def is_for(self, answer: ScriptedAnswer) -> bool:
         """Return whether *answer* applies to this request."""
-        named = answer.task in (self.task_id, self.approval_key)
-        return named and answer.map_index in (None, self.map_index)
+        is_same_task = answer.task in (self.task_id, self.approval_key)
+        return is_same_task and answer.map_index in (None, self.map_index)
 
     def __str__(self) -> str:
-        where = self.task_id if self.map_index < 0 else f"{self.task_id}[{self.map_index}]"
-        where += "" if self.iteration is None else f", iteration {self.iteration},"
-        lines = [f"{where} asks: {self.subject}", *as_text(self.content or self.body, None).splitlines()]
+        label = self.task_id if self.map_index < 0 else f"{self.task_id}[{self.map_index}]"
+        if self.iteration is not None:
+            label += f", iteration {self.iteration},"
+        lines = [f"{label} asks: {self.subject}", *as_text(self.content or self.body, None).splitlines()]
         lines.append(f"options: {' | '.join(self.options)}")
-        for name, field_ in self.form.items():
+        for name, spec in self.form.items():
             lines.append(
-                f"field {name}: {command_line.describe_input(field_.get('schema'), field_.get('default'))}"
+                f"field {name}: {command_line.describe_input(spec.get('schema'), spec.get('default'))}"
             )
         if self.assigned_users:
             lines.append(f"assignees: {', '.join(self.assigned_users)}")
@@ -145,13 +149,17 @@ class AskedRequest:
 
 def _sample(schema: Mapping[str, Any]) -> Any:
     """Return a sample value for *schema*, ignoring string constraints."""
-    for known in ("enum", "examples"):
-        if schema.get(known):
-            return schema[known][0]
-    kinds = {"boolean": True, "array": [], "object": {}, "string": "..."}
-    kind = schema.get("type", "string")
-    kind = kind[0] if isinstance(kind, list) else kind
-    return schema.get("const", schema.get("minimum", kinds.get(kind, 1)))
+    for keyword in ("enum", "examples"):
+        if schema.get(keyword):
+            return schema[keyword][0]
+    samples_by_type = {"boolean": True, "array": [], "object": {}, "string": "..."}
+    json_type = schema.get("type", "string")
+    if isinstance(json_type, list):
+        json_type = json_type[0]
+    for keyword in ("const", "minimum"):
+        if keyword in schema:
+            return schema[keyword]
+    return samples_by_type.get(json_type, 1)
 
 
 class Script:
@@ -174,22 +182,28 @@ class Script:
                 if request.is_for(answer):
                     return request, answer
             if not self._pairs(open_requests):
-                asked = "\n".join(map(str, open_requests))
-                raise UnexpectedRequest(f"The next answer is for {answer}, but the request is:\n{asked}")
+                descriptions = "\n".join(map(str, open_requests))
+                raise UnexpectedRequest(
+                    f"The next answer is for {answer}, but the request is:\n{descriptions}"
+                )
         pairs = self._pairs(open_requests)
-        unanswered = [request for request in open_requests if not any(request is one for one, _ in pairs)]
+        unanswered = [
+            request
+            for request in open_requests
+            if not any(request is answered_request for answered_request, _ in pairs)
+        ]
         if not pairs or (unanswered and not self.in_order):
             raise UnansweredRequest(unanswered[0], self.answers)
         return min(pairs, key=lambda pair: (pair[1].after, self.answers.index(pair[1])))
 
     def _pairs(self, open_requests: Sequence[AskedRequest]) -> list[tuple[AskedRequest, ScriptedAnswer]]:
         """Pair each request with its earliest answer."""
-        found = []
+        pairs = []
         for request in open_requests:
-            mine = [answer for answer in self.answers if request.is_for(answer)]
-            if mine:
-                found.append((request, min(mine, key=lambda one: one.after)))
-        return found
+            matching_answers = [answer for answer in self.answers if request.is_for(answer)]
+            if matching_answers:
+                pairs.append((request, min(matching_answers, key=lambda answer: answer.after)))
+        return pairs
 
     def has_more(self, request: AskedRequest) -> bool:
         """Return whether more than one answer remains for *request*."""
@@ -198,8 +212,8 @@ class Script:
     def use(self, answer: ScriptedAnswer) -> None:
         """Remove an answer that has been used."""
         for answers in (self.in_order, self.answers):
-            for position, one in enumerate(answers):
-                if one is answer:
+            for position, candidate in enumerate(answers):
+                if candidate is answer:
                     del answers[position]
                     return
 
@@ -208,7 +222,7 @@ class Script:
 
         :raises UnusedAnswers: If any answer remains.
         """
-        left = [*self.in_order, *self.answers]
-        if left:
-            listed = ", ".join(map(str, left))
-            raise UnusedAnswers(f"These answers were never used: {listed}.")
+        unused_answers = [*self.in_order, *self.answers]
+        if unused_answers:
+            descriptions = ", ".join(map(str, unused_answers))
+            raise UnusedAnswers(f"These answers were never used: {descriptions}.")

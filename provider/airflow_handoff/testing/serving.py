@@ -38,16 +38,16 @@ def serve_inprocess(folder: Path, report: Callable[[str], None]) -> Iterator[str
     :raises NotServed: If it does not start in time.
     """
     port = _free_port()
-    address = f"http://127.0.0.1:{port}"
+    url = f"http://127.0.0.1:{port}"
     process = inprocess.serve_api(port)
     try:
-        _wait(process, address)
+        _wait(process, url)
         profiles = folder / "profiles.yaml"
         profiles.touch(mode=0o600)
-        profiles.write_text(yaml.safe_dump({"default": {"url": address, "token": _token(address)}}))
-        report(f"Waiting for answers at {address}/required_actions")
+        profiles.write_text(yaml.safe_dump({"default": {"url": url, "token": _token(url)}}))
+        report(f"Waiting for answers at {url}/required_actions")
         report(f"To use the CLI: export HANDOFF_PROFILES={shlex.quote(str(profiles))}; handoff pending")
-        yield address
+        yield url
     finally:
         process.terminate()
         try:
@@ -64,18 +64,18 @@ def _free_port() -> int:
         return port
 
 
-def _wait(process: subprocess.Popen[bytes], address: str) -> None:
-    give_up = time.monotonic() + START_LIMIT
-    while process.poll() is None and time.monotonic() < give_up:
-        with contextlib.suppress(OSError), urllib.request.urlopen(f"{address}/api/v2/version", timeout=5):  # noqa: S310
+def _wait(process: subprocess.Popen[bytes], url: str) -> None:
+    give_up_at = time.monotonic() + START_LIMIT
+    while process.poll() is None and time.monotonic() < give_up_at:
+        with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/api/v2/version", timeout=5):  # noqa: S310
             return
         time.sleep(0.3)
     raise NotServed("The API server did not start. See its log output above.")
 
 
-def _token(address: str) -> str:
+def _token(url: str) -> str:
     # With simple_auth_manager_all_admins, a token needs no credentials.
-    with urllib.request.urlopen(f"{address}/auth/token", timeout=30) as response:  # noqa: S310
+    with urllib.request.urlopen(f"{url}/auth/token", timeout=30) as response:  # noqa: S310
         token: str = json.load(response)["access_token"]
         return token
 
@@ -83,10 +83,10 @@ def _token(address: str) -> str:
 class HttpResponder(Responder):
     """Waits for answers from the API server."""
 
-    def __init__(self, script: Script, report: Callable[[str], None], address: str) -> None:
+    def __init__(self, script: Script, report: Callable[[str], None], url: str) -> None:
         super().__init__(script)
         self.report = report
-        self.address = address
+        self.address = url
 
     def on_request(self, request: AskedRequest) -> None:
         """Print the request."""
@@ -94,16 +94,16 @@ class HttpResponder(Responder):
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
         """Use a scripted answer if there is one. Otherwise, wait for an answer or a timeout."""
-        requests = [self.request(one) for one in waiting]
+        requests = [self.request(task) for task in waiting]
         if any(request.is_for(answer) for answer in self.script.answers for request in requests):
             return super().decide(waiting)
         while True:
-            for one in waiting:
-                if not dagtest.is_waiting(one):
+            for task in waiting:
+                if not dagtest.is_waiting(task):
                     return None
-                response = dagtest.stored_response(one)
+                response = dagtest.stored_response(task)
                 if response is not None:
-                    return one, response
-                if one.deadline is not None and one.deadline <= self.clock.now():
-                    return one, dagtest.Response(None)
+                    return task, response
+                if task.deadline is not None and task.deadline <= self.clock.now():
+                    return task, dagtest.Response(None)
             time.sleep(POLL_INTERVAL)

@@ -26,14 +26,15 @@ class PrintingResponder(Responder):
 
     def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
         """Print and return the next response."""
-        decided = super().decide(waiting)
-        if decided is not None:
-            one, response = decided
-            who = (response.respondent or {}).get("name")
-            chosen = response.chosen_options
-            what = "timed out" if chosen is None else f"{who} answered {' | '.join(chosen)}"
-            self.report(f"{one.task_id}: {what}")
-        return decided
+        decision = super().decide(waiting)
+        if decision is not None:
+            task, response = decision
+            if response.chosen_options is None:
+                self.report(f"{task.task_id}: timed out")
+            else:
+                name = (response.respondent or {}).get("name")
+                self.report(f"{task.task_id}: {name} answered {' | '.join(response.chosen_options)}")
+        return decision
 
 
 class PromptingResponder(PrintingResponder):
@@ -44,20 +45,20 @@ class PromptingResponder(PrintingResponder):
         try:
             return super().decide(waiting)
         except UnansweredRequest:
-            one = waiting[0]
-        request = self.request(one)
+            task = waiting[0]
+        request = self.request(task)
         while True:
             answer = ScriptedAnswer(request.task_id, (_choose(request),), form=_fill_in(request))
-            response, reasons = response_of(one, request, answer)
+            response, reasons = response_of(task, request, answer)
             if not reasons:
-                return one, response
+                return task, response
             click.echo(" ".join(reasons), err=True)
 
 
 def _choose(request: AskedRequest) -> str:
-    listed = "\n".join(f"  {number}  {option}" for number, option in enumerate(request.options, 1))
+    menu = "\n".join(f"  {number}  {option}" for number, option in enumerate(request.options, 1))
     while True:
-        text = click.prompt(f"{listed}\n{request.task_id}", err=True).strip()
+        text = click.prompt(f"{menu}\n{request.task_id}", err=True).strip()
         if text in request.options:
             return str(text)
         if text.isdecimal() and 0 < int(text) <= len(request.options):
@@ -68,8 +69,11 @@ def _choose(request: AskedRequest) -> str:
 def _fill_in(request: AskedRequest) -> dict[str, Any]:
     values = {}
     for name, field in request.form.items():
-        shown = command_line.shown(field["default"]) if "default" in field else None
-        text = click.prompt(name, default=shown, err=True)
+        default_text = command_line.shown(field["default"]) if "default" in field else None
+        text = click.prompt(name, default=default_text, err=True)
         default = field.get("default")
-        values[name] = default if text == shown else command_line.read(text, field.get("schema"), default)
+        if text == default_text:
+            values[name] = default
+        else:
+            values[name] = command_line.read(text, field.get("schema"), default)
     return values
