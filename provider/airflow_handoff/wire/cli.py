@@ -69,26 +69,32 @@ def decode(file: Path, as_json: bool) -> None:
     except OSError as error:
         click.echo(f"Error: Cannot read {file}: {error.strerror}.", err=True)
         raise SystemExit(2) from None
-    count = 0
+    frame_count = 0
     try:
-        for who, content in frames_in(data):
-            count += 1
+        for sender, content in frames_in(data):
+            frame_count += 1
+            parts = [plain(part) for part in content]
             if as_json:
-                click.echo(json.dumps([plain(part) for part in content], ensure_ascii=False))
-                continue
-            number, body, *rest = [plain(part) for part in content]
-            name = body.get("type", "(no type)") if isinstance(body, dict) else "(empty)"
-            click.echo(f"{who + ': ' if who else ''}#{number} {name}")
-            fields = (
-                {key: value for key, value in body.items() if key != "type"} if isinstance(body, dict) else {}
-            )
-            for key, value in fields.items():
-                click.echo(f"    {key}: {json.dumps(value, ensure_ascii=False)}")
-            if rest and rest[0]:
-                click.echo(f"    third element: {json.dumps(rest[0], ensure_ascii=False)}")
+                click.echo(json.dumps(parts, ensure_ascii=False))
+            else:
+                _print_frame(sender, parts)
     except WireError as error:
-        click.echo(f"Error after {count} valid frames: {error}.", err=True)
+        click.echo(f"Error after {frame_count} valid frames: {error}.", err=True)
         raise SystemExit(1) from None
+
+
+def _print_frame(sender: str, parts: list[object]) -> None:
+    request_id, body, *extras = parts
+    prefix = f"{sender}: " if sender else ""
+    if isinstance(body, dict):
+        click.echo(f"{prefix}#{request_id} {body.get('type', '(no type)')}")
+        for key, value in body.items():
+            if key != "type":
+                click.echo(f"    {key}: {json.dumps(value, ensure_ascii=False)}")
+    else:
+        click.echo(f"{prefix}#{request_id} (empty)")
+    if extras and extras[0]:
+        click.echo(f"    third element: {json.dumps(extras[0], ensure_ascii=False)}")
 
 
 @wire.command("reference", short_help="Print the message reference as Markdown.")

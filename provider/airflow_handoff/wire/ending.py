@@ -57,23 +57,23 @@ def normalize_terminal(
     if isinstance(message, SucceedTask):
         outlets = message.task_outlets or []
         events = message.outlet_events or []
-        filled = SucceedTask(
+        success = SucceedTask(
             end_date=message.end_date,
             task_outlets=outlets,
             outlet_events=events,
             rendered_map_index=message.rendered_map_index,
         )
         return (
-            filled,
+            success,
             {**body, "task_outlets": body.get("task_outlets") or [], "outlet_events": events},
             None,
         )
     if isinstance(message, RetryTask) and not should_retry:
-        failed = TaskState(
+        failure = TaskState(
             state="failed", end_date=message.end_date, rendered_map_index=message.rendered_map_index
         )
         reason = f": {message.retry_reason}" if message.retry_reason else ""
-        return failed, failed.to_body(), f"The task failed with no retries left{reason}."
+        return failure, failure.to_body(), f"The task failed with no retries left{reason}."
     return message, body, None
 
 

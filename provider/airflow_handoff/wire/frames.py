@@ -76,7 +76,7 @@ class FrameDecoder:
     def __init__(self, max_frame: int = DEFAULT_MAX_FRAME) -> None:
         self.max_frame = max_frame
         self._offset = 0
-        # Zero while the header is being read. _partial buffers an incomplete header or payload.
+        # Zero while the header is being read. The buffer holds an incomplete header or payload.
         self._length = 0
         self._partial = bytearray()
         self._violation: FrameViolation | None = None
@@ -114,10 +114,10 @@ class FrameDecoder:
         view = memoryview(data)
         position = 0
         while position < size:
-            wanted = (self._length or HEADER_SIZE) - len(self._partial)
-            piece = view[position : position + wanted]
+            missing_bytes = (self._length or HEADER_SIZE) - len(self._partial)
+            piece = view[position : position + missing_bytes]
             position += len(piece)
-            if len(piece) < wanted:
+            if len(piece) < missing_bytes:
                 self._partial += piece
                 return
             # A payload that arrives in one chunk is copied only once.
@@ -153,32 +153,34 @@ class FrameDecoder:
         :raises FrameViolation: If the last frame is incomplete.
         """
         if self._violation is None and self.pending:
-            claimed = f"{self._length} bytes" if self._length else "a 4-byte length"
-            actual = len(self._partial)
-            hint = (
-                "; send the length big-endian"
-                if self._length and _byte_swapped(self._length) == actual
-                else ""
+            expected = f"{self._length} bytes" if self._length else "a 4-byte length"
+            received_bytes = len(self._partial)
+            hint = ""
+            if self._length and _byte_swapped(self._length) == received_bytes:
+                hint = "; send the length big-endian"
+            self._fail(
+                f"the stream ended inside a frame: expected {expected}, got {received_bytes} bytes{hint}"
             )
-            self._fail(f"the stream ended inside a frame: expected {claimed}, got {actual} bytes{hint}")
 
 
 def _hint(length: int) -> str:
     """Suggest the likely cause of an oversized length."""
     swapped = _byte_swapped(length)
-    text = length.to_bytes(HEADER_SIZE, "big")
+    header = length.to_bytes(HEADER_SIZE, "big")
     if swapped <= LIKELY_FRAME:
         return f" ({swapped} if read as little-endian); send the length big-endian"
-    if text.isascii() and text.decode().isprintable():
-        return f" (the text {text.decode()!r}); write only frames to this channel"
-    return "; store large values externally and send a reference" if length < 2**31 else ""
+    if header.isascii() and header.decode().isprintable():
+        return f" (the text {header.decode()!r}); write only frames to this channel"
+    if length < 2**31:
+        return "; store large values externally and send a reference"
+    return ""
 
 
 def _byte_swapped(length: int) -> int:
     return int.from_bytes(length.to_bytes(HEADER_SIZE, "little"), "big")
 
 
-_SCALARS: tuple[Any, ...] = (str, int, float, bytes)
+_SCALARS: tuple[type, ...] = (str, int, float, bytes)
 
 
 def plain(value: Any) -> Any:
@@ -264,5 +266,7 @@ _KINDS = {
 }
 
 
-def _kind(value: Any) -> str:
-    return "nil" if value is None else _KINDS.get(type(value), type(value).__name__)
+def _kind(value: object) -> str:
+    if value is None:
+        return "nil"
+    return _KINDS.get(type(value), type(value).__name__)

@@ -21,7 +21,9 @@ class Line(NamedTuple):
     def text(self) -> str:
         r"""Decode the line, escaping invalid UTF-8 as ``\xNN`` and marking any truncation."""
         text = self.data.decode("utf-8", "backslashreplace")
-        return f"{text}... [truncated: {self.missing} more bytes]" if self.missing else text
+        if self.missing:
+            return f"{text}... [truncated: {self.missing} more bytes]"
+        return text
 
 
 class LineDecoder:
@@ -51,12 +53,12 @@ class LineDecoder:
         return [self._take()] if self._partial or self._missing else []
 
     def _keep(self, piece: bytes) -> None:
-        available = self.max_line - len(self._partial)
-        if len(piece) <= available:
+        free_bytes = self.max_line - len(self._partial)
+        if len(piece) <= free_bytes:
             self._partial += piece
         else:
-            self._partial += piece[:available]
-            self._missing += len(piece) - available
+            self._partial += piece[:free_bytes]
+            self._missing += len(piece) - free_bytes
 
     def _take(self) -> Line:
         line = Line(_without_return(bytes(self._partial), self._missing), self._missing)
@@ -65,10 +67,11 @@ class LineDecoder:
         return line
 
     def _complete(self, piece: bytes) -> Line:
-        missing = max(0, len(piece) - self.max_line)
-        retained = piece[: self.max_line] if missing else piece
-        return Line(_without_return(retained, missing), missing)
+        truncated_bytes = max(0, len(piece) - self.max_line)
+        return Line(_without_return(piece[: self.max_line], truncated_bytes), truncated_bytes)
 
 
-def _without_return(data: bytes, missing: int) -> bytes:
-    return data[:-1] if not missing and data.endswith(b"\r") else data
+def _without_return(data: bytes, truncated_bytes: int) -> bytes:
+    if truncated_bytes:
+        return data
+    return data.removesuffix(b"\r")

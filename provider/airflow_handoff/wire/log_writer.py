@@ -38,14 +38,15 @@ def encode_record(
     if timestamp is not None:
         record["timestamp"] = timestamp
     for key, value in (fields or {}).items():
-        record[f"{key}_" if key in _OWN_KEYS else str(key)] = value
+        name = f"{key}_" if key in _OWN_KEYS else str(key)
+        record[name] = value
     try:
         return _encode(record) + b"\n"
     except (TypeError, ValueError, OverflowError, RecursionError):
         return _encode({key: _safe(value) for key, value in record.items()}) + b"\n"
 
 
-def _safe(value: Any) -> str:
+def _safe(value: object) -> str:
     text = value if isinstance(value, str) else repr(value)
     return text.encode("utf-8", "backslashreplace").decode()
 
@@ -69,24 +70,26 @@ class Threshold:
 
         Invalid values are ignored.
         """
-        found = _number(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
+        root_level = _number(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
+        if root_level is None:
+            root_level = LEVELS["info"]
         loggers = {}
-        for item in re.split(r"[\s,]+", environ.get("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "")):
-            name, equals, level = item.partition("=")
-            number = _number(level)
-            if name and equals and number is not None:
-                loggers[name] = number
-        return cls(LEVELS["info"] if found is None else found, loggers)
+        for assignment in re.split(r"[\s,]+", environ.get("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "")):
+            name, equals, level = assignment.partition("=")
+            level_number = _number(level)
+            if name and equals and level_number is not None:
+                loggers[name] = level_number
+        return cls(root_level, loggers)
 
     def sends(self, level: LevelName | int, logger: str | None = None) -> bool:
         """Return whether a record with this level and logger should be sent."""
-        number = level if isinstance(level, int) else LEVELS[level]
+        level_number = level if isinstance(level, int) else LEVELS[level]
         name = logger or ""
         while name:
             if name in self.loggers:
-                return number >= self.loggers[name]
+                return level_number >= self.loggers[name]
             name = name.rpartition(".")[0]
-        return number >= self.level
+        return level_number >= self.level
 
 
 def _number(text: str) -> int | None:

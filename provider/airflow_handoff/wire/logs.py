@@ -98,8 +98,8 @@ _LEVEL_OF_CUT = re.compile(rb'"level"\s*:\s*"?(\w{1,20})')
 
 def parse_line(line: Line) -> LogRecord:
     """Parse a line from the log channel, falling back to plain text if it is invalid."""
-    data, missing = line
-    if missing:
+    data, truncated_bytes = line
+    if truncated_bytes:
         return _cut(line)
     try:
         fields = _decode_json(data)
@@ -108,27 +108,28 @@ def parse_line(line: Line) -> LogRecord:
     if type(fields) is not dict:
         return LogRecord(line.text())
     event = fields.pop("event", "")
-    sent_level = fields.pop("level", None)
-    sent_time = fields.pop("timestamp", None)
+    raw_level = fields.pop("level", None)
+    raw_timestamp = fields.pop("timestamp", None)
     logger = fields.pop("logger", None)
     if fields and not RESERVED.isdisjoint(fields):
         for key in RESERVED & fields.keys():
             fields[_free_name(key, fields)] = fields.pop(key)
-    level: LevelName | None = _ALIASES.get(sent_level) if type(sent_level) is str else None
+    level: LevelName | None = _ALIASES.get(raw_level) if type(raw_level) is str else None
     if level is None:
-        level = _fallback_level(sent_level, fields)
-    time = None
-    if sent_time is not None:
-        time = _time(sent_time)
-        if time is None:
-            _keep(fields, "timestamp", sent_time)
+        level = _fallback_level(raw_level, fields)
+    timestamp = None
+    if raw_timestamp is not None:
+        timestamp = _time(raw_timestamp)
+        if timestamp is None:
+            _keep(fields, "timestamp", raw_timestamp)
     if logger is not None and type(logger) is not str:
         _keep(fields, "logger", logger)
         logger = None
-    return LogRecord(event if type(event) is str else _as_text(event), level, logger, time, fields)
+    text = event if type(event) is str else _as_text(event)
+    return LogRecord(text, level, logger, timestamp, fields)
 
 
-def _fallback_level(value: Any, fields: dict[str, Any]) -> LevelName:
+def _fallback_level(value: object, fields: dict[str, Any]) -> LevelName:
     level = nearest_level(value)
     if level is None:
         _keep(fields, "level", value)
@@ -136,40 +137,48 @@ def _fallback_level(value: Any, fields: dict[str, Any]) -> LevelName:
 
 
 def _cut(line: Line) -> LogRecord:
-    found = _LEVEL_OF_CUT.search(line.data, 0, 4096)
-    level = nearest_level(found[1].decode("ascii", "replace")) if found else None
+    match = _LEVEL_OF_CUT.search(line.data, 0, 4096)
+    if match is None:
+        return LogRecord(line.text(), "info")
+    level = nearest_level(match[1].decode("ascii", "replace"))
     return LogRecord(line.text(), level or "info")
 
 
-def _free_name(name: str, taken: dict[str, Any]) -> str:
+def _free_name(name: str, fields: dict[str, Any]) -> str:
     name += "_"
-    while name in taken:
+    while name in fields:
         name += "_"
     return name
 
 
-def _keep(fields: dict[str, Any], name: str, value: Any) -> None:
+def _keep(fields: dict[str, Any], name: str, value: object) -> None:
     """Preserve an unrecognized value as a string field."""
     if value is not None:
         fields[_free_name(name, fields)] = _as_text(value)
 
 
-def _as_text(value: Any) -> str:
-    return value if isinstance(value, str) else "" if value is None else _encode_json(value).decode()
+def _as_text(value: object) -> str:
+    if isinstance(value, str):
+        return value
+    if value is None:
+        return ""
+    return _encode_json(value).decode()
 
 
-def _time(value: Any) -> datetime | None:
+def _time(value: object) -> datetime | None:
     if type(value) is not str:
         return None
     try:
-        time = msgspec.convert(value, datetime)
+        timestamp = msgspec.convert(value, datetime)
     except msgspec.ValidationError:
         try:
             # Python 3.11 and later also accept ISO 8601 formats outside RFC 3339.
-            time = datetime.fromisoformat(value)
+            timestamp = datetime.fromisoformat(value)
         except ValueError:
             return None
-    return time if time.tzinfo else time.replace(tzinfo=timezone.utc)
+    if timestamp.tzinfo is None:
+        return timestamp.replace(tzinfo=timezone.utc)
+    return timestamp
 
 
 class LogDecoder:
@@ -225,6 +234,6 @@ class OutputDecoder:
 
     def _record(self, line: Line) -> LogRecord:
         text = line.text()
-        marked = _MARKED.match(text)
-        level = nearest_level(marked[1]) if marked else None
+        match = _MARKED.match(text)
+        level = nearest_level(match[1]) if match else None
         return LogRecord(text, level or self._level, self._logger)

@@ -12,6 +12,7 @@ import functools
 import inspect
 import math
 from collections.abc import Iterator, Mapping
+from types import ModuleType
 from typing import Any, TypeVar
 
 import msgspec
@@ -42,7 +43,7 @@ class InvalidMessage(WireError):
 _M = TypeVar("_M", bound=Message)
 
 
-def _public(module: Any, base: type[_M]) -> dict[str, type[_M]]:
+def _public(module: ModuleType, base: type[_M]) -> dict[str, type[_M]]:
     return {
         name: cls
         for name, cls in vars(module).items()
@@ -63,8 +64,12 @@ RESPONSES: Mapping[str, type[Message]] = {
 @functools.cache
 def _json_fields(cls: type[Request]) -> tuple[str, ...]:
     """Return the names of the fields that are annotated as JSON."""
-    hints = (item for base in cls.__mro__ for item in inspect.get_annotations(base).items())
-    return tuple(name for name, hint in hints if "Json" in str(hint))
+    names = []
+    for base in cls.__mro__:
+        for name, annotation in inspect.get_annotations(base).items():
+            if "Json" in str(annotation):
+                names.append(name)
+    return tuple(names)
 
 
 def parse_request(body: Any) -> Request:
@@ -107,9 +112,9 @@ def type_of(body: Any) -> str:
     return name
 
 
-def _parse(body: Any, known: Mapping[str, type[_M]]) -> _M:
+def _parse(body: Any, classes_by_name: Mapping[str, type[_M]]) -> _M:
     name = type_of(body)
-    cls = known.get(name)
+    cls = classes_by_name.get(name)
     if cls is None:
         raise InvalidMessage(name[:100], f"unknown message type in schema {SCHEMA_VERSION}", 400)
     try:
@@ -130,34 +135,38 @@ def not_json(value: Any, path: str = "$") -> str | None:
     while stack:
         if len(stack) > MAX_NESTING + 1:
             return f"{path}: expected at most {MAX_NESTING} levels of nested lists and maps"
-        for where, item in stack[-1]:
-            kind = type(item)
-            if kind is str or kind is int or kind is bool or item is None:
+        for key, child in stack[-1]:
+            child_type = type(child)
+            if child_type is str or child_type is int or child_type is bool or child is None:
                 continue
-            if kind is list or kind is tuple:
-                stack.append(enumerate(item))
+            if child_type is list or child_type is tuple:
+                stack.append(enumerate(child))
                 break
-            if problem := _shallow_problem(item):
-                return f"{_path(path, where)}: {problem}"
-            if kind is dict:
-                stack.append(iter(item.items()))
+            if problem := _shallow_problem(child):
+                return f"{_path(path, key)}: {problem}"
+            if child_type is dict:
+                stack.append(iter(child.items()))
                 break
         else:
             stack.pop()
     return None
 
 
-def _shallow_problem(item: Any) -> str | None:
+def _shallow_problem(value: object) -> str | None:
     """Validate a float or the keys of a map, and report any other type as invalid."""
-    if type(item) is float:
-        return None if math.isfinite(item) else f"expected a finite number, got {item}"
-    if type(item) is not dict:
-        return f"expected JSON, got {type(item).__name__}"
-    for key in item:
+    if type(value) is float:
+        if math.isfinite(value):
+            return None
+        return f"expected a finite number, got {value}"
+    if type(value) is not dict:
+        return f"expected JSON, got {type(value).__name__}"
+    for key in value:
         if type(key) is not str:
             return f"keys must be strings, got {type(key).__name__}"
     return None
 
 
-def _path(path: str, where: Any) -> str:
-    return path if where == path else f"{path}...[{str(where)[:50]!r}]"
+def _path(root_path: str, key: object) -> str:
+    if key == root_path:
+        return root_path
+    return f"{root_path}...[{str(key)[:50]!r}]"

@@ -21,19 +21,20 @@ def frames_in(data: bytes) -> Iterator[tuple[str, list[Any]]]:
         ``direction`` or ``source``.
     :raises WireError: If the format is not recognized or a frame is invalid.
     """
-    for who, frame in _pieces(data):
+    for sender, stream in _pieces(data):
         decoder = FrameDecoder()
-        for piece in decoder.feed(frame):
-            yield who, decode_payload(piece)
+        for frame in decoder.feed(stream):
+            yield sender, decode_payload(frame)
         decoder.end()
 
 
 def _pieces(data: bytes) -> Iterator[tuple[str, bytes]]:
     text = _text(data)
     if text is not None and text[:1] in ("[", "{"):
-        for item in _items(text):
-            if isinstance(item, dict) and item.get("hex"):
-                yield str(item.get("direction") or item.get("source") or ""), bytes.fromhex(item["hex"])
+        for record in _items(text):
+            if isinstance(record, dict) and record.get("hex"):
+                sender = record.get("direction") or record.get("source") or ""
+                yield str(sender), bytes.fromhex(record["hex"])
         return
     if text is not None:
         try:
@@ -45,17 +46,18 @@ def _pieces(data: bytes) -> Iterator[tuple[str, bytes]]:
 
 
 def _text(data: bytes) -> str | None:
+    encoding = "utf-8" if data[:1] in (b"[", b"{") else "ascii"
     try:
-        text = data.decode("ascii" if data[:1] not in (b"[", b"{") else "utf-8").strip()
+        text = data.decode(encoding).strip()
     except UnicodeDecodeError:
         return None
     return text or None
 
 
-def _items(text: str) -> list[Any]:
+def _items(text: str) -> list[object]:
     try:
-        found = json.loads(text)
-        return found if isinstance(found, list) else [found]
+        document = json.loads(text)
+        return document if isinstance(document, list) else [document]
     except ValueError:
         pass
     try:
@@ -77,4 +79,6 @@ def plain(value: Any) -> Any:
         return {"$ts": value.isoformat()}
     if isinstance(value, (bytes, bytearray)):
         return {"$bin": bytes(value).hex()}
-    return str(value) if isinstance(value, (UUID, timedelta)) else value
+    if isinstance(value, (UUID, timedelta)):
+        return str(value)
+    return value

@@ -39,7 +39,10 @@ def json_schema() -> dict[str, Any]:
     The schema describes timestamps and UUIDs as strings, which a task may send. A supervisor sends
     MessagePack timestamps.
     """
-    classes = [*REQUESTS.values(), *(cls for name, cls in RESPONSES.items() if name not in REQUESTS)]
+    classes = [*REQUESTS.values(), *REPLIES.values()]
+    reply_names = {}
+    for name, cls in sorted(REQUESTS.items()):
+        reply_names[name] = cls.reply.__name__ if cls.reply else None
     _, definitions = msgspec.json.schema_components(classes, ref_template="#/$defs/{name}")
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -47,40 +50,38 @@ def json_schema() -> dict[str, Any]:
         "$defs": dict(sorted(definitions.items())),
         "x-task-to-supervisor": sorted(REQUESTS),
         "x-supervisor-to-task": sorted(RESPONSES),
-        "x-replies": {
-            name: cls.reply.__name__ if cls.reply else None for name, cls in sorted(REQUESTS.items())
-        },
+        "x-replies": reply_names,
     }
 
 
-def fields_of(cls: type[Any]) -> tuple[inspect.Field, ...]:
+def fields_of(cls: type[Message]) -> tuple[inspect.Field, ...]:
     """Return the fields of a message except ``type``, with required fields first."""
     fields = inspect.type_info(cls).fields  # type: ignore[attr-defined]
     return tuple(sorted(fields, key=lambda field: not field.required))
 
 
-def values_in(messages: Iterable[type[Any]]) -> dict[str, type[Any]]:
+def values_in(messages: Iterable[type[Message]]) -> dict[str, type[Message]]:
     """Return the types nested in the messages, by name."""
-    found: dict[str, type[Any]] = {}
+    nested_types: dict[str, type[Any]] = {}
 
-    def visit(kind: Any) -> None:
-        if isinstance(kind, inspect.StructType):
-            name = kind.cls.__name__
-            if name in found:
+    def visit_type(type_info: inspect.Type) -> None:
+        if isinstance(type_info, inspect.StructType):
+            name = type_info.cls.__name__
+            if name in nested_types:
                 return
             if name not in REQUESTS and name not in RESPONSES:
-                found[name] = kind.cls
-            for field in kind.fields:
-                visit(field.type)
-        for part in (*getattr(kind, "types", ()), *getattr(kind, "item_types", ())):
-            visit(part)
+                nested_types[name] = type_info.cls
+            for field in type_info.fields:
+                visit_type(field.type)
+        for part in (*getattr(type_info, "types", ()), *getattr(type_info, "item_types", ())):
+            visit_type(part)
         for name in ("item_type", "value_type", "type"):
-            if hasattr(kind, name):
-                visit(getattr(kind, name))
+            if hasattr(type_info, name):
+                visit_type(getattr(type_info, name))
 
     for cls in messages:
-        visit(inspect.type_info(cls))
-    return dict(sorted(found.items()))
+        visit_type(inspect.type_info(cls))
+    return dict(sorted(nested_types.items()))
 
 
 def index() -> str:
@@ -104,9 +105,9 @@ def _sections() -> Iterator[str]:
     for name, reply in REPLIES.items():
         yield from _section(name, reply)
     yield "## Nested types\n"
-    for name, value in values_in([*REQUESTS.values(), *REPLIES.values()]).items():
-        yield f"### {name}\n\n{first_line(value)}\n"
-        yield from _fields(value)
+    for name, nested_type in values_in([*REQUESTS.values(), *REPLIES.values()]).items():
+        yield f"### {name}\n\n{first_line(nested_type)}\n"
+        yield from _fields(nested_type)
 
 
 def _section(name: str, cls: type[Message]) -> Iterator[str]:
@@ -115,15 +116,18 @@ def _section(name: str, cls: type[Message]) -> Iterator[str]:
     description = first_line(cls)
     if issubclass(cls, Request):
         frame = [1, example(cls)]
-        description += f" Reply: {_link(cls.reply) if cls.reply else 'an empty body'}, or an error."
-    yield f"{description}{' This is a terminal message.' if issubclass(cls, TERMINAL) else ''}\n"
+        reply_text = _link(cls.reply) if cls.reply else "an empty body"
+        description += f" Reply: {reply_text}, or an error."
+    if issubclass(cls, TERMINAL):
+        description += " This is a terminal message."
+    yield f"{description}\n"
     yield from _fields(cls)
     text = json.dumps(plain(frame), ensure_ascii=False)
-    shown = f"{text}<br>{bytes(encode_frame(frame)).hex()}"
-    yield f"<details><summary>Example</summary><pre>{shown}</pre></details>\n"
+    example_html = f"{text}<br>{bytes(encode_frame(frame)).hex()}"
+    yield f"<details><summary>Example</summary><pre>{example_html}</pre></details>\n"
 
 
-def _link(cls: type[Any]) -> str:
+def _link(cls: type) -> str:
     return f"[{cls.__name__}](#{cls.__name__.lower()})"
 
 
@@ -131,12 +135,12 @@ def _later(schema: str) -> str:
     return "" if schema == OLDEST_SCHEMA_VERSION else schema
 
 
-def first_line(cls: type[Any]) -> str:
+def first_line(cls: type) -> str:
     """Return the summary line of a class docstring as Markdown."""
     return (cls.__doc__ or "").strip().splitlines()[0].replace("``", "`")
 
 
-def _fields(cls: type[Any]) -> Iterator[str]:
+def _fields(cls: type[Message]) -> Iterator[str]:
     fields = fields_of(cls)
     if not fields:
         yield "This message has no fields other than `type`.\n"
@@ -144,32 +148,35 @@ def _fields(cls: type[Any]) -> Iterator[str]:
     yield "| Field | Type | Required | Since |"
     yield "| --- | --- | --- | --- |"
     for field in fields:
-        default = (
-            "" if field.default in (msgspec.NODEFAULT, msgspec.UNSET) else f", `{json.dumps(field.default)}`"
-        )
-        required = "yes" if field.required else f"no{default}"
-        since = _later((getattr(field.type, "extra_json_schema", None) or {}).get("x-since", cls.since))
+        if field.required:
+            required = "yes"
+        elif field.default in (msgspec.NODEFAULT, msgspec.UNSET):
+            required = "no"
+        else:
+            required = f"no, `{json.dumps(field.default)}`"
+        extra_schema = getattr(field.type, "extra_json_schema", None) or {}
+        since = _later(extra_schema.get("x-since", cls.since))
         type_name = _PORTABLE_TYPES.get(field.name) or _type(field.type)
         yield f"| `{field.name}` | {type_name} | {required} | {since} |"
     yield ""
 
 
-def _type(kind: inspect.Type) -> str:
-    if isinstance(kind, inspect.Metadata):
-        return _type(kind.type)
-    if isinstance(kind, inspect.UnionType):
-        return " or ".join(_type(each) for each in kind.types)
-    if isinstance(kind, (inspect.ListType, inspect.VarTupleType)):
-        return f"list of ({_type(kind.item_type)})"
-    if isinstance(kind, inspect.TupleType):
-        return f"[{', '.join(_type(each) for each in kind.item_types)}]"
-    if isinstance(kind, inspect.DictType):
-        return f"map of ({_type(kind.value_type)})"
-    if isinstance(kind, inspect.LiteralType):
-        return " / ".join(f"`{value}`" for value in kind.values)
-    if isinstance(kind, inspect.StructType):
-        return _link(kind.cls)
-    return _TYPE_NAMES[type(kind)]
+def _type(type_info: inspect.Type) -> str:
+    if isinstance(type_info, inspect.Metadata):
+        return _type(type_info.type)
+    if isinstance(type_info, inspect.UnionType):
+        return " or ".join(_type(member) for member in type_info.types)
+    if isinstance(type_info, (inspect.ListType, inspect.VarTupleType)):
+        return f"list of ({_type(type_info.item_type)})"
+    if isinstance(type_info, inspect.TupleType):
+        return f"[{', '.join(_type(member) for member in type_info.item_types)}]"
+    if isinstance(type_info, inspect.DictType):
+        return f"map of ({_type(type_info.value_type)})"
+    if isinstance(type_info, inspect.LiteralType):
+        return " / ".join(f"`{value}`" for value in type_info.values)
+    if isinstance(type_info, inspect.StructType):
+        return _link(type_info.cls)
+    return _TYPE_NAMES[type(type_info)]
 
 
 _TYPE_NAMES: Mapping[type[inspect.Type], str] = {
@@ -188,30 +195,30 @@ def example(cls: type[Message]) -> dict[str, Any]:
 
 
 def _example_fields(cls: type[Any]) -> dict[str, Any]:
-    always = ("task_outlets", "outlet_events")
+    always_included = ("task_outlets", "outlet_events")
     return {
         field.name: _example(field.name, field.type)
         for field in fields_of(cls)
-        if field.required or field.name in always
+        if field.required or field.name in always_included
     }
 
 
-def _example(name: str, kind: inspect.Type) -> Any:
-    if isinstance(kind, inspect.Metadata):
-        kind = kind.type
-    if isinstance(kind, inspect.UnionType):
-        kind = next(each for each in kind.types if not isinstance(each, inspect.NoneType))
+def _example(name: str, type_info: inspect.Type) -> Any:
+    if isinstance(type_info, inspect.Metadata):
+        type_info = type_info.type
+    if isinstance(type_info, inspect.UnionType):
+        type_info = next(member for member in type_info.types if not isinstance(member, inspect.NoneType))
         if name in ("logical_date", "start_date", "end_date", "data_interval_start", "data_interval_end"):
             return None
-    if isinstance(kind, inspect.StructType):
-        return _example_fields(kind.cls)
-    if isinstance(kind, inspect.LiteralType):
-        return kind.values[0]
-    if name in _EXAMPLES and not isinstance(kind, inspect.IntType):
+    if isinstance(type_info, inspect.StructType):
+        return _example_fields(type_info.cls)
+    if isinstance(type_info, inspect.LiteralType):
+        return type_info.values[0]
+    if name in _EXAMPLES and not isinstance(type_info, inspect.IntType):
         return _EXAMPLES[name]
     samples: Mapping[type[inspect.Type], Any] = {
         inspect.IntType: 1, inspect.FloatType: 1.5, inspect.BoolType: True, inspect.StrType: "text",
         inspect.AnyType: "eu", inspect.DateTimeType: _TIMESTAMP, inspect.TimeDeltaType: timedelta(seconds=5),
         inspect.UUIDType: str(UUID(int=17)), inspect.ListType: [], inspect.DictType: {},
     }  # fmt: skip
-    return samples[type(kind)]
+    return samples[type(type_info)]

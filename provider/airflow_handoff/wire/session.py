@@ -223,18 +223,22 @@ class SupervisorSession:
         report = self.report
         if self.violation is not None and self.violation.fatal and not self._final:
             report = None
-        failure = None
-        if report is None:
-            failure = self.violation.reason if self.violation else f"{SILENT} ({describe_exit(exit_code)})."
+        if report is not None:
+            failure = None
+        elif self.violation:
+            failure = self.violation.reason
+        else:
+            failure = f"{SILENT} ({describe_exit(exit_code)})."
         return Outcome(report, failure, exit_code, self.should_retry)
 
     def _move(self, event: Input) -> None:
         self.state = after(SUPERVISOR_TABLE, self.state, event)
 
-    def _report_frame_violation(self, violation: FrameViolation) -> Violation:
-        seen = Violation(str(violation), violation.offset, not (self._continue_reading and violation.in_sync))
-        self._record(seen)
-        return seen
+    def _report_frame_violation(self, error: FrameViolation) -> Violation:
+        can_continue = self._continue_reading and error.in_sync
+        violation = Violation(str(error), error.offset, fatal=not can_continue)
+        self._record(violation)
+        return violation
 
     def _record(self, violation: Violation) -> None:
         if self.violation is None or (violation.fatal and not self.violation.fatal):
@@ -244,7 +248,7 @@ class SupervisorSession:
             self._outgoing.clear()
 
     def _request(self, content: list[Any], offset: int) -> SupervisorEvent:
-        number = content[0]
+        request_id = content[0]
         body = content[1]
         if self.state is State.NEW:
             raise FrameViolation(
@@ -252,25 +256,25 @@ class SupervisorSession:
             )
         try:
             message = self._parse(body)
-        except InvalidMessage as invalid:
-            return self._reply_invalid(number, invalid.type_name, invalid.reason, invalid.status_code)
+        except InvalidMessage as error:
+            return self._reply_invalid(request_id, error.type_name, error.reason, error.status_code)
         carrier = _carrier(content)
         if not _is_terminal(message):
             late = self.state is State.REPORTED
-            return self._open_request(RequestReceived(number, message, body, carrier, late=late))
+            return self._open_request(RequestReceived(request_id, message, body, carrier, late=late))
         if (self.state, Input.TERMINAL) not in SUPERVISOR_TABLE:
             return self._reply_invalid(
-                number, type(message).__name__, "the task has already reported its outcome", 409
+                request_id, type(message).__name__, "the task has already reported its outcome", 409
             )
-        return self._terminal(number, message, body, carrier)
+        return self._terminal(request_id, message, body, carrier)
 
     def _terminal(
-        self, number: int, message: Terminal, body: dict[str, Any], carrier: dict[str, str] | None
+        self, request_id: int, message: Terminal, body: dict[str, Any], carrier: dict[str, str] | None
     ) -> SupervisorEvent:
         message, body, note = normalize_terminal(message, body, should_retry=self.should_retry)
         self._move(Input.TERMINAL)
         request = self._open_request(
-            RequestReceived(number, message, body, carrier, terminal=True, note=note)
+            RequestReceived(request_id, message, body, carrier, terminal=True, note=note)
         )
         if not self._final:
             self.reply(request)
@@ -287,20 +291,28 @@ class SupervisorSession:
         return request
 
     def _reply_invalid(
-        self, number: int, type_name: str | None, reason: str, status_code: int
+        self, request_id: int, type_name: str | None, reason: str, status_code: int
     ) -> RequestRefused:
-        self._send(number, None, error_response(f"{type_name or 'request'}: {reason}", status_code))
-        return RequestRefused(number, type_name, reason)
+        self._send(request_id, None, error_response(f"{type_name or 'request'}: {reason}", status_code))
+        return RequestRefused(request_id, type_name, reason)
 
-    def _send(self, number: int, body: Any, error: Any) -> None:
+    def _send(
+        self,
+        request_id: int,
+        body: Message | Mapping[str, Any] | None,
+        error: Message | Mapping[str, Any] | None,
+    ) -> None:
         if self.state is State.BROKEN:
             return
-        content = [number, body and to_body(body), error and to_body(error)]
+        if body:
+            body = to_body(body)
+        if error:
+            error = to_body(error)
         try:
-            frame = encode_frame(content, self.limits.max_frame)
-        except UnencodableFrame as unencodable:
-            reason = f"the reply cannot be sent: {unencodable.reason}"
-            frame = encode_frame([number, None, error_response(reason, 500)])
+            frame = encode_frame([request_id, body, error], self.limits.max_frame)
+        except UnencodableFrame as encoding_error:
+            reason = f"the reply cannot be sent: {encoding_error.reason}"
+            frame = encode_frame([request_id, None, error_response(reason, 500)])
         self._outgoing.append(frame)
 
 
@@ -308,14 +320,14 @@ def _is_terminal(message: Request) -> TypeGuard[Terminal]:
     return type(message) in TERMINAL  # This runs for every request, and isinstance is slow for structs.
 
 
-def _is_error(body: Any) -> bool:
-    return isinstance(body, ErrorResponse) or (
-        isinstance(body, Mapping) and body.get("type") == "ErrorResponse"
-    )
+def _is_error(body: object) -> bool:
+    if isinstance(body, ErrorResponse):
+        return True
+    return isinstance(body, Mapping) and body.get("type") == "ErrorResponse"
 
 
 def _carrier(content: list[Any]) -> dict[str, str] | None:
-    found = content[2] if len(content) > 2 else None
-    if not isinstance(found, dict):
+    carrier = content[2] if len(content) > 2 else None
+    if not isinstance(carrier, dict):
         return None
-    return {key: value for key, value in found.items() if isinstance(key, str) and isinstance(value, str)}
+    return {key: value for key, value in carrier.items() if isinstance(key, str) and isinstance(value, str)}

@@ -44,20 +44,19 @@ class Input(enum.Enum):
 
 Table = Mapping[tuple[State, Input], State]
 
-_S = State
-_I = Input
+_OPEN_STATES = (State.NEW, State.RUNNING, State.REPORTING, State.REPORTED)
 
 #: State transitions of a supervisor session. Missing combinations are invalid.
 SUPERVISOR_TABLE: Table = {
-    (_S.NEW, _I.STARTUP): _S.RUNNING,
-    (_S.RUNNING, _I.REQUEST): _S.RUNNING,
-    (_S.RUNNING, _I.TERMINAL): _S.REPORTING,
-    (_S.REPORTING, _I.REQUEST): _S.REPORTING,
-    (_S.REPORTING, _I.ACCEPT): _S.REPORTED,
-    (_S.REPORTING, _I.REFUSE): _S.RUNNING,
-    (_S.REPORTED, _I.REQUEST): _S.REPORTED,
-    **{(state, _I.VIOLATION): _S.BROKEN for state in (_S.NEW, _S.RUNNING, _S.REPORTING, _S.REPORTED)},
-    **{(state, _I.EOF): _S.ENDED for state in (_S.NEW, _S.RUNNING, _S.REPORTING, _S.REPORTED)},
+    (State.NEW, Input.STARTUP): State.RUNNING,
+    (State.RUNNING, Input.REQUEST): State.RUNNING,
+    (State.RUNNING, Input.TERMINAL): State.REPORTING,
+    (State.REPORTING, Input.REQUEST): State.REPORTING,
+    (State.REPORTING, Input.ACCEPT): State.REPORTED,
+    (State.REPORTING, Input.REFUSE): State.RUNNING,
+    (State.REPORTED, Input.REQUEST): State.REPORTED,
+    **{(state, Input.VIOLATION): State.BROKEN for state in _OPEN_STATES},
+    **{(state, Input.EOF): State.ENDED for state in _OPEN_STATES},
 }
 #: A task session has the same transitions.
 TASK_TABLE: Table = SUPERVISOR_TABLE
@@ -91,17 +90,19 @@ def after(table: Table, state: State, event: Input) -> State:
 
     :raises SessionMisuse: If the transition is not allowed.
     """
-    found = table.get((state, event))
-    if found is None:
+    next_state = table.get((state, event))
+    if next_state is None:
         raise SessionMisuse(f"{event.value}: not allowed while the session is {state.value}")
-    return found
+    return next_state
 
 
 def to_body(value: Message | Mapping[str, Any]) -> dict[str, Any]:
     """Convert a message to a frame body."""
     if type(value) is dict:
         return value
-    return value.to_body() if isinstance(value, Message) else dict(value)
+    if isinstance(value, Message):
+        return value.to_body()
+    return dict(value)
 
 
 def error_response(message: str, status_code: int) -> dict[str, Any]:

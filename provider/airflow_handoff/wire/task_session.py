@@ -93,17 +93,18 @@ class TaskSession:
         :raises UnencodableFrame: If the request cannot be encoded.
         """
         body = to_body(message)
-        terminal = body.get("type") in _TERMINAL_NAMES
-        after = self._after(Input.TERMINAL if terminal else Input.REQUEST)
+        is_terminal = body.get("type") in _TERMINAL_NAMES
+        event = Input.TERMINAL if is_terminal else Input.REQUEST
+        next_state = self._after(event)
         content: list[Any] = [self._next, body]
         if carrier:
             content.append(dict(carrier))
         self._outgoing.append(encode_frame(content, self.limits.max_frame))
-        self.state = after
-        number = self._next
-        self._next = self._next + 1
-        self._open[number] = terminal
-        return number
+        self.state = next_state
+        request_id = self._next
+        self._next += 1
+        self._open[request_id] = is_terminal
+        return request_id
 
     def receive_comm(self, data: bytes | bytearray | memoryview) -> list[TaskEvent]:
         """Consume bytes from the comm channel and return the resulting events. Empty data signals EOF."""
@@ -134,23 +135,26 @@ class TaskSession:
         return after(TASK_TABLE, self.state, event)
 
     def _event(self, content: list[Any], offset: int) -> TaskEvent:
-        number = content[0]
+        request_id = content[0]
         body = content[1]
         error = content[2] if len(content) > 2 else None
         if self.state is State.NEW:
             return self._startup(body, error, offset)
-        if number not in self._open:
-            raise FrameViolation(f"no open request has the id {number}", offset, in_sync=True)
-        reply = _reply(number, body, error)
-        if self._open.pop(number):
-            self.state = self._after(Input.REFUSE if reply.error else Input.ACCEPT)
+        if request_id not in self._open:
+            raise FrameViolation(f"no open request has the id {request_id}", offset, in_sync=True)
+        reply = _reply(request_id, body, error)
+        is_terminal = self._open.pop(request_id)
+        if is_terminal:
+            event = Input.REFUSE if reply.error else Input.ACCEPT
+            self.state = self._after(event)
         return reply
 
     def _startup(self, body: Any, error: Any, offset: int) -> Started:
+        payload = body if error is None else error
         try:
-            details = parse_response(body if error is None else error)
-        except InvalidMessage as invalid:
-            raise FrameViolation(str(invalid), offset, in_sync=True) from invalid
+            details = parse_response(payload)
+        except InvalidMessage as parse_error:
+            raise FrameViolation(str(parse_error), offset, in_sync=True) from parse_error
         if not isinstance(details, StartupDetails):
             actual = type(details).__name__
             raise FrameViolation(f"expected StartupDetails, got {actual}", offset, in_sync=True)
@@ -158,16 +162,16 @@ class TaskSession:
         return Started(details, body)
 
 
-def _reply(number: int, body: Any, error: Any) -> ReplyReceived:
+def _reply(request_id: int, body: Any, error: Any) -> ReplyReceived:
     try:
         message = None if body is None else parse_response(body)
         failure = None if error is None else parse_response(error)
-    except InvalidMessage as invalid:
+    except InvalidMessage as parse_error:
         # A newer supervisor may have more reply types. Fail this request but keep the connection.
-        return ReplyReceived(number, None, ErrorResponse(detail={"message": str(invalid)}), body)
+        return ReplyReceived(request_id, None, ErrorResponse(detail={"message": str(parse_error)}), body)
     if isinstance(message, ErrorResponse):
         failure = message
         message = None
     elif failure is not None and not isinstance(failure, ErrorResponse):
         failure = ErrorResponse(detail={"message": f"expected an error, got {failure}"})
-    return ReplyReceived(number, message, failure, body)
+    return ReplyReceived(request_id, message, failure, body)

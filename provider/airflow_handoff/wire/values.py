@@ -43,8 +43,8 @@ class Message(Struct, frozen=True, kw_only=True):
 
     def to_body(self) -> dict[str, Any]:
         """Return the frame body, with ``type`` and every field that is set."""
-        found = ((name, getattr(self, name)) for name in self.__struct_fields__)
-        body = {name: value for name, value in found if value is not UNSET}
+        fields = ((name, getattr(self, name)) for name in self.__struct_fields__)
+        body = {name: value for name, value in fields if value is not UNSET}
         if self.__struct_config__.tag is not None:
             body[self.__struct_config__.tag_field or "type"] = self.__struct_config__.tag
         return body
