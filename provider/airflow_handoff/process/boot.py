@@ -26,36 +26,36 @@ class WatchdogBoot:
     """
 
     def __init__(self) -> None:
-        with contextlib.ExitStack() as opened:
+        with contextlib.ExitStack() as cleanup:
             try:
-                self._start(opened)
+                self._start(cleanup)
             except OSError as error:
                 fix = "check the worker's limits on processes, memory and file descriptors"
                 reason = f"cannot start the watchdog process: {error.strerror or error}"
                 raise LaunchError(reason, fix=fix) from error
-            self._opened = opened.pop_all()
+            self._opened = cleanup.pop_all()
 
-    def _start(self, opened: contextlib.ExitStack) -> None:
-        with contextlib.ExitStack() as theirs:
-            self.control, control = socket.socketpair()
-            opened.callback(self.control.close)
-            theirs.callback(control.close)
+    def _start(self, cleanup: contextlib.ExitStack) -> None:
+        with contextlib.ExitStack() as child_ends:
+            self.control, child_control = socket.socketpair()
+            cleanup.callback(self.control.close)
+            child_ends.callback(child_control.close)
             pipes = []
             for _ in range(2):
-                read, write = os.pipe()
-                opened.callback(os.close, read)
-                theirs.callback(os.close, write)
-                pipes.append((read, write))
+                read_fd, write_fd = os.pipe()
+                cleanup.callback(os.close, read_fd)
+                child_ends.callback(os.close, write_fd)
+                pipes.append((read_fd, write_fd))
             (self.stdout, out_write), (self.stderr, err_write) = pipes
             self.process = subprocess.Popen(  # noqa: S603  -- our own script
                 [sys.executable, "-I", "-S", "-c", _BOOT, os.path.dirname(__file__)],
-                stdin=control.fileno(),
+                stdin=child_control.fileno(),
                 stdout=out_write,
                 stderr=err_write,
                 env={name: os.environ[name] for name in _WATCHDOG_ENV if name in os.environ},
                 start_new_session=True,
             )
-        opened.callback(self._end)
+        cleanup.callback(self._end)
 
     def _end(self) -> None:
         """Kill and reap a watchdog that has not launched anything."""

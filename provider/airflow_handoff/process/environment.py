@@ -48,17 +48,18 @@ def allowed_environment(
     :param pass_env: Additional case-sensitive names to pass. ``*`` and ``?`` are wildcards.
     :param env: Variables to set, overriding those of the host.
     """
-    named = tuple(pass_env)
-    patterns = (*ALWAYS_PASSED, *named)
-    exact = frozenset(pattern for pattern in patterns if not any(mark in pattern for mark in "*?["))
-    wild = tuple(pattern for pattern in patterns if pattern not in exact)
+    configured_patterns = tuple(pass_env)
+    patterns = (*ALWAYS_PASSED, *configured_patterns)
+    exact_names = frozenset(pattern for pattern in patterns if not any(mark in pattern for mark in "*?["))
+    wildcard_patterns = tuple(pattern for pattern in patterns if pattern not in exact_names)
     values: dict[str, str] = {}
-    withheld: list[str] = []
+    withheld_names: list[str] = []
     for name, value in host.items():
-        allowed = wild if not fnmatch.fnmatchcase(name, _KEYS) else named
-        if name in exact or any(fnmatch.fnmatchcase(name, pattern) for pattern in allowed):
+        may_contain_keys = fnmatch.fnmatchcase(name, _KEYS)
+        allowed_patterns = configured_patterns if may_contain_keys else wildcard_patterns
+        if name in exact_names or any(fnmatch.fnmatchcase(name, pattern) for pattern in allowed_patterns):
             values[name] = value
         else:
-            withheld.append(name)
+            withheld_names.append(name)
     values.update(env or {})
-    return Environment(values, tuple(sorted(name for name in withheld if name not in values)))
+    return Environment(values, tuple(sorted(name for name in withheld_names if name not in values)))

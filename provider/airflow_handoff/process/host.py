@@ -98,29 +98,29 @@ class Host:
         self._startup_limit = float("inf")
         self._quiet_since = 0.0
         self._tree_gone_at: float | None = None
-        with contextlib.ExitStack() as opened:
-            opened.callback(self._selector.close)
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(self._selector.close)
             boot = WatchdogBoot()
-            opened.callback(boot.discard)
+            cleanup.callback(boot.discard)
             try:
-                self._make_ready(opened)
+                self._make_ready(cleanup)
             except OSError as error:
                 fix = "check the worker's limit on file descriptors"
                 reason = f"cannot open sockets for the program: {error.strerror or error}"
                 raise LaunchError(reason, fix=fix) from error
-            opened.pop_all()  # from here on it is closed by close()
+            cleanup.pop_all()  # from here on it is closed by close()
         self._adopt(boot)
 
     # -- startup
 
-    def _make_ready(self, opened: contextlib.ExitStack) -> None:
+    def _make_ready(self, cleanup: contextlib.ExitStack) -> None:
         self._wake_read, self._wake_write = socket.socketpair()
-        for end in (self._wake_read, self._wake_write):
-            opened.callback(end.close)
-            end.setblocking(False)
+        for wake_socket in (self._wake_read, self._wake_write):
+            cleanup.callback(wake_socket.close)
+            wake_socket.setblocking(False)
         self._selector.register(self._wake_read, selectors.EVENT_READ, self._woken)
         self.listeners = Listeners(self._selector)
-        opened.callback(self.listeners.close)
+        cleanup.callback(self.listeners.close)
 
     def _adopt(self, boot: WatchdogBoot) -> None:
         boot.keep()
@@ -160,10 +160,11 @@ class Host:
         addresses = (f"--comm={self.listeners.address('comm')}", f"--logs={self.listeners.address('logs')}")
         self._command = [*command, *addresses]
         self.phase = Phase.BOOTING
-        self._slow = f"the runtime did not connect within {startup_timeout:g} s", slow_fix
+        self._startup_timeout_reason = f"the runtime did not connect within {startup_timeout:g} s"
+        self._slow_fix = slow_fix
         self._startup_limit = time.monotonic() + startup_timeout
-        named = {**environment, leftovers.VARIABLE: self._tree}
-        self._send_control((watchdog.LAUNCH, self._command, named, directory))
+        tagged_environment = {**environment, leftovers.VARIABLE: self._tree}
+        self._send_control((watchdog.LAUNCH, self._command, tagged_environment, directory))
 
     # -- event loop
 
@@ -173,10 +174,10 @@ class Host:
             timeout = min(timeout, self.listeners.timeout, self._startup_limit - time.monotonic())
         elif self.phase is Phase.DRAINING:
             timeout = min(timeout, DRAIN_IDLE_TIMEOUT)
-        closed = self._closed
+        close_count = self._closed
         for key, _ in self._selector.select(min(max(timeout, 0), LONGEST_WAIT)):
             # An earlier handler in this iteration may have closed the channel.
-            if closed == self._closed or self._is_open(key):
+            if close_count == self._closed or self._is_open(key):
                 key.data()
         if self.phase is Phase.BOOTING:
             self._check_start()
@@ -184,8 +185,8 @@ class Host:
             self._check_end()
 
     def _is_open(self, key: selectors.SelectorKey) -> bool:
-        now = self._selector.get_map().get(key.fd)
-        return now is not None and now.data is key.data
+        current_key = self._selector.get_map().get(key.fd)
+        return current_key is not None and current_key.data is key.data
 
     def wake(self) -> None:
         """Make a waiting :meth:`step` return; safe in a signal handler and from other threads."""
@@ -205,19 +206,21 @@ class Host:
             self._outbox.append(memoryview(data))
             return
         try:  # Fast path: the socket usually accepts all the data.
-            sent = self._comm.send(data)
+            sent_bytes = self._comm.send(data)
         except (BlockingIOError, InterruptedError):
-            sent = 0
+            sent_bytes = 0
         except OSError:  # The next read detects the closed connection.
             return
-        if sent < len(data):
-            self._outbox.append(memoryview(data)[sent:])
+        if sent_bytes < len(data):
+            self._outbox.append(memoryview(data)[sent_bytes:])
             self._flush()
 
     def unread(self) -> int | None:
         """Return the number of bytes that the runtime has not read yet, or None if unknown."""
-        if self._comm is None or self._outbox:
-            return None if self._comm is None else sum(map(len, self._outbox))
+        if self._comm is None:
+            return None
+        if self._outbox:
+            return sum(map(len, self._outbox))
         try:
             remote = self._comm.getpeername()
             local = self._comm.getsockname()
@@ -257,11 +260,11 @@ class Host:
             control.shutdown(socket.SHUT_RDWR)  # close() is not enough if another thread has forked.
         timeout = watchdog.ORPHAN_GRACE + watchdog.KILL_TIMEOUT + 5
         with contextlib.suppress(AttributeError, OSError):  # A pidfd avoids the polling delay of wait().
-            ended = os.pidfd_open(self._watchdog.pid)
+            watchdog_pidfd = os.pidfd_open(self._watchdog.pid)
             poll = select.poll()
-            poll.register(ended, select.POLLIN)
+            poll.register(watchdog_pidfd, select.POLLIN)
             poll.poll(timeout * 1000)
-            os.close(ended)
+            os.close(watchdog_pidfd)
         try:
             self._watchdog.wait(timeout)
         except subprocess.TimeoutExpired:
@@ -348,19 +351,20 @@ class Host:
         if self._pidfd is None or self.runtime_pid is None:
             if self.phase is Phase.BOOTING and self.runtime_pid is None and self.failure is None:
                 self._fail("the watchdog process exited before it started the runtime")
-            self._drain(None if self.runtime_pid is None else -signal.SIGKILL)
+            exit_code = None if self.runtime_pid is None else -signal.SIGKILL
+            self._drain(exit_code)
 
     # -- channels
 
-    def _open(self, name: str, source: int | socket.socket, take: Callable[[bytes], None]) -> None:
+    def _open(self, name: str, source: int | socket.socket, on_data: Callable[[bytes], None]) -> None:
         self._channels[name] = source
         if isinstance(source, int):
             os.set_blocking(source, False)
         else:
             source.setblocking(False)
-        self._selector.register(source, selectors.EVENT_READ, lambda: self._read(name, source, take))
+        self._selector.register(source, selectors.EVENT_READ, lambda: self._read(name, source, on_data))
 
-    def _read(self, name: str, source: int | socket.socket, take: Callable[[bytes], None]) -> None:
+    def _read(self, name: str, source: int | socket.socket, on_data: Callable[[bytes], None]) -> None:
         if name == "comm" and self._outbox:
             self._flush()
             return
@@ -374,7 +378,7 @@ class Host:
             self._startup_output = (self._startup_output + data)[-STARTUP_OUTPUT_LIMIT:]
         if not data:
             self._close_channel(name)
-        take(data)
+        on_data(data)
         if self.phase is Phase.DRAINING:  # Time spent in the receiver does not count as inactivity.
             self._quiet_since = time.monotonic()
 
@@ -397,9 +401,9 @@ class Host:
         assert self._comm is not None  # noqa: S101  -- callers checked
         try:
             while self._outbox:
-                sent = self._comm.send(self._outbox[0])
-                if sent < len(self._outbox[0]):
-                    self._outbox[0] = self._outbox[0][sent:]
+                sent_bytes = self._comm.send(self._outbox[0])
+                if sent_bytes < len(self._outbox[0]):
+                    self._outbox[0] = self._outbox[0][sent_bytes:]
                 else:
                     self._outbox.popleft()
         except (BlockingIOError, InterruptedError):
@@ -408,8 +412,8 @@ class Host:
             self._outbox.clear()
         if self._writing != bool(self._outbox):
             self._writing = bool(self._outbox)
-            wanted = selectors.EVENT_WRITE if self._writing else selectors.EVENT_READ
-            self._selector.modify(self._comm, wanted, self._selector.get_key(self._comm).data)
+            events = selectors.EVENT_WRITE if self._writing else selectors.EVENT_READ
+            self._selector.modify(self._comm, events, self._selector.get_key(self._comm).data)
 
     def _woken(self) -> None:
         with contextlib.suppress(OSError):
@@ -422,25 +426,28 @@ class Host:
         return self.phase not in (Phase.PREPARED, Phase.BOOTING)
 
     def _check_start(self) -> None:
-        accepted = self.listeners.admit()
-        if accepted is not None:
-            self._comm = accepted["comm"]
+        connections = self.listeners.admit()
+        if connections is not None:
+            self._comm = connections["comm"]
             self._closed += 1
             self.listeners.close()
             self.phase = Phase.RUNNING
             self._ever_connected = True
-            self._open("comm", accepted["comm"], self._receiver.comm)
-            self._open("logs", accepted["logs"], self._receiver.logs)
+            self._open("comm", connections["comm"], self._receiver.comm)
+            self._open("logs", connections["logs"], self._receiver.logs)
             if self._outbox:
                 self._flush()
             self._receiver.connected()
         elif time.monotonic() >= self._startup_limit and self.failure is None:
-            reason, fix = self._slow
-            self._fail(
-                reason + self.listeners.half,
-                fix if self.listeners.half else f"{_NO_SDK}{fix and ', or '}{fix}",
-            )
+            self._fail(self._startup_timeout_reason + self.listeners.half, self._suggest_startup_fix())
             self.stop(LEFTOVER_GRACE)
+
+    def _suggest_startup_fix(self) -> str:
+        if self.listeners.half:  # One channel connected, so the program does use an SDK.
+            return self._slow_fix
+        if self._slow_fix:
+            return f"{_NO_SDK}, or {self._slow_fix}"
+        return _NO_SDK
 
     def _fail(self, reason: str, fix: str = "") -> None:
         if self.failure is None:
@@ -452,16 +459,16 @@ class Host:
         """The last output that the runtime printed before it connected."""
         return self._startup_output.decode("utf-8", "replace").strip()
 
-    def _drain(self, code: int | None) -> None:
+    def _drain(self, exit_code: int | None) -> None:
         if self.phase in (Phase.DRAINING, Phase.ENDED):
             return
-        if self.phase is Phase.BOOTING and code is not None:
-            how = f"with exit code {code}" if code >= 0 else f"by signal {-code}"
-            self._fail(
-                f"the runtime ended {how} before it connected{self.listeners.half}",
-                _NO_SDK if code == 0 else "",
-            )
-        self.exit_code = code
+        if self.phase is Phase.BOOTING and exit_code is not None:
+            cause = f"with exit code {exit_code}"
+            if exit_code < 0:
+                cause = f"by signal {-exit_code}"
+            fix = _NO_SDK if exit_code == 0 else ""
+            self._fail(f"the runtime ended {cause} before it connected{self.listeners.half}", fix)
+        self.exit_code = exit_code
         self.exited_at = self._quiet_since = time.monotonic()
         self.phase = Phase.DRAINING
         self._closed += 1
@@ -476,8 +483,9 @@ class Host:
         if self._tree_gone_at is None:
             self._tree_gone_at = now
         # A process outside the tree could keep a channel open and write to it indefinitely.
-        quiet = now - self._quiet_since >= DRAIN_IDLE_TIMEOUT or now - self._tree_gone_at >= DRAIN_LIMIT
-        if self._channels and not quiet:
+        is_idle = now - self._quiet_since >= DRAIN_IDLE_TIMEOUT
+        is_overdue = now - self._tree_gone_at >= DRAIN_LIMIT
+        if self._channels and not is_idle and not is_overdue:
             return
         for name in list(self._channels):
             self._close_channel(name)

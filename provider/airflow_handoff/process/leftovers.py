@@ -35,19 +35,15 @@ def _start_time(pid: int) -> str:
         return ""
 
 
-def find(name: str) -> list[int]:
+def find(tree_name: str) -> list[int]:
     """Return the PIDs of the running processes in a tree. This requires /proc."""
-    wanted = f"{VARIABLE}={name}".encode()
-    found = []
+    assignment = f"{VARIABLE}={tree_name}".encode()
+    pids = []
     with contextlib.suppress(OSError):
         for entry in os.listdir("/proc"):
-            if entry.isdigit() and int(entry) != os.getpid() and _names(entry, wanted):
-                found.append(int(entry))
-    return found
-
-
-def _names(pid: str, wanted: bytes) -> bool:
-    return wanted in _environment(pid)
+            if entry.isdigit() and int(entry) != os.getpid() and assignment in _environment(entry):
+                pids.append(int(entry))
+    return pids
 
 
 def _environment(pid: str) -> list[bytes]:
@@ -60,15 +56,17 @@ def _environment(pid: str) -> list[bytes]:
 
 def abandoned() -> dict[int, str]:
     """Return the PID and command of each process whose host has exited. This requires /proc."""
-    found = {}
+    commands_by_pid = {}
     prefix = f"{VARIABLE}=".encode()
     with contextlib.suppress(OSError):
-        for entry in filter(str.isdigit, os.listdir("/proc")):
-            named = next((one for one in _environment(entry) if one.startswith(prefix)), b"")
-            host, _, rest = named[len(prefix) :].decode(errors="replace").partition("-")
-            if host.isdigit() and _start_time(int(host)) != rest.partition("-")[0]:
-                found[int(entry)] = _command(entry)
-    return found
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            assignment = next((entry for entry in _environment(pid) if entry.startswith(prefix)), b"")
+            tree_name = assignment.removeprefix(prefix).decode(errors="replace")
+            host_pid, _, suffix = tree_name.partition("-")
+            host_start_time = suffix.partition("-")[0]
+            if host_pid.isdigit() and _start_time(int(host_pid)) != host_start_time:
+                commands_by_pid[int(pid)] = _command(pid)
+    return commands_by_pid
 
 
 def _command(pid: str) -> str:
@@ -79,14 +77,14 @@ def _command(pid: str) -> str:
         return "already exited"
 
 
-def end(name: str) -> list[int]:
+def end(tree_name: str) -> list[int]:
     """Kill the remaining processes in a tree and return any survivors."""
-    limit = time.monotonic() + KILL_TIMEOUT
-    living = find(name)
-    while living and time.monotonic() < limit:
-        for pid in living:
+    deadline = time.monotonic() + KILL_TIMEOUT
+    running_pids = find(tree_name)
+    while running_pids and time.monotonic() < deadline:
+        for pid in running_pids:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
         time.sleep(0.005)
-        living = find(name)
-    return living
+        running_pids = find(tree_name)
+    return running_pids

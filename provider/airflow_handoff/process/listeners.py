@@ -90,11 +90,13 @@ class Listeners:
                 if error.errno in (errno.EMFILE, errno.ENFILE):  # the listener stays readable: do not spin
                     time.sleep(POLL_INTERVAL)
                 return
-            seen_as = Connection(address(peer) or address(("", 0)), address(conn.getsockname()))  # type: ignore[arg-type]
-            self._waiting.append(Unverified(name, conn, seen_as, time.monotonic()))
+            endpoints = Connection(address(peer) or address(("", 0)), address(conn.getsockname()))  # type: ignore[arg-type]
+            self._waiting.append(Unverified(name, conn, endpoints, time.monotonic()))
             # A check takes about 10 ms, so give the other channel a moment to connect first.
-            complete = {*self._accepted, *(one.listener for one in self._waiting)} == set(NAMES)
-            self._next_poll = 0.0 if complete else time.monotonic() + POLL_INTERVAL
+            has_both_channels = {*self._accepted, *(pending.listener for pending in self._waiting)} == set(
+                NAMES
+            )
+            self._next_poll = 0.0 if has_both_channels else time.monotonic() + POLL_INTERVAL
             if len(self._waiting) > MAX_PENDING:
                 self._drop(self._waiting[0])
 
@@ -109,21 +111,24 @@ class Listeners:
         if self._root is not None and self._waiting and now >= self._next_poll:
             self._verify_pending(self._root)
             self._next_poll = time.monotonic() + POLL_INTERVAL
-            for candidate in [one for one in self._waiting if now - one.accepted_at > VERIFY_TIMEOUT]:
-                self._drop(candidate)
+            for candidate in list(self._waiting):
+                if now - candidate.accepted_at > VERIFY_TIMEOUT:
+                    self._drop(candidate)
         if len(self._accepted) < len(NAMES):
             return None
         accepted = self._accepted
         self._accepted = {}
         return accepted
 
-    def _verify_pending(self, root: int) -> None:
-        wanted = {candidate.seen_as for candidate in self._waiting}
-        owned = owned_by_process(self._runtime, wanted) if self._runtime else set()
-        if not owned:
-            owned = owned_by_tree(root, wanted)
-        for candidate in [one for one in self._waiting if one.seen_as in owned]:
-            if candidate.listener in self._accepted:
+    def _verify_pending(self, root_pid: int) -> None:
+        pending_endpoints = {candidate.seen_as for candidate in self._waiting}
+        owned_endpoints: set[Connection] = set()
+        if self._runtime:
+            owned_endpoints = owned_by_process(self._runtime, pending_endpoints)
+        if not owned_endpoints:
+            owned_endpoints = owned_by_tree(root_pid, pending_endpoints)
+        for candidate in list(self._waiting):
+            if candidate.seen_as not in owned_endpoints or candidate.listener in self._accepted:
                 continue
             self._waiting.remove(candidate)
             candidate.conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -6,7 +6,7 @@ import ipaddress
 import socket
 import struct
 from collections.abc import Set
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import psutil
 
@@ -25,7 +25,7 @@ class Connection(NamedTuple):
     remote: Address
 
 
-def address(value: Any) -> Address | None:
+def address(value: object) -> Address | None:
     """
     Normalize a socket address.
 
@@ -40,27 +40,27 @@ def address(value: Any) -> Address | None:
     port = int(value[1])
     if ":" in host:
         try:
-            parsed = ipaddress.IPv6Address(host)
+            ipv6_address = ipaddress.IPv6Address(host)
         except ValueError:
             return None
-        if parsed.ipv4_mapped is not None:
-            host = str(parsed.ipv4_mapped)
-        elif 1 < int(parsed) < 2**32:
-            host = str(ipaddress.IPv4Address(int(parsed)))
+        if ipv6_address.ipv4_mapped is not None:
+            host = str(ipv6_address.ipv4_mapped)
+        elif 1 < int(ipv6_address) < 2**32:
+            host = str(ipaddress.IPv4Address(int(ipv6_address)))
     return Address(host, port)
 
 
-def owned_by_process(pid: int, wanted: Set[Connection]) -> set[Connection]:
+def owned_by_process(pid: int, candidates: Set[Connection]) -> set[Connection]:
     """Return the given connections that a process owns, or an empty set if it has exited."""
     try:
-        owned = psutil.Process(pid).net_connections(kind="tcp")
+        open_sockets = psutil.Process(pid).net_connections(kind="tcp")
     except (psutil.Error, OSError):
         return set()
-    ends = {(address(entry.laddr), address(entry.raddr)) for entry in owned}
-    return {connection for connection in wanted if connection in ends}
+    endpoints = {(address(entry.laddr), address(entry.raddr)) for entry in open_sockets}
+    return {connection for connection in candidates if connection in endpoints}
 
 
-def owned_by_tree(root: int, wanted: Set[Connection]) -> set[Connection]:
+def owned_by_tree(root: int, candidates: Set[Connection]) -> set[Connection]:
     """
     Return the given connections that descendants of ``root`` own.
 
@@ -70,12 +70,12 @@ def owned_by_tree(root: int, wanted: Set[Connection]) -> set[Connection]:
         descendants = psutil.Process(root).children(recursive=True)
     except (psutil.Error, OSError):
         return set()
-    found: set[Connection] = set()
+    owned_connections: set[Connection] = set()
     for process in descendants:
-        if found == wanted:
+        if owned_connections == candidates:
             break
-        found |= owned_by_process(process.pid, wanted)
-    return found
+        owned_connections |= owned_by_process(process.pid, candidates)
+    return owned_connections
 
 
 # -- sock_diag(7), because psutil does not report queue lengths
@@ -112,6 +112,6 @@ def unread(connection: Connection) -> int | None:
         return None
     if _HEADER.unpack_from(reply)[1] != _BY_FAMILY:  # An error, such as an unknown connection.
         return None
-    seen, length = _DIAG_REPLY.unpack_from(reply, _HEADER.size)
+    reply_ports, queue_length = _DIAG_REPLY.unpack_from(reply, _HEADER.size)
     # If the connection has closed, the kernel may return a socket that listens on its port instead.
-    return int(length) if seen == ports else None
+    return int(queue_length) if reply_ports == ports else None

@@ -19,6 +19,7 @@ import sys
 import time
 
 if False:  # the typing module is too slow to import here
+    from collections.abc import Callable
     from typing import Any
 
 LAUNCH = 1
@@ -73,7 +74,7 @@ class Inbox:
         return message
 
 
-def load_prctl() -> Any:
+def load_prctl() -> Callable[..., object]:
     """Return Linux's ``prctl`` or a stand-in that does nothing."""
     if sys.platform != "linux":
         return lambda *arguments: 0
@@ -89,7 +90,9 @@ def load_prctl() -> Any:
         return ctypes.CDLL(None).prctl
 
 
-def start(prctl: Any, command: list[str], environment: dict[str, str], directory: str | None) -> int:
+def start(
+    prctl: Callable[..., object], command: list[str], environment: dict[str, str], directory: str | None
+) -> int:
     """
     Start the runtime with default signal handlers, no stdin, and the watchdog's stdout and stderr.
 
@@ -97,25 +100,25 @@ def start(prctl: Any, command: list[str], environment: dict[str, str], directory
     """
     import _signal  # type: ignore[import-not-found]  # no stub
 
-    read, write = os.pipe()
-    me = os.getpid()
+    error_read_fd, error_write_fd = os.pipe()
+    watchdog_pid = os.getpid()
     pid = os.fork()
     if pid:
-        os.close(write)
-        problem = os.read(read, 4096)
-        os.close(read)
-        if problem:
+        os.close(error_write_fd)
+        launch_error = os.read(error_read_fd, 4096)
+        os.close(error_read_fd)
+        if launch_error:
             os.waitpid(pid, 0)
-            raise OSError(*marshal.loads(problem))  # noqa: S302  -- written by our own child
+            raise OSError(*marshal.loads(launch_error))  # noqa: S302  -- written by our own child
         return pid
     try:
         os.setsid()
         prctl(_SET_DEATH_SIGNAL, _KILL, 0, 0, 0)
-        if os.getppid() != me:  # the watchdog died before the death signal was set
+        if os.getppid() != watchdog_pid:  # the watchdog died before the death signal was set
             os._exit(1)
-        for number in range(1, _signal.NSIG):
+        for signal_number in range(1, _signal.NSIG):
             try:
-                _signal.signal(number, _signal.SIG_DFL)
+                _signal.signal(signal_number, _signal.SIG_DFL)
             except (OSError, ValueError):
                 pass
         _signal.pthread_sigmask(_signal.SIG_SETMASK, ())
@@ -124,15 +127,15 @@ def start(prctl: Any, command: list[str], environment: dict[str, str], directory
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.execvpe(command[0], command, environment)  # noqa: S606  -- this is what the watchdog is for
     except OSError as error:
-        os.write(write, marshal.dumps((error.errno or 0, error.strerror or str(error))))
+        os.write(error_write_fd, marshal.dumps((error.errno or 0, error.strerror or str(error))))
     except BaseException as error:
-        os.write(write, marshal.dumps((0, f"{type(error).__name__}: {error}")))
+        os.write(error_write_fd, marshal.dumps((0, f"{type(error).__name__}: {error}")))
     os._exit(127)
 
 
 def parents() -> dict[int, int]:
     """Return the parent PID of every running process."""
-    found: dict[int, int] = {}
+    parent_pids: dict[int, int] = {}
     if not os.path.isdir("/proc/self"):
         return parents_from_ps()
     for name in os.listdir("/proc"):
@@ -144,8 +147,8 @@ def parents() -> dict[int, int]:
         except OSError:
             continue
         if fields[0] not in (b"Z", b"X"):
-            found[int(name)] = int(fields[1])
-    return found
+            parent_pids[int(name)] = int(fields[1])
+    return parent_pids
 
 
 def parents_from_ps() -> dict[int, int]:
@@ -155,23 +158,29 @@ def parents_from_ps() -> dict[int, int]:
     Orphans cannot be adopted there, so members of the runtime's process group count as children.
     """
     with os.popen("echo $$; exec ps -A -o pid= -o ppid= -o pgid= -o state=") as listing:  # noqa: S605, S607
-        (own,), *rows = (line.split() for line in listing)
-    return {
-        int(pid): os.getpid() if int(group) in _GROUPS else int(parent)
-        for pid, parent, group, state in rows
-        if pid != own and not state.startswith("Z")
-    }
+        (ps_pid,), *rows = (line.split() for line in listing)
+    parent_pids = {}
+    for pid, parent, group, state in rows:
+        if pid == ps_pid or state.startswith("Z"):
+            continue
+        if int(group) in _GROUPS:
+            parent_pids[int(pid)] = os.getpid()
+        else:
+            parent_pids[int(pid)] = int(parent)
+    return parent_pids
 
 
 def exit_code(pid: int) -> int | None:
     """Return the exit code of a child if it has exited, without reaping it if possible."""
     if not hasattr(os, "waitid"):  # macOS before Python 3.13
-        exited, encoded = os.waitpid(pid, os.WNOHANG)
-        return os.waitstatus_to_exitcode(encoded) if exited else None
+        exited_pid, wait_status = os.waitpid(pid, os.WNOHANG)
+        return os.waitstatus_to_exitcode(wait_status) if exited_pid else None
     status = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     if status is None:
         return None
-    return status.si_status if status.si_code == os.CLD_EXITED else -status.si_status
+    if status.si_code == os.CLD_EXITED:
+        return status.si_status
+    return -status.si_status
 
 
 def is_alone() -> bool:
@@ -180,19 +189,18 @@ def is_alone() -> bool:
 
     The children of a zombie are reparented to the watchdog, so they appear in the second read.
     """
-    before = after = None
     try:
         with open(f"/proc/self/task/{os.getpid()}/children", "rb", buffering=0) as file:
-            before = file.read()
-            for pid in before.split():
+            first_listing = file.read()
+            for pid in first_listing.split():
                 with open(b"/proc/%b/stat" % pid, "rb") as stat:
                     if stat.read().rpartition(b")")[2].split()[0] != b"Z":
                         return False
             file.seek(0)
-            after = file.read()
+            second_listing = file.read()
     except OSError:
         return False
-    return before == after
+    return first_listing == second_listing
 
 
 def tree() -> list[int]:
@@ -206,50 +214,50 @@ def tree() -> list[int]:
     children: dict[int, list[int]] = {}
     for pid, parent in parents().items():
         children.setdefault(parent, []).append(pid)
-    found: list[int] = []
+    descendants: list[int] = []
     queue = [os.getpid()]
     while queue:
-        below = children.get(queue.pop(), [])
-        found += below
-        queue += below
-    return found
+        child_pids = children.get(queue.pop(), [])
+        descendants += child_pids
+        queue += child_pids
+    return descendants
 
 
-def signal_all(pids: list[int], number: int) -> None:
+def signal_all(pids: list[int], signal_number: int) -> None:
     """Send a signal to each process that still exists."""
     for pid in pids:
         try:
-            os.kill(pid, number)
+            os.kill(pid, signal_number)
         except OSError:
             pass
 
 
-def clear(grace: float, meanwhile: Any) -> list[int]:
+def clear(grace: float, on_poll: Callable[[], None]) -> list[int]:
     """Send SIGTERM to all descendants, then SIGKILL after ``grace`` seconds, and return any survivors."""
-    living = tree()
-    signal_all(living, _TERM)
-    if living and grace > 0:
-        limit = time.monotonic() + grace
-        pause = 0.002
-        while living and time.monotonic() < limit:
-            time.sleep(pause)
-            pause = min(pause * 2, 0.05)
-            meanwhile()
-            living = tree()
-    limit = time.monotonic() + KILL_TIMEOUT
-    while living and time.monotonic() < limit:
-        signal_all(living, _KILL)
+    running_pids = tree()
+    signal_all(running_pids, _TERM)
+    if running_pids and grace > 0:
+        deadline = time.monotonic() + grace
+        pause_seconds = 0.002
+        while running_pids and time.monotonic() < deadline:
+            time.sleep(pause_seconds)
+            pause_seconds = min(pause_seconds * 2, 0.05)
+            on_poll()
+            running_pids = tree()
+    deadline = time.monotonic() + KILL_TIMEOUT
+    while running_pids and time.monotonic() < deadline:
+        signal_all(running_pids, _KILL)
         time.sleep(0.002)
-        meanwhile()
-        living = tree()
-    return living
+        on_poll()
+        running_pids = tree()
+    return running_pids
 
 
 class Watchdog:
     """The watchdog's state after the runtime was started."""
 
-    def __init__(self, runtime: int) -> None:
-        self.runtime = runtime
+    def __init__(self, runtime_pid: int) -> None:
+        self.runtime = runtime_pid
         self.exited = False
 
     def reap(self) -> None:
@@ -278,22 +286,23 @@ class Watchdog:
         import _signal
         import select
 
-        wake, alarm = os.pipe()
-        os.set_blocking(wake, False)
-        os.set_blocking(alarm, False)
+        wake_read_fd, wake_write_fd = os.pipe()
+        os.set_blocking(wake_read_fd, False)
+        os.set_blocking(wake_write_fd, False)
         _signal.signal(_signal.SIGCHLD, lambda *_: None)
-        _signal.set_wakeup_fd(alarm, warn_on_full_buffer=False)
+        _signal.set_wakeup_fd(wake_write_fd, warn_on_full_buffer=False)
         poll = select.poll()
         poll.register(HOST, select.POLLIN)
-        poll.register(wake, select.POLLIN)
+        poll.register(wake_read_fd, select.POLLIN)
         self.reap()
         while not inbox.ended:
             while (message := inbox.take()) is not None:
                 if message[0] == STOP:
-                    send((GONE, len(clear(message[1], self.reap))))
+                    survivors = clear(grace=message[1], on_poll=self.reap)
+                    send((GONE, len(survivors)))
             for descriptor, _ in poll.poll():
-                if descriptor == wake:
-                    os.read(wake, 4096)
+                if descriptor == wake_read_fd:
+                    os.read(wake_read_fd, 4096)
                     self.reap()
                 else:
                     inbox.read()
@@ -303,8 +312,8 @@ def main() -> None:
     """Launch and monitor the runtime that the host requests."""
     import _signal
 
-    for number in (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP, _signal.SIGPIPE):
-        _signal.signal(number, _signal.SIG_IGN)
+    for signal_number in (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP, _signal.SIGPIPE):
+        _signal.signal(signal_number, _signal.SIG_IGN)
     prctl = load_prctl()
     prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     inbox = Inbox()
@@ -315,17 +324,17 @@ def main() -> None:
     if message is None:
         return
     try:
-        runtime = start(prctl, *message[1:])
+        runtime_pid = start(prctl, *message[1:])
     except OSError as error:
         send((REFUSED, error.errno or 0, error.strerror or str(error)))
         return
-    _GROUPS.add(runtime)
-    send((STARTED, runtime))
+    _GROUPS.add(runtime_pid)
+    send((STARTED, runtime_pid))
     devnull = os.open(os.devnull, os.O_WRONLY)
     os.dup2(devnull, 1)
     os.dup2(devnull, 2)
     try:
-        Watchdog(runtime).serve(inbox)
+        Watchdog(runtime_pid).serve(inbox)
     finally:
         clear(ORPHAN_GRACE, lambda: None)
         os._exit(0)  # Skip interpreter cleanup, because the host may be waiting.
