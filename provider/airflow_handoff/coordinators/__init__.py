@@ -34,17 +34,19 @@ _NAMES = (
 
 def __getattr__(name: str) -> Any:
     if name not in _NAMES:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {', '.join(_NAMES)}")
+        available = ", ".join(_NAMES)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {available}")
     from airflow_handoff._airflow.supervisor import import_errors, native
     from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
     parses_dags = HAS_NATIVE_DAGS and (name in native.PARSERS or name == "GoCoordinator")
-    if parses_dags and native.needs_parser_fallback():
-        native.install_parser_fallback()
+    module_name = f"{__name__}.base"
     if parses_dags:
+        if native.needs_parser_fallback():
+            native.install_parser_fallback()
         import_errors.retain_on_refresh()
-    module = "airflow_handoff._native.coordinators" if parses_dags else f"{__name__}.base"
-    return getattr(importlib.import_module(module), name)
+        module_name = "airflow_handoff._native.coordinators"
+    return getattr(importlib.import_module(module_name), name)
 
 
 def __dir__() -> list[str]:

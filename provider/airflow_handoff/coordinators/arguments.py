@@ -39,19 +39,19 @@ def check_names(names: Sequence[str]) -> None:
 
     :raises InvalidArguments: If a name is invalid or two names collide.
     """
-    seen: dict[str, str] = {}
+    first_spellings: dict[str, str] = {}
     for name in names:
         if not isinstance(name, str) or not name:
             raise InvalidArguments(f"An argument name must be a non-empty string, got {name!r}")
-        before = seen.setdefault(folded(name), name)
-        if before != name:
+        first_spelling = first_spellings.setdefault(folded(name), name)
+        if first_spelling != name:
             raise InvalidArguments(
-                f"The arguments {before!r} and {name!r} collide because programs ignore case and "
+                f"The arguments {first_spelling!r} and {name!r} collide because programs ignore case and "
                 "underscores in names: rename one"
             )
 
 
-def bind_arguments(arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
+def bind_arguments(arguments: Mapping[str, object]) -> list[dict[str, Any]]:
     """
     Return the bindings for rendered arguments.
 
@@ -61,7 +61,7 @@ def bind_arguments(arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
     return [_binding(name, value) for name, value in arguments.items()]
 
 
-def check_accepts_arguments(runtime: Any, names: Collection[str], launch: Launch | None = None) -> None:
+def check_accepts_arguments(runtime: object, names: Collection[str], launch: Launch | None = None) -> None:
     """
     Check that the program can receive arguments.
 
@@ -71,14 +71,16 @@ def check_accepts_arguments(runtime: Any, names: Collection[str], launch: Launch
     """
     if not names:
         return
-    # An explicit takes_arguments setting overrides what is known about the SDK.
     sdk = launch.sdk if launch else ""
-    known = getattr(runtime, "takes_arguments", True) and BIND_NOTHING.isdisjoint(
-        (sdk, sdk.partition(" ")[0])
-    )
+    language = sdk.partition(" ")[0]
+    is_supported = getattr(runtime, "takes_arguments", True)
+    if sdk in BIND_NOTHING or language in BIND_NOTHING:
+        is_supported = False
     if launch and (launch.effective_schema(SCHEMA_WITH_ARGUMENTS) or "") >= SCHEMA_WITH_ARGUMENTS:
-        known = True
-    if not getattr(runtime, "__dict__", {}).get("takes_arguments", known):
+        is_supported = True
+    # An explicit takes_arguments setting overrides what is known about the SDK.
+    instance_settings = getattr(runtime, "__dict__", {})
+    if not instance_settings.get("takes_arguments", is_supported):
         raise InvalidArguments(
             f"{type(runtime).__name__} cannot pass arguments to {sdk or 'its'} programs, but got "
             f"{', '.join(names)}. Return them from an upstream task and read its XCom in the program, "
@@ -86,43 +88,44 @@ def check_accepts_arguments(runtime: Any, names: Collection[str], launch: Launch
         )
 
 
-def _binding(name: str, value: Any) -> dict[str, Any]:
-    plain, form = _plain(value, name)
-    binding: dict[str, Any] = {"name": name, "kind": "literal", "value": plain}
-    if form is not None:
-        binding["value_schema"] = {"type": "string", "format": form}
+def _binding(name: str, value: object) -> dict[str, Any]:
+    json_value, string_format = _plain(value, name)
+    binding: dict[str, Any] = {"name": name, "kind": "literal", "value": json_value}
+    if string_format is not None:
+        binding["value_schema"] = {"type": "string", "format": string_format}
     return binding
 
 
-def _plain(value: Any, where: str) -> tuple[Any, str | None]:
+def _plain(value: object, argument_path: str) -> tuple[object, str | None]:
+    """Return the value as JSON, and its JSON Schema format if it was converted to a string."""
     if value is None or isinstance(value, (bool, str)):
         return value, None
     if isinstance(value, int):
         return int(value), None
     if isinstance(value, float):
         if not math.isfinite(value):
-            raise _not_finite(where, value)
+            raise _not_finite(argument_path, value)
         return float(value), None
-    text = _text(value, where)
-    if text is not None:
-        return text
+    string_and_format = _text(value, argument_path)
+    if string_and_format is not None:
+        return string_and_format
     if isinstance(value, Mapping):
         for key in value:
             if not isinstance(key, str):
-                raise InvalidArguments(f"Argument {where} must have string keys, got the key {key!r}")
-        return {key: _plain(item, f"{where}.{key}")[0] for key, item in value.items()}, None
+                raise InvalidArguments(f"Argument {argument_path} must have string keys, got the key {key!r}")
+        return {key: _plain(item, f"{argument_path}.{key}")[0] for key, item in value.items()}, None
     if isinstance(value, Sequence) and not isinstance(value, (bytes, bytearray)):  # Includes lazy XComs.
-        return [_plain(item, f"{where}[{at}]")[0] for at, item in enumerate(value)], None
+        return [_plain(item, f"{argument_path}[{index}]")[0] for index, item in enumerate(value)], None
     raise InvalidArguments(
-        f"Argument {where} has type {type(value).__name__}, which is not JSON serializable. Use "
+        f"Argument {argument_path} has type {type(value).__name__}, which is not JSON serializable. Use "
         "strings, numbers, lists or mappings."
     )
 
 
-def _text(value: Any, where: str) -> tuple[str, str] | None:
+def _text(value: object, argument_path: str) -> tuple[str, str] | None:
     if isinstance(value, _datetime.datetime):
         if value.tzinfo is None:
-            raise InvalidArguments(f"Argument {where} is a datetime without a time zone. Add one.")
+            raise InvalidArguments(f"Argument {argument_path} is a datetime without a time zone. Add one.")
         return _datetime.datetime.fromisoformat(value.isoformat()).isoformat(), "date-time"
     if isinstance(value, _datetime.date):
         return value.isoformat(), "date"
@@ -134,10 +137,12 @@ def _text(value: Any, where: str) -> tuple[str, str] | None:
         return str(value), "uuid"
     if isinstance(value, decimal.Decimal):
         if not value.is_finite():
-            raise _not_finite(where, value)
+            raise _not_finite(argument_path, value)
         return str(value), "decimal"
     return None
 
 
-def _not_finite(where: str, value: object) -> InvalidArguments:
-    return InvalidArguments(f"Argument {where} is {value}, which is not valid in JSON. Use None or a string.")
+def _not_finite(argument_path: str, value: object) -> InvalidArguments:
+    return InvalidArguments(
+        f"Argument {argument_path} is {value}, which is not valid in JSON. Use None or a string."
+    )

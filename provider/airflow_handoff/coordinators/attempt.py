@@ -50,7 +50,8 @@ _TEMPLATE = re.compile(r"\{\{-?\s*[A-Za-z_]")
 def _warm_shutdown() -> Iterator[None]:
     """Keep running after SIGTERM and report the outcome, on Airflow versions where a Python task does."""
     # Unlike SIG_IGN, a handler is not inherited by child processes.
-    with _handling([signal.SIGTERM] if HAS_WARM_SHUTDOWN else [], lambda number: None):
+    signals = [signal.SIGTERM] if HAS_WARM_SHUTDOWN else []
+    with _handling(signals, lambda number: None):
         yield
 
 
@@ -71,7 +72,7 @@ def run_program(
     except LaunchError as error:  # The worker cannot start a process. Report this in the task log.
         supervisor = TaskSupervisor(task, pid=os.getpid())
         supervisor.begin()
-        code: int = 1
+        exit_code: int = 1
         failure: str | None = str(error)
     else:
         with run, _terminating_with_worker(run):
@@ -87,12 +88,12 @@ def run_program(
                 keep_alive=run.keep_alive,
             )
             try:
-                code, failure = _serve(run, supervisor, telemetry, task, settings)
+                exit_code, failure = _serve(run, supervisor, telemetry, task, settings)
             finally:
                 supervisor.release()
-    state = supervisor.conclude(code, failure)
-    telemetry.ended(code, state)
-    return code, state
+    state = supervisor.conclude(exit_code, failure)
+    telemetry.ended(exit_code, state)
+    return exit_code, state
 
 
 def _serve(
@@ -102,43 +103,50 @@ def _serve(
     task: Mapping[str, Any],
     settings: RunSettings,
 ) -> tuple[int, str | None]:
-    def beat() -> None:
+    def send_heartbeat() -> None:
         supervisor.heartbeat()
-        run.at(time.monotonic() + max(supervisor.seconds_to_heartbeat, 0.1), beat)
+        run.at(time.monotonic() + max(supervisor.seconds_to_heartbeat, 0.1), send_heartbeat)
 
-    ignored: list[str] | None = None
+    ignored_options: list[str] | None = None
 
     def apply_timeout() -> None:
         """Fetch and apply the Dag's execution timeout once the program has run for a while."""
-        nonlocal ignored
-        due = (run.started or time.monotonic()) + ASK_LIMIT_AFTER
-        if time.monotonic() < due:
-            run.at(due, apply_timeout)
+        nonlocal ignored_options
+        fetch_time = (run.started or time.monotonic()) + ASK_LIMIT_AFTER
+        if time.monotonic() < fetch_time:
+            run.at(fetch_time, apply_timeout)
         elif run.reported is None:
             try:
-                seconds, ignored = ask_limit(task["client"], task["what"])
+                seconds, ignored_options = ask_limit(task["client"], task["what"])
             except Exception as error:
                 reason = str(error) or type(error).__name__
                 supervisor.emit(_WARNING, f"Cannot enforce an execution_timeout set in the Dag: {reason}", {})
             else:
                 if seconds is not None:
-                    run.limit_to(seconds, due - ASK_LIMIT_AFTER + seconds)
+                    run.limit_to(seconds, fetch_time - ASK_LIMIT_AFTER + seconds)
 
-    run.at(0, beat)
+    run.at(0, send_heartbeat)
     run.at(0, apply_timeout)
-    ended = run.serve(
+    result = run.serve(
         AirflowSupervisor(supervisor, telemetry),
         lambda: _begin(run, supervisor, task, settings),
         supervisor.overtime,
         SUSPENDED_OVERTIME,
     )
-    reported = ended.report
-    ended = run.failing_if_removed(ended, task["what"].task_id)
-    _warn_about_ignored(supervisor, task, ended.report, ignored)
-    if isinstance(ended.report, RetryTask) and ended.report.retry_reason:
-        supervisor.emit(_INFO, f"The task will be retried: {ended.report.retry_reason}", {})
-    code = run.host.exit_code if ended.report is reported else 1
-    return (0 if ended.report else 1) if code is None else code, ended.failure
+    original_report = result.report
+    result = run.failing_if_removed(result, task["what"].task_id)
+    _warn_about_ignored(supervisor, task, result.report, ignored_options)
+    if isinstance(result.report, RetryTask) and result.report.retry_reason:
+        supervisor.emit(_INFO, f"The task will be retried: {result.report.retry_reason}", {})
+    if result.report is not original_report:  # The program does not implement the task.
+        return 1, result.failure
+    return _choose_exit_code(run.host.exit_code, result.report), result.failure
+
+
+def _choose_exit_code(process_exit_code: int | None, report: Terminal | None) -> int:
+    if process_exit_code is not None:
+        return process_exit_code
+    return 0 if report else 1
 
 
 def _begin(
@@ -154,7 +162,9 @@ def _begin(
         return details
     if supervisor.is_gone or is_native(task["dag_rel_path"]):
         return details
-    failure = _option_failure(task) if settings.strict_options else None
+    failure = None
+    if settings.strict_options:
+        failure = _option_failure(task)
     if failure is None and not settings.ignores_arguments:
         failure = _argument_failure(supervisor, task, details, strict=settings.strict_options)
     if failure is not None:
@@ -163,21 +173,30 @@ def _begin(
     return details
 
 
+def _fetch_ignored_options(task: Mapping[str, Any]) -> list[str]:
+    _timeout, ignored_options = ask_limit(task["client"], task["what"])
+    return ignored_options
+
+
 def _option_failure(task: Mapping[str, Any]) -> str | None:
     try:
-        ignored = ask_limit(task["client"], task["what"])[1]
+        ignored_options = _fetch_ignored_options(task)
     except Exception as error:
         return f"The coordinator has strict_options set, but cannot read the options of this task: {error}"
     # A program can emit the events of its outlets itself, and arguments have their own check.
-    ignored = [name for name in ignored if name not in ("outlets", MAPPED_ARGUMENTS, TEMPLATES)]
-    return _IGNORED_OPTIONS.format(", ".join(ignored)) if ignored else None
+    ignored_options = [
+        name for name in ignored_options if name not in ("outlets", MAPPED_ARGUMENTS, TEMPLATES)
+    ]
+    if not ignored_options:
+        return None
+    return _IGNORED_OPTIONS.format(", ".join(ignored_options))
 
 
 def _argument_failure(
     supervisor: TaskSupervisor, task: Mapping[str, Any], details: Mapping[str, Any], *, strict: bool
 ) -> str | None:
-    if templated := _templated_arguments(details):
-        message = _TEMPLATED_STUB.format(", ".join(templated))
+    if templated_names := _templated_arguments(details):
+        message = _TEMPLATED_STUB.format(", ".join(templated_names))
         if strict:
             return message
         supervisor.emit(_WARNING, message, {})  # The program may fill in the template itself.
@@ -189,55 +208,69 @@ def _argument_failure(
 
 
 def _templated_arguments(details: Mapping[str, Any]) -> list[str]:
-    bindings = (details.get("ti_context") or {}).get("arg_bindings") or ()
-    given = [one for one in bindings if not one.get("from_default")]  # Airflow never renders defaults.
-    return [one["name"] for one in given if _TEMPLATE.search(str(one.get("value")))]
+    ti_context = details.get("ti_context") or {}
+    names = []
+    for binding in ti_context.get("arg_bindings") or ():
+        if binding.get("from_default"):  # Airflow never renders defaults.
+            continue
+        if _TEMPLATE.search(str(binding.get("value"))):
+            names.append(binding["name"])
+    return names
 
 
 def _has_mapped_arguments(supervisor: TaskSupervisor, task: Mapping[str, Any]) -> bool:
     if task["what"].map_index in (None, -1):
         return False
     try:
-        return MAPPED_ARGUMENTS in ask_limit(task["client"], task["what"])[1]
+        return MAPPED_ARGUMENTS in _fetch_ignored_options(task)
     except Exception as error:  # It could also be a stub without arguments in a mapped task group.
         supervisor.emit(_WARNING, f"Cannot check the arguments of this task ({error}). {_MAPPED_STUB}", {})
         return False
 
 
 def _warn_about_ignored(
-    supervisor: TaskSupervisor, task: Mapping[str, Any], report: Terminal | None, ignored: list[str] | None
+    supervisor: TaskSupervisor,
+    task: Mapping[str, Any],
+    report: Terminal | None,
+    ignored_options: list[str] | None,
 ) -> None:
     """Log the task options that have no effect on a stub, fetching them if the task finished early."""
-    if ignored is None and not supervisor.is_gone:
+    if ignored_options is None and not supervisor.is_gone:
         with contextlib.suppress(Exception):
-            ignored = ask_limit(task["client"], task["what"])[1]
+            ignored_options = _fetch_ignored_options(task)
     # These are reported at startup.
-    ignored = [name for name in ignored or () if name not in (MAPPED_ARGUMENTS, TEMPLATES)]
+    ignored_options = [name for name in ignored_options or () if name not in (MAPPED_ARGUMENTS, TEMPLATES)]
     if getattr(report, "task_outlets", None):  # The program emitted the asset events itself.
-        ignored = [name for name in ignored if name != "outlets"]
-    if ignored:
-        supervisor.emit(_WARNING, _IGNORED_OPTIONS.format(", ".join(ignored)), {})
+        ignored_options = [name for name in ignored_options if name != "outlets"]
+    if ignored_options:
+        supervisor.emit(_WARNING, _IGNORED_OPTIONS.format(", ".join(ignored_options)), {})
 
 
 def _terminating_with_worker(run: Run) -> contextlib.AbstractContextManager[None]:
     """Terminate the program if the worker receives SIGINT, or SIGTERM without a warm shutdown."""
+    signals = [signal.SIGINT]
+    if not HAS_WARM_SHUTDOWN:
+        signals.append(signal.SIGTERM)
     return _handling(
-        [signal.SIGINT] if HAS_WARM_SHUTDOWN else [signal.SIGINT, signal.SIGTERM],
+        signals,
         lambda number: run.kill(f"The worker received {number.name} while the task was running."),
     )
 
 
 @contextlib.contextmanager
-def _handling(numbers: Sequence[signal.Signals], handle: Callable[[signal.Signals], None]) -> Iterator[None]:
+def _handling(signals: Sequence[signal.Signals], handle: Callable[[signal.Signals], None]) -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield  # Python delivers signals to the main thread only
         return
 
-    before = {one: signal.signal(one, lambda number, _: handle(signal.Signals(number))) for one in numbers}
+    def call_handler(number: int, _frame: object) -> None:
+        handle(signal.Signals(number))
+
+    previous_handlers = {number: signal.signal(number, call_handler) for number in signals}
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 
 
@@ -280,8 +313,8 @@ class RunningTask:
         """
         try:
             model = self._supervisor.parse({"type": type_name, **fields})
-        except BadRequest as bad:
-            raise RequestFailed({"detail": bad.reason}) from bad
+        except BadRequest as bad_request:
+            raise RequestFailed({"detail": bad_request.reason}) from bad_request
         body, error = self._supervisor.answer(model, 0, None)
         if error is not None:
             raise RequestFailed(error)
@@ -302,30 +335,30 @@ class RunningTask:
 
 @_warm_shutdown()
 def run_method(
-    work: Callable[[RunningTask], Terminal], task: Mapping[str, Any], *, use_xcom_backend: bool
+    run_task: Callable[[RunningTask], Terminal], task: Mapping[str, Any], *, use_xcom_backend: bool
 ) -> tuple[int, str]:
     """
     Run a task by calling a method, and return an exit code and the final task state.
 
-    :param work: Returns a terminal message. An exception fails the task, or retries it if retries remain.
+    :param run_task: Returns a terminal message. An exception fails the task, or retries it if retries remain.
     :param task: The keyword arguments that Airflow passed to ``execute_task``.
     """
     supervisor = TaskSupervisor(task, pid=os.getpid(), use_xcom_backend=use_xcom_backend)
-    running = RunningTask(supervisor, supervisor.begin())
+    running_task = RunningTask(supervisor, supervisor.begin())
     failure = None
     if not supervisor.is_gone:  # cleared while it was queued
         try:
-            report = work(running)
+            report = run_task(running_task)
             _, body, note = normalize_terminal(report, report.to_body(), should_retry=supervisor.should_retry)
             if note:
                 supervisor.emit(_WARNING, note, {})
             if not supervisor.is_gone:
-                running.ask(body.pop("type"), **body)
+                running_task.ask(body.pop("type"), **body)
         except Exception as error:
-            at = datetime.now(tz=timezone.utc).isoformat()
-            who = type(getattr(work, "__self__", work)).__name__
-            failure = f"{who} failed at {at}: {type(error).__name__}: {error}"
+            failed_at = datetime.now(tz=timezone.utc).isoformat()
+            coordinator_name = type(getattr(run_task, "__self__", run_task)).__name__
+            failure = f"{coordinator_name} failed at {failed_at}: {type(error).__name__}: {error}"
         finally:
             supervisor.release()
-    code = 1 if failure or supervisor.is_gone else 0
-    return code, supervisor.conclude(code, failure)
+    exit_code = 1 if failure or supervisor.is_gone else 0
+    return exit_code, supervisor.conclude(exit_code, failure)

@@ -94,7 +94,7 @@ class Coordinator(BaseCoordinator):
         }
         return self.ExecutionResult(*self._attempt(task, kwargs))
 
-    def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
+    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         """Return an exit code and the final state."""
         raise NotImplementedError
 
@@ -110,7 +110,7 @@ class DirectCoordinator(Coordinator):
         """
         raise NotImplementedError(f"{type(self).__name__} must implement run_task()")
 
-    def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
+    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_method
 
         return run_method(self.run_task, task, use_xcom_backend=self.use_xcom_backend)
@@ -198,28 +198,28 @@ class SubprocessCoordinator(Language, Coordinator):
     @classmethod
     def __attrs_init_subclass__(cls) -> None:
         """Initialize this class too if a subclass uses ``attrs.define``, as Airflow's coordinators do."""
-        generated = cls.__init__
-        fields = inspect.signature(generated).parameters
+        attrs_init = cls.__init__
+        fields = inspect.signature(attrs_init).parameters
 
         def initialize(self: SubprocessCoordinator, **options: Any) -> None:
-            own = {name: options.pop(name) for name in fields if name in options}
+            attrs_options = {name: options.pop(name) for name in fields if name in options}
             SubprocessCoordinator.__init__(self, **options)
-            generated(self, **own)
+            attrs_init(self, **attrs_options)
             # The subclass may redefine the fields of Airflow's base class.
             self.dag_bundle_name = self.dag_bundle_name or self.task_handler_bundle_name
             self.settings = msgspec.structs.replace(self.settings, startup_timeout=self.task_startup_timeout)
 
-        if generated.__code__.co_filename.startswith("<attrs generated"):
+        if attrs_init.__code__.co_filename.startswith("<attrs generated"):
             cls.__init__ = initialize  # type: ignore[method-assign]
 
-    def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
+    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
 
-        def prepare() -> Prepared:
+        def prepare_launch() -> Prepared:
             origin = {"bundle_info": task["bundle_info"], "dag_file": task["dag_rel_path"]}
-            return self.prepare(task["what"], **origin, **more)
+            return self.prepare(task["what"], **origin, **extra_kwargs)
 
-        return run_program(self.settings, prepare, task)
+        return run_program(self.settings, prepare_launch, task)
 
     # -- preparing
 
@@ -268,26 +268,29 @@ class SubprocessCoordinator(Language, Coordinator):
             prepared = self._prepare(what, kwargs, resources)
             return msgspec.structs.replace(prepared, release=resources.pop_all().close)
 
-    def _prepare(self, what: Any, kwargs: dict[str, Any], resources: contextlib.ExitStack) -> Prepared:
+    def _prepare(self, ti: Any, kwargs: dict[str, Any], resources: contextlib.ExitStack) -> Prepared:
         notes: list[tuple[int, str]] = []
-        info = kwargs.pop("bundle_info", None)
+        bundle_info = kwargs.pop("bundle_info", None)
         dag_file = kwargs.pop("dag_file", None)
-        native = is_native(dag_file)  # the program that defines a Dag runs its tasks, too
-        if native or self._needs_dag_bundle:
+        is_native_dag = is_native(dag_file)  # the program that defines a Dag runs its tasks, too
+        if is_native_dag or self._needs_dag_bundle:
             from airflow_handoff._airflow.supervisor.dagbundles import opened
 
-            bundle = resources.enter_context(opened(info, None if native else self.dag_bundle_name))
-            kwargs["roots"] = (bundle.path / dag_file if native else bundle.path,)
-            if native:
+            if is_native_dag:
+                bundle = resources.enter_context(opened(bundle_info, None))
+                kwargs["roots"] = (bundle.path / dag_file,)
                 kwargs["native_dag"] = bundle.path / dag_file, bundle.path
+            else:
+                bundle = resources.enter_context(opened(bundle_info, self.dag_bundle_name))
+                kwargs["roots"] = (bundle.path,)
             notes.append((_INFO, f"Searching for programs in {bundle.words}"))
         arguments = kwargs.pop("arguments", ())
-        launch = self.launch(what, **kwargs)
+        launch = self.launch(ti, **kwargs)
         check_accepts_arguments(self, arguments, launch)
         notes += [(_WARNING, note) for note in launch.notes]
         schema = launch.effective_schema(newest_schema_version())
-        version, decided = apply_policy(self.schema_policy, schema, known_schema_versions(schema))
-        notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {decided}"))
+        version, policy_note = apply_policy(self.schema_policy, schema, known_schema_versions(schema))
+        notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
         environment = allowed_environment(
             host_environment(),
             pass_env=self.pass_env,
@@ -303,65 +306,67 @@ class SubprocessCoordinator(Language, Coordinator):
     @property
     def _needs_dag_bundle(self) -> bool:
         # A subclass that overrides launch() does not search for bundles.
-        searches = type(self).launch is SubprocessCoordinator.launch
-        return searches and not self.roots and not self.finds_itself
+        searches_bundles = type(self).launch is SubprocessCoordinator.launch
+        return searches_bundles and not self.roots and not self.finds_itself
 
     # -- validating the configuration
 
-    def _unknown_keywords(self, unknown: Mapping[str, Any]) -> list[str]:
-        if not unknown:
+    def _unknown_keywords(self, unknown_options: Mapping[str, Any]) -> list[str]:
+        if not unknown_options:
             return []
-        known = sorted(
-            {
-                name
-                for cls in type(self).__mro__
-                if cls not in (object, Language)
-                for name, parameter in inspect.signature(cls).parameters.items()
-                if parameter.kind is inspect.Parameter.KEYWORD_ONLY
-            }
-        )
-        return [f"unknown keyword {name!r}{did_you_mean(name, known, or_list=True)}" for name in unknown]
+        keywords = set()
+        for cls in type(self).__mro__:
+            if cls in (object, Language):
+                continue
+            for name, parameter in inspect.signature(cls).parameters.items():
+                if parameter.kind is inspect.Parameter.KEYWORD_ONLY:
+                    keywords.add(name)
+        return [
+            f"unknown keyword {name!r}{did_you_mean(name, sorted(keywords), or_list=True)}"
+            for name in unknown_options
+        ]
 
     def _invalid_values(self) -> list[str]:
-        found = []
+        problems = []
         if self.schema_policy not in SCHEMA_POLICIES:
             hint = did_you_mean(self.schema_policy, SCHEMA_POLICIES, or_list=True)
-            found.append(f"unknown schema_policy {self.schema_policy!r}{hint}")
+            problems.append(f"unknown schema_policy {self.schema_policy!r}{hint}")
         if not isinstance(self.use_xcom_backend, bool):
-            found.append(f"use_xcom_backend must be true or false, got {self.use_xcom_backend!r}")
+            problems.append(f"use_xcom_backend must be true or false, got {self.use_xcom_backend!r}")
         for name in ("startup_timeout", "execution_timeout", "kill_grace"):
             value = getattr(self.settings, name)
             if value is None and name == "execution_timeout":
                 continue
-            seconds = isinstance(value, (int, float)) and not isinstance(value, bool)
-            if not (seconds and math.isfinite(value) and value >= 0):
-                shown = f"task_{name}" if name == "startup_timeout" else name
-                found.append(f"{shown} must be a number of seconds, got {value!r}")
+            is_number = isinstance(value, (int, float)) and not isinstance(value, bool)
+            if not (is_number and math.isfinite(value) and value >= 0):
+                option_name = f"task_{name}" if name == "startup_timeout" else name
+                problems.append(f"{option_name} must be a number of seconds, got {value!r}")
         for name in ("max_frame", "max_line"):
             value = getattr(self.settings.limits, name)
             if isinstance(value, bool) or not isinstance(value, int) or value <= 0:
-                found.append(f"{name} must be a number of bytes, got {value!r}")
-        return found
+                problems.append(f"{name} must be a number of bytes, got {value!r}")
+        return problems
 
-    def _invalid_strings(self, roots: Any, env: Any) -> list[str]:
-        named = [(name, getattr(self, name)) for name in (*self.texts, "pass_env", "logging_settings")]
-        found = [
-            f"{name} expects strings, got {value!r}"
-            for name, values in ((self.root_name, roots), *named)
-            for value in several(values)
-            if not isinstance(value, (str, os.PathLike))
+    def _invalid_strings(self, roots: object, env: object) -> list[str]:
+        string_options = [
+            (name, getattr(self, name)) for name in (*self.texts, "pass_env", "logging_settings")
         ]
+        problems = []
+        for name, values in [(self.root_name, roots), *string_options]:
+            for value in several(values):
+                if not isinstance(value, (str, os.PathLike)):
+                    problems.append(f"{name} expects strings, got {value!r}")
         if self.dag_bundle_name is not None and not isinstance(self.dag_bundle_name, str):
-            found.append(f"dag_bundle_name must be a string, got {self.dag_bundle_name!r}")
+            problems.append(f"dag_bundle_name must be a string, got {self.dag_bundle_name!r}")
         elif self.dag_bundle_name and self.roots:
-            found.append(f"{self.root_name} and dag_bundle_name are mutually exclusive")
+            problems.append(f"{self.root_name} and dag_bundle_name are mutually exclusive")
         if env is not None and not isinstance(env, Mapping):
             # Never include the value, which may contain secrets that Airflow does not mask.
-            found.append(f"env must be a mapping, got {type(env).__name__}")
+            problems.append(f"env must be a mapping, got {type(env).__name__}")
         for name, value in self.env.items():
             if not isinstance(value, str):
-                found.append(f"env value {name} must be a string, got {type(value).__name__}")
-        return found
+                problems.append(f"env value {name} must be a string, got {type(value).__name__}")
+        return problems
 
 
 class ExecutableCoordinator(Executables, SubprocessCoordinator):

@@ -21,7 +21,7 @@ if TYPE_CHECKING:  # Imported lazily, because some runtimes do not use bundles.
 NAMED = 20
 
 
-def several(value: Any) -> tuple[Any, ...]:
+def several(value: object) -> tuple[Any, ...]:
     """
     Normalize a single value or an iterable to a tuple.
 
@@ -29,8 +29,9 @@ def several(value: Any) -> tuple[Any, ...]:
     """
     if value is None or value == "":
         return ()
-    single = isinstance(value, (str, bytes, os.PathLike, Mapping)) or not isinstance(value, Iterable)
-    return (value,) if single else tuple(value)
+    if isinstance(value, (str, bytes, os.PathLike, Mapping)) or not isinstance(value, Iterable):
+        return (value,)
+    return tuple(value)
 
 
 class Language:
@@ -87,8 +88,8 @@ class Language:
             )
         # Readers must not share a cache, so a subclass with a custom reader gets a separate one.
         reader = type(self).read_bundle
-        shared = self.kind and reader.__module__.startswith("airflow_handoff.")
-        if shared:
+        is_builtin_reader = self.kind and reader.__module__.startswith("airflow_handoff.")
+        if is_builtin_reader:
             return BundleIndex(roots, READERS[self.kind], self.kind)
         return BundleIndex(roots, self.read_bundle, f"{reader.__module__}.{reader.__qualname__}")
 
@@ -112,23 +113,25 @@ class Language:
         catalogue = self.index([path]).scan()  # The cache avoids hashing the file for every task.
         for bundle in catalogue.bundles():
             return bundle
-        reasons = [item.reason for item in (*catalogue.rejected, *catalogue.unreadable)]
+        reasons = [skipped.reason for skipped in (*catalogue.rejected, *catalogue.unreadable)]
         raise BundleError(str(path), "; ".join(reasons) or f"not a bundle for {type(self).__name__}")
 
-    def _launch_dag_file(self, path: Path, root: Path, what: Any = None) -> Launch:
+    def _launch_dag_file(self, path: Path, root: Path, ti: Any = None) -> Launch:
         """Launch the file that defines a native Dag. Its manifest does not list Dags generated later."""
         bundle = self._read_dag_file(path)
-        timeout = bundle.metadata.execution_timeout(what.dag_id, what.task_id) if what else None
+        timeout = None
+        if ti:
+            timeout = bundle.metadata.execution_timeout(ti.dag_id, ti.task_id)
         return replace(self.launch_of(bundle), execution_timeout=timeout)
 
     def launch_of(self, bundle: Bundle) -> Launch:
         """Return the launch details for a bundle, independent of any task."""
-        named = bundle.metadata.sdk
-        sdk = " ".join(word for word in (named.language, named.version) if word)
+        sdk_metadata = bundle.metadata.sdk
+        sdk = " ".join(word for word in (sdk_metadata.language, sdk_metadata.version) if word)
         return Launch(
             command=self.command(bundle),
             schema_version=bundle.metadata.schema_version,
-            newest_schema_version=named.newest_schema_version,
+            newest_schema_version=sdk_metadata.newest_schema_version,
             what=f"{bundle.path} ({sdk})",
             sdk=sdk,
         )
@@ -136,12 +139,12 @@ class Language:
 
 def skipped_bundles(catalogue: Catalogue) -> Iterable[str]:
     """Yield a log message for each invalid bundle or unreadable directory."""
-    for item in catalogue.rejected[:NAMED]:
-        yield f"Not used: {item}"
+    for skipped in catalogue.rejected[:NAMED]:
+        yield f"Not used: {skipped}"
     if len(catalogue.rejected) > NAMED:
         yield f"Not used: {len(catalogue.rejected) - NAMED} more bundles"
-    for item in catalogue.unreadable[:NAMED]:
-        yield f"Not searched: {item}"
+    for skipped in catalogue.unreadable[:NAMED]:
+        yield f"Not searched: {skipped}"
 
 
 class Executables(Language):
@@ -235,8 +238,8 @@ class Jars(Language):
         )
 
     def _run(self, classpath: Sequence[Path], main_class: str) -> list[str]:
-        joined = os.pathsep.join(map(str, classpath))
-        return [self.java_executable, "-classpath", joined, *self.jvm_args, main_class]
+        classpath_argument = os.pathsep.join(map(str, classpath))
+        return [self.java_executable, "-classpath", classpath_argument, *self.jvm_args, main_class]
 
 
 class NodeBundles(Language):
@@ -301,11 +304,13 @@ class PythonPrograms(Language):
         self.python_executable = python_executable
         self.module = module
         self.python_args = several(python_args)
-        own = dict(env) if isinstance(env, Mapping) else env
-        has_path = isinstance(own, dict) and isinstance(own.get("PYTHONPATH"), str)
-        self._more_path = own.pop("PYTHONPATH") if has_path else None
-        if own:
-            options["env"] = own
+        self._more_path: str | None = None
+        if isinstance(env, Mapping):
+            env = dict(env)
+            if isinstance(env.get("PYTHONPATH"), str):
+                self._more_path = env.pop("PYTHONPATH")
+        if env:
+            options["env"] = env
         super().__init__(bundles_root=bundles_root, **options)
 
     def read_bundle(self, path: Path) -> Bundle | None:
@@ -338,13 +343,15 @@ class PythonPrograms(Language):
             launch = super().find(dag_id, task_id, roots)
         return self._with_sdk(launch)
 
-    def _launch_dag_file(self, path: Path, root: Path, what: Any = None) -> Launch:
+    def _launch_dag_file(self, path: Path, root: Path, ti: Any = None) -> Launch:
         if self.module:
-            return self.find(what.dag_id, what.task_id)
-        return self._with_sdk(super()._launch_dag_file(path, root, what))
+            return self.find(ti.dag_id, ti.task_id)
+        return self._with_sdk(super()._launch_dag_file(path, root, ti))
 
     def _with_sdk(self, launch: Launch) -> Launch:
-        path = os.pathsep.join(filter(None, (str(python_sdk_path()), self._more_path)))
+        path = str(python_sdk_path())
+        if self._more_path:
+            path += os.pathsep + self._more_path
         return replace(launch, environment={**launch.environment, "PYTHONPATH": path})
 
     def _run(self, target: str) -> list[str]:

@@ -17,6 +17,7 @@ from airflow_handoff.wire.limits import Limits
 
 SchemaPolicy = Literal["strict", "newest-known", "unmigrated"]
 SCHEMA_POLICIES: tuple[str, ...] = get_args(SchemaPolicy)
+_ERROR = 40
 
 
 class CoordinatorMisconfigured(HandoffError, ValueError):
@@ -57,8 +58,9 @@ class Launch:
 
     def effective_schema(self, newest: str) -> str | None:
         """Return the schema to use for this runtime, given the ``newest`` one that Airflow supports."""
-        later = self.newest_schema_version
-        return later if later and later <= newest else self.schema_version
+        if self.newest_schema_version and self.newest_schema_version <= newest:
+            return self.newest_schema_version
+        return self.schema_version
 
 
 def read_native_dags(
@@ -87,34 +89,35 @@ def read_native_dags(
 
 def describe_missing_task(launch: Launch | None, task_id: str) -> str:
     """Return the error for a task that its program reported as ``removed``."""
-    hint = did_you_mean(task_id, launch.tasks if launch else (), or_list=True)
+    declared_tasks = launch.tasks if launch else ()
+    hint = did_you_mean(task_id, declared_tasks, or_list=True)
     return f"The program does not implement the task {task_id!r}{hint or '.'}"
 
 
-def apply_policy(policy: str, schema: str | None, known: Sequence[str]) -> tuple[str | None, str]:
+def apply_policy(policy: str, schema: str | None, supported_schemas: Sequence[str]) -> tuple[str | None, str]:
     """
     Choose the schema that messages are translated to.
 
     :param policy: One of :data:`SCHEMA_POLICIES`.
     :param schema: The schema that the runtime declares.
-    :param known: The schemas that Airflow can translate, newest first.
+    :param supported_schemas: The schemas that Airflow can translate, newest first.
     :returns: The schema (None disables translation) and a log message that explains the choice.
     :raises UnsupportedSchema: If the policy is ``strict`` and the schema is unknown.
     """
-    declared = f"uses schema {schema}" if schema else "declares no schema"
+    declaration = f"uses schema {schema}" if schema else "declares no schema"
     if policy == "unmigrated":
-        return None, f"it {declared}, messages are not translated (schema_policy unmigrated)"
-    if schema in known:
-        return schema, f"it {declared} (schema_policy {policy})"
+        return None, f"it {declaration}, messages are not translated (schema_policy unmigrated)"
+    if schema in supported_schemas:
+        return schema, f"it {declaration} (schema_policy {policy})"
     if policy == "strict":
         raise UnsupportedSchema(
-            f"The bundle {declared}, but this Airflow version supports {', '.join(known)}. Rebuild it with "
-            'another SDK version, or set schema_policy to "newest-known".'
+            f"The bundle {declaration}, but this Airflow version supports {', '.join(supported_schemas)}. "
+            'Rebuild it with another SDK version, or set schema_policy to "newest-known".'
         )
     # Use the newest known schema that is not newer than the runtime's, or else the oldest one.
-    older = [version for version in known if schema is None or version <= schema]
-    chosen = older[0] if older else known[-1]
-    return chosen, f"it {declared}, served as {chosen} (schema_policy {policy})"
+    older_schemas = [version for version in supported_schemas if schema is None or version <= schema]
+    served_schema = older_schemas[0] if older_schemas else supported_schemas[-1]
+    return served_schema, f"it {declaration}, served as {served_schema} (schema_policy {policy})"
 
 
 class RunSettings(msgspec.Struct, frozen=True):
@@ -173,5 +176,5 @@ def prepare_safely(prepare: Callable[[], Prepared]) -> Prepared:
         trace = "".join(traceback.format_exception(error))
         return Prepared(
             failure=f"The coordinator could not prepare the task: {type(error).__name__}: {error}",
-            notes=[(40, trace)],
+            notes=[(_ERROR, trace)],
         )

@@ -92,8 +92,8 @@ class Run:
     The watchdog process starts immediately, while the caller determines what to launch. Leaving the context
     terminates all remaining processes.
 
-    ``started`` is the monotonic time at which both channels connected, and ``reported`` is the body of the
-    terminal message.
+    ``connected_at`` is the monotonic time at which both channels connected, and ``report_body`` is the body
+    of the terminal message.
 
     :param final: Whether a terminal message takes effect as soon as it is acknowledged, as in Airflow's API.
         In a Python task, it takes effect only if the program exits without a protocol violation.
@@ -126,12 +126,12 @@ class Run:
     # -- lifecycle
 
     def launch(
-        self, settings: RunSettings, prepared: Prepared, more: Callable[[], Mapping[str, str]] = dict
+        self, settings: RunSettings, prepared: Prepared, get_extra_env: Callable[[], Mapping[str, str]] = dict
     ) -> None:
         """
         Start the prepared program, if any, without waiting for it to connect.
 
-        :param more: Called at launch to get additional environment variables.
+        :param get_extra_env: Called at launch to get additional environment variables.
         """
         self._prepared = prepared
         launch = prepared.launch
@@ -145,7 +145,7 @@ class Run:
         command = [str(part) for part in launch.command]  # The command may contain Path objects.
         self.host.launch(
             command,
-            {**prepared.environment, **more()},
+            {**prepared.environment, **get_extra_env()},
             directory,
             startup_timeout=settings.startup_timeout,
             slow_fix=settings.slow_fix,
@@ -154,14 +154,14 @@ class Run:
     def serve(
         self,
         supervisor: Supervisor,
-        begin: Callable[[], Mapping[str, Any]],
+        start_task: Callable[[], Mapping[str, Any]],
         overtime: float = OVERTIME,
         suspended_overtime: float = OVERTIME,
     ) -> Ended:
         """
         Serve requests until the program and all of its descendants have exited.
 
-        :param begin: Returns the startup details. They are not sent if it calls :meth:`end`.
+        :param start_task: Returns the startup details. They are not sent if it calls :meth:`end`.
         :param overtime: Seconds that the program may keep running after it reports its outcome.
         :param suspended_overtime: The equivalent limit if the task is suspended or rescheduled.
         """
@@ -175,7 +175,7 @@ class Run:
         for level, text in self._prepared.notes:
             supervisor.emit(level, text, {})
         try:
-            details = begin()
+            details = start_task()
             if self.host.phase is not Phase.ENDED:
                 self._session.start(details)
                 self._pump()  # the host sends it as soon as the program is connected
@@ -193,13 +193,15 @@ class Run:
         """Handle a :meth:`kill` and the first timer that is due, and return the seconds until the next."""
         if self._killed is not None and not self._stopping:
             self.stop(self._killed, self._max_grace)
-        act = min(self._timers, key=self._timers.__getitem__, default=None)
-        wait = float("inf") if act is None else self._timers[act] - time.monotonic()
-        if act is None or wait > 0:
-            return wait
-        del self._timers[act]
+        callback = min(self._timers, key=self._timers.__getitem__, default=None)
+        if callback is None:
+            return float("inf")
+        seconds_left = self._timers[callback] - time.monotonic()
+        if seconds_left > 0:
+            return seconds_left
+        del self._timers[callback]
         if self.host.phase in (Phase.BOOTING, Phase.RUNNING):
-            act()
+            callback()
         return 0
 
     def keep_alive(self) -> bool:
@@ -215,30 +217,30 @@ class Run:
         return time.monotonic() < self._killed_by
 
     def _ended(self) -> Ended:
-        code = self.host.exit_code
-        outcome = self._session.finish(code)
+        exit_code = self.host.exit_code
+        outcome = self._session.finish(exit_code)
         if outcome.report is None or self._timed_out:
-            started = str(self.host.failure) if self.host.failure else None
-            return Ended(None, None, self._failure or started or outcome.failure)
-        late = self._failure  # A failure after the report does not change the outcome.
-        if code and not self._stopping:
-            how = describe_exit(code)
-            late = f"The program ended with {how} after it had reported {outcome.report.state}."
-        if late:
-            self._supervisor.emit(_WARNING, late, {})
+            launch_failure = str(self.host.failure) if self.host.failure else None
+            return Ended(None, None, self._failure or launch_failure or outcome.failure)
+        late_failure = self._failure  # A failure after the report does not change the outcome.
+        if exit_code and not self._stopping:
+            exit_text = describe_exit(exit_code)
+            late_failure = f"The program ended with {exit_text} after it had reported {outcome.report.state}."
+        if late_failure:
+            self._supervisor.emit(_WARNING, late_failure, {})
         return Ended(outcome.report, self.reported, None)
 
-    def failing_if_removed(self, ended: Ended, task_id: str) -> Ended:
+    def failing_if_removed(self, result: Ended, task_id: str) -> Ended:
         """Convert the report that the program does not implement its task into a failure."""
-        if ended.report is None or ended.report.state != "removed":
-            return ended
+        if result.report is None or result.report.state != "removed":
+            return result
         return Ended(None, None, describe_missing_task(self._prepared.launch, task_id))
 
     # -- timers and termination
 
-    def at(self, when: float, act: Callable[[], None]) -> None:
+    def at(self, due_time: float, callback: Callable[[], None]) -> None:
         """Schedule a single call at a monotonic time, provided that the program is still running."""
-        self._timers[act] = when
+        self._timers[callback] = due_time
 
     def limit_to(self, seconds: float, deadline: float) -> None:
         """
@@ -246,19 +248,21 @@ class Run:
 
         :param seconds: The timeout to show in the task log.
         """
-        if deadline < self._timers.get(self._expire, float("inf")) and not (self.reported or self._stopping):
+        if self.reported or self._stopping:
+            return
+        if deadline < self._timers.get(self._expire, float("inf")):
             self._limit = seconds
             self.at(deadline, self._expire)
 
     def _expire(self) -> None:
-        what = "task" if self._final else "program"  # A Python task has a separate timeout.
+        subject = "task" if self._final else "program"  # A Python task has a separate timeout.
         self._timed_out = True  # The program can still send requests to clean up, but not report a state.
-        self.stop(f"The {what} exceeded its execution_timeout of {self._limit:g} s and was stopped.")
+        self.stop(f"The {subject} exceeded its execution_timeout of {self._limit:g} s and was stopped.")
 
     def _stop_lingering(self) -> None:
-        done = "had reported" if self.reported is not None else "had closed its channel"
+        last_action = "had reported" if self.reported is not None else "had closed its channel"
         self._supervisor.emit(
-            _WARNING, f"The program was still running after it {done}, and was stopped.", {}
+            _WARNING, f"The program was still running after it {last_action}, and was stopped.", {}
         )
         self.stop(None)
 
@@ -327,8 +331,8 @@ class Run:
         if request.terminal and self._session.report is not None:
             self.reported = request.body
             self._timers.pop(self._expire, None)
-            suspended = type(request.message).__name__ in _SUSPENDING
-            overtime = self._suspended_overtime if suspended else self._overtime
+            is_suspended = type(request.message).__name__ in _SUSPENDING
+            overtime = self._suspended_overtime if is_suspended else self._overtime
             self.at(time.monotonic() + overtime, self._stop_lingering)
 
     def _pump(self) -> None:

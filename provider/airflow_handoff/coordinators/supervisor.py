@@ -61,28 +61,30 @@ class AirflowSupervisor:
     def parse(self, body: Any) -> Request:
         """Validate a request with Airflow's models."""
         self._telemetry.asked()
-        name = type_of(body)
+        type_name = type_of(body)
         try:
             model = self._airflow.parse(body)
-        except BadRequest as bad:
-            raise InvalidMessage(name[:100], bad.reason, bad.status_code) from bad
+        except BadRequest as error:
+            raise InvalidMessage(type_name[:100], error.reason, error.status_code) from error
         # The session only needs to inspect terminal messages.
-        if name not in _TERMINAL_TYPES:
+        if type_name not in _TERMINAL_TYPES:
             return ForAirflow(model=model)
         # Airflow has validated all fields, including any that are newer than the session's schema.
-        known = REQUESTS[name].__struct_fields__
-        return parse_request({field: value for field, value in body.items() if field in ("type", *known)})
+        wire_fields = ("type", *REQUESTS[type_name].__struct_fields__)
+        return parse_request({field: value for field, value in body.items() if field in wire_fields})
 
     def answer(self, request: RequestReceived) -> Reply:
         """Pass a request to Airflow and return the reply."""
         message = request.message
         if request.terminal and request.body.get("state") == "removed":
             return Reply()  # Airflow would run the downstream tasks, so the caller fails the task instead.
+        if isinstance(message, ForAirflow):
+            return self._airflow.answer(message.model, request.id, request.carrier)
         try:
             # The session may have changed a terminal message, so validate it again.
-            model = message.model if isinstance(message, ForAirflow) else self._airflow.parse(request.body)
-        except BadRequest as bad:
-            detail = {"message": bad.reason}
+            model = self._airflow.parse(request.body)
+        except BadRequest as error:
+            detail = {"message": error.reason}
             return Reply(error={"type": "ErrorResponse", "error": "GENERIC_ERROR", "detail": detail})
         return self._airflow.answer(model, request.id, request.carrier)
 

@@ -33,12 +33,14 @@ class ProgramRun:
         self._coordinator = coordinator
         self._launched: float | None = None
         self._requests = self._received = self._sent = 0
-        index = _of(ti, "map_index")
-        attributes: dict[str, Any] = {
+        map_index = _of(ti, "map_index")
+        if map_index is None:
+            map_index = -1
+        attributes: dict[str, str | int] = {
             "airflow.dag_id": str(_of(ti, "dag_id")),
             "airflow.dag_run.run_id": str(_of(ti, "run_id")),
             "airflow.task_id": str(_of(ti, "task_id")),
-            "airflow.task_instance.map_index": -1 if index is None else int(index),
+            "airflow.task_instance.map_index": int(map_index),
             "airflow.task_instance.try_number": int(_of(ti, "try_number") or 1),
             "handoff.coordinator": coordinator,
         }
@@ -57,8 +59,8 @@ class ProgramRun:
         if self._launched is not None:
             from airflow_handoff._airflow import metrics
 
-            took = timedelta(seconds=time.monotonic() - self._launched)
-            metrics.timing(LAUNCH, took, {"coordinator": self._coordinator})
+            launch_duration = timedelta(seconds=time.monotonic() - self._launched)
+            metrics.timing(LAUNCH, launch_duration, {"coordinator": self._coordinator})
 
     def received(self, data: bytes | bytearray) -> None:
         """Count the bytes received from the program."""
@@ -72,11 +74,11 @@ class ProgramRun:
         """Count a request from the program."""
         self._requests += 1
 
-    def ended(self, code: int | None, state: str) -> None:
+    def ended(self, exit_code: int | None, state: str) -> None:
         """
         Record the result and end the span.
 
-        :param code: The exit code, negative for a signal or ``None`` if no program was started.
+        :param exit_code: The exit code, negative for a signal or ``None`` if no program was started.
         :param state: The final task state.
         """
         from airflow_handoff._airflow import metrics
@@ -84,16 +86,19 @@ class ProgramRun:
         metrics.incr(ENDED, {"coordinator": self._coordinator, "state": state})
         span = self._span
         self._span = None
-        exited = {} if code is None else {"process.exit.code": code}
-        traces.event(span, "exited", exited)
-        numbers: dict[str, str | int] = {
+        exit_attributes = {} if exit_code is None else {"process.exit.code": exit_code}
+        traces.event(span, "exited", exit_attributes)
+        attributes: dict[str, str | int] = {
             "handoff.requests": self._requests,
             "handoff.bytes_received": self._received,
             "handoff.bytes_sent": self._sent,
             "handoff.state": state,
         }
-        traces.end(span, numbers, error=state if state in ("failed", "up_for_retry") else None)
+        error = state if state in ("failed", "up_for_retry") else None
+        traces.end(span, attributes, error=error)
 
 
-def _of(ti: Any, name: str) -> Any:
-    return ti.get(name) if isinstance(ti, Mapping) else getattr(ti, name, None)
+def _of(ti: object, name: str) -> Any:
+    if isinstance(ti, Mapping):
+        return ti.get(name)
+    return getattr(ti, name, None)
