@@ -53,10 +53,8 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
         click.echo(f"Warning: {manifest}: {warning}", err=True)
     if output.is_dir():
         raise rejected(output, "is a directory; specify an output file")
-    if any(
-        output.exists() and given.exists() and output.samefile(given)
-        for given in (manifest, source or manifest)
-    ):
+    input_paths = [path for path in (manifest, source) if path is not None]
+    if output.exists() and any(path.exists() and output.samefile(path) for path in input_paths):
         raise rejected(output, "is also an input file and would be overwritten; specify a different output")
     if output.exists() and not force:
         raise rejected(output, "already exists; use --force to overwrite it")
@@ -73,12 +71,12 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
     if last_line(binary) is None:
         text = "the interpreter may try to run the appended manifest; use a shell script as a wrapper"
         click.echo(f"Warning: {binary}: {text}", err=True)
-    made = pack_executable(binary, output, metadata, content)
+    packed_bundle = pack_executable(binary, output, metadata, content)
     if as_json:
-        click.echo(json.dumps({"path": str(made.path), "digests": dict(made.digests)}))
+        click.echo(json.dumps({"path": str(packed_bundle.path), "digests": dict(packed_bundle.digests)}))
     else:
-        dag_ids = ", ".join(made.metadata.dags)
-        click.echo(f"{made.path}: {output.stat().st_size} bytes, for the Dags {dag_ids}")
+        dag_ids = ", ".join(packed_bundle.metadata.dags)
+        click.echo(f"{packed_bundle.path}: {output.stat().st_size} bytes, for the Dags {dag_ids}")
 
 
 @bundle.command()
@@ -94,18 +92,22 @@ def inspect(path: Path, as_json: bool) -> None:
     from airflow_handoff.bundles.metadata import VerifiedBundle, write_manifest
     from airflow_handoff.bundles.readers import read_any
 
-    found = read_any(path)
-    digests = dict(found.digests) if isinstance(found, VerifiedBundle) else {}
+    inspected_bundle = read_any(path)
+    digests = {}
+    if isinstance(inspected_bundle, VerifiedBundle):
+        digests = dict(inspected_bundle.digests)
     if as_json:
-        manifest = found.metadata.model_dump(mode="json", exclude_defaults=True)
+        manifest = inspected_bundle.metadata.model_dump(mode="json", exclude_defaults=True)
         click.echo(
-            json.dumps({"path": str(path), "kind": found.kind, "manifest": manifest, "digests": digests})
+            json.dumps(
+                {"path": str(path), "kind": inspected_bundle.kind, "manifest": manifest, "digests": digests}
+            )
         )
         return
-    click.echo(f"{path}: {found.kind}")
+    click.echo(f"{path}: {inspected_bundle.kind}")
     for region, digest in digests.items():
         click.echo(f"  {region} sha256 {digest}")
-    click.echo(write_manifest(found.metadata).decode(), nl=False)
+    click.echo(write_manifest(inspected_bundle.metadata).decode(), nl=False)
 
 
 @bundle.command(short_help="Verify the format and integrity of bundles.")
@@ -123,17 +125,20 @@ def verify(paths: tuple[Path, ...], as_json: bool) -> None:
     results = [(path, *rules.verify(path)) for path in paths]
     if as_json:
         rows = [
-            {"path": str(path), "kind": kind, "rules": [asdict(one) for one in verdicts]}
-            for path, kind, verdicts in results
+            {"path": str(path), "kind": kind, "rules": [asdict(check) for check in checks]}
+            for path, kind, checks in results
         ]
         click.echo(json.dumps(rows))
     else:
-        marks = {True: "passed", False: "FAILED", None: "not checked"}
-        for path, kind, verdicts in results:
+        labels = {True: "passed", False: "FAILED", None: "not checked"}
+        for path, kind, checks in results:
             click.echo(f"{path}: {kind}")
-            for one in verdicts:
-                click.echo(f"  {one.rule:<17} {marks[one.kept]}{': ' + one.reason if one.reason else ''}")
-    if any(one.kept is False for _, _, verdicts in results for one in verdicts):
+            for check in checks:
+                line = f"  {check.rule:<17} {labels[check.kept]}"
+                if check.reason:
+                    line += f": {check.reason}"
+                click.echo(line)
+    if any(check.kept is False for _, _, checks in results for check in checks):
         raise SystemExit(1)
 
 
@@ -151,23 +156,23 @@ def list_(roots: tuple[Path, ...], as_json: bool) -> None:
     """
     from airflow_handoff.bundles.listing import listing
 
-    found = listing(roots)
+    contents = listing(roots)
     if as_json:
-        click.echo(json.dumps(asdict(found), default=str))
+        click.echo(json.dumps(asdict(contents), default=str))
     else:
-        for row in found.dags:
-            runs = " and ".join(row.paths)
+        for row in contents.dags:
+            locations = " and ".join(row.paths)
             if len(row.paths) > 1:
-                runs = f"CONFLICT, in more than one bundle: {runs}"
+                locations = f"CONFLICT, in more than one bundle: {locations}"
             tasks = f" ({', '.join(row.tasks)})" if row.tasks else ""
-            click.echo(f"{row.dag_id}{tasks}  {row.kind}  {runs}")
-        for program in found.programs:
+            click.echo(f"{row.dag_id}{tasks}  {row.kind}  {locations}")
+        for program in contents.programs:
             click.echo(f"any Dag  jar  {program}")
-        for one in found.rejected:
-            click.echo(f"invalid: {one}")
-        if not (found.dags or found.programs or found.rejected):
+        for message in contents.rejected:
+            click.echo(f"invalid: {message}")
+        if not (contents.dags or contents.programs or contents.rejected):
             click.echo("No bundles found.")
-    if found.rejected or any(len(row.paths) > 1 for row in found.dags):
+    if contents.rejected or any(len(row.paths) > 1 for row in contents.dags):
         raise SystemExit(1)
 
 
@@ -188,14 +193,14 @@ def index(root: Path, as_json: bool) -> None:
 
     counts = {}
     for kind, reader in READERS.items():
-        one = BundleIndex([root], reader, kind)
-        written = one.ship()
-        counts[kind] = len(one.scan().entries)
+        bundle_index = BundleIndex([root], reader, kind)
+        index_paths = bundle_index.ship()
+        counts[kind] = len(bundle_index.scan().entries)
     if as_json:
-        click.echo(json.dumps({"path": str(written[0]), "bundles": counts}))
+        click.echo(json.dumps({"path": str(index_paths[0]), "bundles": counts}))
     else:
-        shown = ", ".join(f"{count} {kind}" for kind, count in counts.items() if count) or "no bundles"
-        click.echo(f"{written[0]}: {shown}")
+        summary = ", ".join(f"{count} {kind}" for kind, count in counts.items() if count) or "no bundles"
+        click.echo(f"{index_paths[0]}: {summary}")
 
 
 @bundle.command()

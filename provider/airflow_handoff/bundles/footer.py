@@ -63,16 +63,17 @@ def read_footer(stream: BinaryIO, size: int) -> Footer | None:
         raise InvalidBundle(f"expected footer version {VERSION}, got {version}")
     if any(reserved):
         raise InvalidBundle("the reserved bytes of the trailer must be zero")
-    available = size - TRAILER.size
-    if source_length + metadata_length > available:
-        claimed = source_length + metadata_length
+    content_length = size - TRAILER.size
+    if source_length + metadata_length > content_length:
+        declared_length = source_length + metadata_length
         raise InvalidBundle(
-            f"the source and manifest lengths total {claimed} bytes, but only {available} precede the trailer"
+            f"the source and manifest lengths total {declared_length} bytes, "
+            f"but only {content_length} precede the trailer"
         )
-    if source_length + metadata_length == available:
+    if source_length + metadata_length == content_length:
         raise InvalidBundle("there is no executable before the source and the manifest")
-    start = available - metadata_length
-    return Footer(start - source_length, start, available, digest)
+    metadata_start = content_length - metadata_length
+    return Footer(metadata_start - source_length, metadata_start, content_length, digest)
 
 
 def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Mapping[str, str]]:
@@ -82,23 +83,20 @@ def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Map
     :returns: The manifest and the verified hex digests by region.
     :raises InvalidBundle: On the first error.
     """
-    found = _digest(stream, 0, footer.source_start)
-    expected = footer.binary_sha256.hex()
-    if found != expected:
-        raise InvalidBundle(_differs("binary", expected, found))
-    digests = {"binary": found}
+    binary_digest = _digest(stream, 0, footer.source_start)
+    digests = {"binary": _same("binary", footer.binary_sha256.hex(), binary_digest)}
     length = footer.trailer_start - footer.metadata_start
     if length > MAX_MANIFEST:
         raise InvalidBundle(f"the manifest must be at most {MAX_MANIFEST} bytes, got {length}")
     stream.seek(footer.metadata_start)
     manifest = stream.read(length)
-    seal = SEAL.search(manifest)
-    if seal:
-        body = manifest[: seal.start(1) - len(b"# manifest-sha256: ")]
-        digests["manifest"] = _same("manifest", seal[1].decode(), hashlib.sha256(body).hexdigest())
+    digest_match = SEAL.search(manifest)
+    if digest_match:
+        body = manifest[: digest_match.start(1) - len(b"# manifest-sha256: ")]
+        digests["manifest"] = _same("manifest", digest_match[1].decode(), hashlib.sha256(body).hexdigest())
     metadata = parse_manifest(manifest)
     if metadata.source_sha256:
-        if not seal:
+        if not digest_match:
             raise InvalidBundle(
                 "the manifest was changed after packing: the digest on its last line is missing"
             )
@@ -121,36 +119,32 @@ def write_tail(binary_sha256: bytes, metadata: BundleMetadata, source: bytes = b
         raise InvalidBundle(f"the source is not UTF-8: {error}") from error
     digest = hashlib.sha256(source).hexdigest()
     region = {"path": metadata.entrypoint_path, "offset": 0, "length": len(source), "sha256": digest}
-    shown = (region,) if source and metadata.defines_dags else ()
-    recorded = metadata.model_copy(update={"source_sha256": digest, "sources": shown})
-    body = write_manifest(recorded)
+    sources = (region,) if source and metadata.defines_dags else ()
+    packed_metadata = metadata.model_copy(update={"source_sha256": digest, "sources": sources})
+    body = write_manifest(packed_metadata)
     manifest = body + b"# manifest-sha256: " + hashlib.sha256(body).hexdigest().encode() + b"\n"
     parse_manifest(manifest)
-    lengths = (len(source), len(manifest), VERSION)
-    return source + manifest + TRAILER.pack(*lengths, binary_sha256, bytes(12), MAGIC)
+    trailer = TRAILER.pack(len(source), len(manifest), VERSION, binary_sha256, bytes(12), MAGIC)
+    return source + manifest + trailer
 
 
 def _digest(stream: BinaryIO, start: int, end: int) -> str:
     digest = hashlib.sha256()
     stream.seek(start)
-    left = end - start
-    while left:
-        chunk = stream.read(min(_CHUNK, left))
+    remaining_bytes = end - start
+    while remaining_bytes:
+        chunk = stream.read(min(_CHUNK, remaining_bytes))
         if not chunk:
-            raise InvalidBundle(f"unexpected end of file: {left} bytes are missing")
+            raise InvalidBundle(f"unexpected end of file: {remaining_bytes} bytes are missing")
         digest.update(chunk)
-        left -= len(chunk)
+        remaining_bytes -= len(chunk)
     return digest.hexdigest()
 
 
-def _same(region: str, expected: str, found: str) -> str:
-    if found != expected:
-        raise InvalidBundle(_differs(region, expected, found))
-    return found
-
-
-def _differs(region: str, expected: str, found: str) -> str:
-    return (
-        f"the {region} was changed after packing: expected SHA-256 {expected[:16]}..., got "
-        f"{found[:16]}...; pack it again"
-    )
+def _same(region: str, expected: str, actual: str) -> str:
+    if actual != expected:
+        raise InvalidBundle(
+            f"the {region} was changed after packing: expected SHA-256 {expected[:16]}..., got "
+            f"{actual[:16]}...; pack it again"
+        )
+    return actual

@@ -92,28 +92,33 @@ class Catalogue:
         :raises BundleNotFound: If there is none.
         :raises DuplicateBundle: If there is more than one.
         """
-        found = [path for path, entry in self.entries.items() if dag_id in entry["metadata"].get("dags", ())]
-        if len(found) > 1 and self.kind == "executable":  # Removing the execute bit disables an old copy.
-            found = [path for path in found if os.access(path, os.X_OK)] or found
-        if len(found) == 1:
-            return _bundle(found[0], self.entries[found[0]])
+        paths = [path for path, entry in self.entries.items() if dag_id in entry["metadata"].get("dags", ())]
+        if len(paths) > 1 and self.kind == "executable":  # Removing the execute bit disables an old copy.
+            executable_paths = [path for path in paths if os.access(path, os.X_OK)]
+            if executable_paths:
+                paths = executable_paths
+        if len(paths) == 1:
+            return _bundle(paths[0], self.entries[paths[0]])
         location = ":".join(map(str, self.roots))
-        if not found:
+        if not paths:
             raise BundleNotFound(location, self._missing(dag_id))
-        listed = " and ".join(map(str, found))
+        path_list = " and ".join(map(str, paths))
         raise DuplicateBundle(
             location,
-            f"the Dag {dag_id!r} is in more than one bundle, {listed}: remove all but one",
-            tuple(map(Path, found)),
+            f"the Dag {dag_id!r} is in more than one bundle, {path_list}: remove all but one",
+            tuple(map(Path, paths)),
         )
 
     def _missing(self, dag_id: str) -> str:
         message = f"the Dag {dag_id!r} was not found in {len(self.entries)} {self.kind} bundles"
-        passed = [str(item) for item in (*self.rejected, *self.unreadable)]
-        if passed:
-            more = f"; and {len(passed) - _NAMED} more" if len(passed) > _NAMED else ""
-            return f"{message}; these could not be used: {'; '.join(passed[:_NAMED])}{more}"
-        return message if self.entries else f"{message}; {self.others} other files are not bundles"
+        problems = [str(skipped) for skipped in (*self.rejected, *self.unreadable)]
+        if problems:
+            message += "; these could not be used: " + "; ".join(problems[:_NAMED])
+            if len(problems) > _NAMED:
+                message += f"; and {len(problems) - _NAMED} more"
+        elif not self.entries:
+            message += f"; {self.others} other files are not bundles"
+        return message
 
 
 def _bundle(path: str, entry: Mapping[str, Any]) -> Bundle:
@@ -145,33 +150,38 @@ class BundleIndex:
         self.kind = kind
         self._reader = reader
         folder = cache_dir or _user_cache()
-        name = json.dumps([_FORMAT, __version__, kind, _code(reader), [str(root) for root in self.roots]])
-        self._file = folder and folder / f"bundles-{hashlib.sha256(name.encode()).hexdigest()[:24]}.json"
+        cache_key = json.dumps(
+            [_FORMAT, __version__, kind, _code(reader), [str(root) for root in self.roots]]
+        )
+        self._file: Path | None = None
+        if folder:
+            self._file = folder / f"bundles-{hashlib.sha256(cache_key.encode()).hexdigest()[:24]}.json"
 
     def scan(self) -> Catalogue:
         """Scan the directories, reading only new and changed files."""
-        cached = self._load()
-        shipped = ShippedIndex(self.roots, self.kind)
-        known: dict[str, Any] = {}
-        fresh = False
+        cached_entries = self._load()
+        prebuilt_index = ShippedIndex(self.roots, self.kind)
+        entries: dict[str, Any] = {}
+        has_new_entries = False
         unreadable: list[Rejected] = []
-        for path, found in walk(self.roots, unreadable):
-            key = list(identity(found))
-            entry = cached.get(path)
+        for path, file_stat in walk(self.roots, unreadable):
+            key = list(identity(file_stat))
+            entry = cached_entries.get(path)
             if entry is None or entry["key"] != key:
-                entry = shipped.get(path, found, key)
-                fresh = fresh or entry is not None
+                entry = prebuilt_index.get(path, file_stat, key)
+                if entry is not None:
+                    has_new_entries = True
             if entry is None:
                 entry = {"key": key, **self._read(Path(path))}
-                fresh = True
-                if time.time() - max(found.st_ctime, found.st_mtime) < _SETTLED:
+                has_new_entries = True
+                if time.time() - max(file_stat.st_ctime, file_stat.st_mtime) < _SETTLED:
                     entry["unsettled"] = True
-            known[path] = entry
-        if fresh or known.keys() != cached.keys():
-            retained = {path: entry for path, entry in known.items() if "unsettled" not in entry}
-            if retained != cached:
-                self._store(retained)
-        return self._catalogue(known, unreadable)
+            entries[path] = entry
+        if has_new_entries or entries.keys() != cached_entries.keys():
+            cacheable_entries = {path: entry for path, entry in entries.items() if "unsettled" not in entry}
+            if cacheable_entries != cached_entries:
+                self._store(cacheable_entries)
+        return self._catalogue(entries, unreadable)
 
     def ship(self) -> list[Path]:
         """
@@ -179,22 +189,26 @@ class BundleIndex:
 
         :raises OSError: If a directory is not writable.
         """
-        return [
-            write_shipped(root, self.kind, {path: self._read(Path(path)) for path, _ in walk([root])})
-            for root in self.roots
-            if root.is_dir()
-        ]
+        index_paths = []
+        for root in self.roots:
+            if root.is_dir():
+                entries = {path: self._read(Path(path)) for path, _ in walk([root])}
+                index_paths.append(write_shipped(root, self.kind, entries))
+        return index_paths
 
-    def _catalogue(self, known: Mapping[str, Any], unreadable: Sequence[Rejected]) -> Catalogue:
+    def _catalogue(self, entries: Mapping[str, Any], unreadable: Sequence[Rejected]) -> Catalogue:
+        valid_entries = {}
+        invalid_bundles = []
+        other_file_count = 0
+        for path, entry in entries.items():
+            if "metadata" in entry:
+                valid_entries[path] = entry
+            elif "reason" in entry:
+                invalid_bundles.append(Rejected(Path(path), entry["reason"]))
+            else:
+                other_file_count += 1
         return Catalogue(
-            self.roots,
-            self.kind,
-            {path: entry for path, entry in known.items() if "metadata" in entry},
-            tuple(
-                Rejected(Path(path), entry["reason"]) for path, entry in known.items() if "reason" in entry
-            ),
-            sum("metadata" not in entry and "reason" not in entry for entry in known.values()),
-            tuple(unreadable),
+            self.roots, self.kind, valid_entries, tuple(invalid_bundles), other_file_count, tuple(unreadable)
         )
 
     def find(self, dag_id: str) -> Bundle:
@@ -202,12 +216,13 @@ class BundleIndex:
         return self.scan().find(dag_id)
 
     def _read(self, path: Path) -> dict[str, Any]:
+        """Read a file into an index entry. An entry with the key ``unsettled`` must not be cached."""
         try:
             bundle = self._reader(path)
         except BundleError as error:
-            found = {"reason": error.reason}
-            # Do not cache I/O errors, which may be temporary.
-            return {**found, "unsettled": True} if isinstance(error.__cause__, OSError) else found
+            if isinstance(error.__cause__, OSError):  # Do not cache I/O errors, which may be temporary.
+                return {"reason": error.reason, "unsettled": True}
+            return {"reason": error.reason}
         except Exception as error:  # A custom reader can raise anything.
             return {"reason": f"its reader failed: {type(error).__name__}: {error}", "unsettled": True}
         if bundle is None:
@@ -218,7 +233,9 @@ class BundleIndex:
 
     def _load(self) -> dict[str, Any]:
         """Return the cached entries, or none if the cache is unreadable or untrusted."""
-        return read_sealed(self._file, os.getuid()) if self._file else {}
+        if self._file is None:
+            return {}
+        return read_sealed(self._file, os.getuid())
 
     def _store(self, entries: dict[str, Any]) -> None:
         """Update the cache, ignoring errors such as a full or read-only disk."""
@@ -226,18 +243,19 @@ class BundleIndex:
             return
         with contextlib.suppress(OSError):
             self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            found = self._file.parent.stat()
-            if found.st_uid == os.getuid() and not found.st_mode & stat.S_IWOTH:
+            folder_stat = self._file.parent.stat()
+            if folder_stat.st_uid == os.getuid() and not folder_stat.st_mode & stat.S_IWOTH:
                 write_sealed(self._file, entries, 0o600)
 
 
-def _code(reader: Any) -> str:
+def _code(reader: Reader) -> str:
     """Return a fingerprint of a reader's code, so that editing the reader invalidates the cache."""
-    code = getattr(getattr(reader, "__func__", reader), "__code__", None)
+    function = getattr(reader, "__func__", reader)
+    code = getattr(function, "__code__", None)
     if code is None:
         return ""
-    texts = [item for item in code.co_consts if isinstance(item, (str, bytes, int))]
-    return hashlib.sha256(repr((code.co_code, code.co_names, texts)).encode()).hexdigest()
+    constants = [constant for constant in code.co_consts if isinstance(constant, (str, bytes, int))]
+    return hashlib.sha256(repr((code.co_code, code.co_names, constants)).encode()).hexdigest()
 
 
 def _user_cache() -> Path | None:
@@ -245,7 +263,9 @@ def _user_cache() -> Path | None:
         base = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     except RuntimeError:
         return None
-    return base / "airflow-handoff" if base.is_absolute() else None
+    if not base.is_absolute():
+        return None
+    return base / "airflow-handoff"
 
 
 def walk(
@@ -259,21 +279,22 @@ def walk(
 
     :param unreadable: A list that receives the paths that could not be read.
     """
-    seen: set[tuple[int, int]] = set()
-    unread = unreadable if unreadable is not None else []
+    visited_inodes: set[tuple[int, int]] = set()
+    if unreadable is None:
+        unreadable = []
     # Use strings, because creating thousands of Path objects would dominate the scan time.
-    waiting = [str(root) for root in reversed(list(roots))]
-    while waiting:
-        path = waiting.pop()
+    pending_paths = [str(root) for root in reversed(list(roots))]
+    while pending_paths:
+        path = pending_paths.pop()
         try:
-            found = os.stat(path)
-            if (found.st_dev, found.st_ino) in seen:
+            file_stat = os.stat(path)
+            if (file_stat.st_dev, file_stat.st_ino) in visited_inodes:
                 continue
-            seen.add((found.st_dev, found.st_ino))
-            if stat.S_ISREG(found.st_mode):
-                yield path, found
-            elif stat.S_ISDIR(found.st_mode):
+            visited_inodes.add((file_stat.st_dev, file_stat.st_ino))
+            if stat.S_ISREG(file_stat.st_mode):
+                yield path, file_stat
+            elif stat.S_ISDIR(file_stat.st_mode):
                 names = sorted(os.listdir(path), key=lambda name: (name.startswith("."), name))
-                waiting.extend(os.path.join(path, name) for name in reversed(names))
+                pending_paths.extend(os.path.join(path, name) for name in reversed(names))
         except OSError as error:
-            unread.append(Rejected(Path(path), f"cannot be read: {error.strerror}"))
+            unreadable.append(Rejected(Path(path), f"cannot be read: {error.strerror}"))

@@ -24,10 +24,14 @@ def parse_main_section(content: bytes) -> dict[str, str]:
 
     Lines wrap at 72 bytes, possibly inside a character, so they are joined before decoding.
     """
-    lines = content.replace(b"\r\n", b"\n").replace(b"\r", b"\n").replace(b"\n ", b"")
-    main = lines.partition(b"\n\n")[0].decode("utf-8", "replace")
-    found = (line.partition(":") for line in main.split("\n"))
-    return {name.lower(): value.removeprefix(" ") for name, colon, value in found if colon}
+    unwrapped = content.replace(b"\r\n", b"\n").replace(b"\r", b"\n").replace(b"\n ", b"")
+    main_section = unwrapped.partition(b"\n\n")[0].decode("utf-8", "replace")
+    attributes = {}
+    for line in main_section.split("\n"):
+        name, colon, value = line.partition(":")
+        if colon:
+            attributes[name.lower()] = value.removeprefix(" ")
+    return attributes
 
 
 def read_jar(stream: BinaryIO) -> BundleMetadata:
@@ -78,26 +82,32 @@ def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path]
     :param roots: The directories to name in errors.
     :raises BundleError: If the main class is missing or ambiguous, or the JARs declare different schemas.
     """
-    found = sorted(jars, key=lambda jar: jar.path.as_posix())  # The same order as in Airflow.
-    location = ":".join(map(str, roots)) or (str(found[0].path.parent) if found else "jars_root")
-    if not found:
-        raise BundleError(location, "no jar was found")
+    sorted_jars = sorted(jars, key=lambda jar: jar.path.as_posix())  # The same order as in Airflow.
+    location = ":".join(map(str, roots))
+    if not sorted_jars:
+        raise BundleError(location or "jars_root", "no jar was found")
+    if not location:
+        location = str(sorted_jars[0].path.parent)
     if not main_class:
-        named: dict[str, Path] = {
-            jar.metadata.main_class: jar.path for jar in found if jar.metadata.main_class
+        paths_by_class: dict[str, Path] = {
+            jar.metadata.main_class: jar.path for jar in sorted_jars if jar.metadata.main_class
         }
-        main_class = _only(named, location, MAIN_CLASS, "set main_class")
+        main_class = _only(paths_by_class, location, MAIN_CLASS, "set main_class")
         if not main_class:
-            raise BundleError(location, f"none of {len(found)} jars declares a {MAIN_CLASS}: set main_class")
-    schemas: dict[str, Path] = {
-        jar.metadata.schema_version: jar.path for jar in found if jar.metadata.schema_version
+            raise BundleError(
+                location, f"none of {len(sorted_jars)} jars declares a {MAIN_CLASS}: set main_class"
+            )
+    paths_by_schema: dict[str, Path] = {
+        jar.metadata.schema_version: jar.path for jar in sorted_jars if jar.metadata.schema_version
     }
-    schema = _only(schemas, location, SCHEMA_VERSION, "use only one SDK version")
-    return JavaProgram(main_class, schema or None, tuple(jar.path for jar in found))
+    schema = _only(paths_by_schema, location, SCHEMA_VERSION, "use only one SDK version")
+    return JavaProgram(main_class, schema or None, tuple(jar.path for jar in sorted_jars))
 
 
-def _only(named: Mapping[str, Path], location: str, what: str, fix: str) -> str:
-    if len(named) > 1:
-        listed = " and ".join(f"{value} in {path}" for value, path in sorted(named.items(), key=str))
-        raise BundleError(location, f"several jars declare a {what}, {listed}: {fix}")
-    return next(iter(named), "")
+def _only(paths_by_value: Mapping[str, Path], location: str, attribute: str, fix: str) -> str:
+    if len(paths_by_value) > 1:
+        conflicts = " and ".join(
+            f"{value} in {path}" for value, path in sorted(paths_by_value.items(), key=str)
+        )
+        raise BundleError(location, f"several jars declare a {attribute}, {conflicts}: {fix}")
+    return next(iter(paths_by_value), "")

@@ -50,24 +50,26 @@ def listing(roots: Sequence[Path]) -> Listing:
         if not root.exists():
             raise BundleError(str(root), "does not exist; specify a directory that contains bundles")
     rows: list[DagRow] = []
-    rejected: dict[str, None] = {}
+    errors: list[str] = []
     programs: list[str] = []
     for kind, reader in READERS.items():
         catalogue = BundleIndex(roots, reader, kind).scan()
-        by_dag: dict[str, list[str]] = {}
-        tasks: dict[str, tuple[str, ...]] = {}
+        paths_by_dag: dict[str, list[str]] = {}
+        tasks_by_dag: dict[str, tuple[str, ...]] = {}
         for bundle in catalogue.bundles():
             for dag_id, entry in bundle.metadata.dags.items():
-                by_dag.setdefault(dag_id, []).append(str(bundle.path))
-                tasks.setdefault(dag_id, entry.tasks)
+                paths_by_dag.setdefault(dag_id, []).append(str(bundle.path))
+                tasks_by_dag.setdefault(dag_id, entry.tasks)
         rows += [
-            DagRow(dag_id, kind, tasks[dag_id], tuple(paths)) for dag_id, paths in sorted(by_dag.items())
+            DagRow(dag_id, kind, tasks_by_dag[dag_id], tuple(paths))
+            for dag_id, paths in sorted(paths_by_dag.items())
         ]
-        rejected.update(dict.fromkeys(map(str, (*catalogue.rejected, *catalogue.unreadable))))
+        errors += [str(skipped) for skipped in (*catalogue.rejected, *catalogue.unreadable)]
         if kind == "jar" and catalogue.entries:
             try:
                 program = assemble(catalogue.bundles(), "", catalogue.roots)
                 programs.append(f"{program.main_class} with {len(program.classpath)} jars")
             except BundleError as error:
-                rejected[str(error)] = None
-    return Listing(tuple(rows), tuple(programs), tuple(rejected))
+                errors.append(str(error))
+    unique_errors = tuple(dict.fromkeys(errors))
+    return Listing(tuple(rows), tuple(programs), unique_errors)

@@ -67,10 +67,9 @@ class Sdk(_Model):
 
     @field_validator("*", mode="before")
     @classmethod
-    def _text(cls, value: Any, info: ValidationInfo) -> Any:
-        if (
-            info.field_name == "version" and value is not None
-        ):  # Only displayed, and Airflow accepts any type.
+    def _text(cls, value: object, info: ValidationInfo) -> object:
+        # The version is only displayed, and Airflow accepts any type.
+        if info.field_name == "version" and value is not None:
             return str(value)
         if isinstance(value, (datetime.date, int, float)) and not isinstance(value, bool):
             raise ValueError(f"expected a string in quotes, got {value}")
@@ -95,7 +94,7 @@ class DagEntry(_Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _shape(cls, value: Any) -> Any:
+    def _shape(cls, value: object) -> object:
         # Later manifests list handlers by task id, or only their names.
         if isinstance(value, list):
             return {"tasks": value}
@@ -129,7 +128,7 @@ class BundleMetadata(_Model):
 
     @field_validator("airflow_bundle_metadata_version", mode="before")
     @classmethod
-    def _known_version(cls, value: Any) -> str:
+    def _known_version(cls, value: object) -> str:
         text = str(value)
         if text.partition(".")[0] != METADATA_VERSION.partition(".")[0]:
             raise ValueError(f"expected metadata version {METADATA_VERSION}, got {text}")
@@ -137,7 +136,7 @@ class BundleMetadata(_Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _handlers(cls, value: Any) -> Any:
+    def _handlers(cls, value: object) -> object:
         if isinstance(value, Mapping) and "dags" not in value and "task_handlers" in value:
             return {**value, "dags": value["task_handlers"]}
         return value
@@ -155,16 +154,19 @@ class BundleMetadata(_Model):
     def execution_timeout(self, dag_id: str, task_id: str) -> float | None:
         """Return the execution timeout of a task in seconds, if declared."""
         entry = self.dags.get(dag_id)
-        options = entry.task_options.get(task_id) if entry else None
-        return options.execution_timeout if options else None
+        if entry is None or task_id not in entry.task_options:
+            return None
+        return entry.task_options[task_id].execution_timeout
 
     def to_manifest(self) -> dict[str, Any]:
         """Return the fields that are set, in manifest order."""
         version = {"airflow_bundle_metadata_version": self.airflow_bundle_metadata_version}
-        written: dict[str, Any] = version | self.model_dump(exclude_defaults=True)
+        manifest: dict[str, Any] = version | self.model_dump(exclude_defaults=True)
         # Airflow's schema requires the task list even if it is empty.
-        dags = {name: {"tasks": [], **entry} for name, entry in written.get("dags", {}).items()}
-        return written | ({"dags": dags} if dags else {})
+        dags = {name: {"tasks": [], **entry} for name, entry in manifest.get("dags", {}).items()}
+        if dags:
+            manifest["dags"] = dags
+        return manifest
 
 
 def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
@@ -179,7 +181,10 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
     try:
         metadata = BundleMetadata.model_validate(data)
     except ValidationError as error:
-        problems = (f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors()[:3])
+        problems = []
+        for detail in error.errors()[:3]:
+            location = ".".join(map(str, detail["loc"]))
+            problems.append(f"{location}: {detail['msg']}")
         raise InvalidBundle(f"the manifest is not valid: {'; '.join(problems)}") from error
     # Newer programs can define all their Dags at run time.
     if needs_dags and not metadata.dags and (metadata.schema_version or "") < NATIVE_DAG_SCHEMA:
@@ -228,15 +233,17 @@ def write_manifest(metadata: BundleMetadata) -> bytes:
     return text.encode()
 
 
-def _plain(value: Any) -> Any:
+def _plain(value: object) -> object:
     if isinstance(value, Mapping):
         return {key: _plain(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
         return [_plain(item) for item in value]
-    return int(value) if isinstance(value, float) and math.isfinite(value) and value == int(value) else value
+    if isinstance(value, float) and math.isfinite(value) and value == int(value):
+        return int(value)
+    return value
 
 
-def _kind(value: Any) -> str:
+def _kind(value: object) -> str:
     names = {list: "a list", str: "a string", type(None): "nothing"}
     return names.get(type(value), type(value).__name__)
 
@@ -268,5 +275,6 @@ class VerifiedBundle(Bundle):
 
 def rejected(path: Path | str, reason: object) -> BundleError:
     """Create the error for a file that cannot be used."""
-    message = reason.strerror if isinstance(reason, OSError) and reason.strerror else reason
-    return BundleError(str(path), str(message))
+    if isinstance(reason, OSError) and reason.strerror:
+        reason = reason.strerror
+    return BundleError(str(path), str(reason))

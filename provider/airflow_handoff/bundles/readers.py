@@ -57,17 +57,25 @@ def make_executable(path: Path) -> None:
 
 def read_node_bundle(path: Path) -> Bundle | None:
     """Read a Node.js bundle (``.mjs``) in either version of the format."""
-    return _open(path, _node) if path.name.endswith(".mjs") else None
+    if not path.name.endswith(".mjs"):
+        return None
+    return _open(path, _node)
 
 
 def read_python_bundle(path: Path) -> Bundle | None:
     """Read a Python script, a ``.pyz`` archive with an ``airflow-metadata.yaml``, or an AFBNDL01 file."""
-    return _open(path, {".py": _python, ".pyz": _archive}.get(path.suffix, _packed_python))
+    if path.suffix == ".py":
+        return _open(path, _python)
+    if path.suffix == ".pyz":
+        return _open(path, _archive)
+    return _open(path, _packed_python)
 
 
 def read_jar_file(path: Path) -> Bundle | None:
     """Read a jar."""
-    return _open(path, _jar) if path.suffix == ".jar" else None
+    if path.suffix != ".jar":
+        return None
+    return _open(path, _jar)
 
 
 #: The reader for each kind. The CLI and the coordinators use the same ones, so they share a cache.
@@ -79,12 +87,12 @@ READERS: Mapping[str, Reader] = {
 }
 
 
-def _open(path: Path, read: Callable[[BinaryIO, Path], Bundle | None]) -> Bundle | None:
+def _open(path: Path, parse_stream: Callable[[BinaryIO, Path], Bundle | None]) -> Bundle | None:
     try:
         with path.open("rb") as stream:
-            before = identity(os.fstat(stream.fileno()))
-            bundle = read(stream, path)
-            if identity(os.fstat(stream.fileno())) != before:
+            original_identity = identity(os.fstat(stream.fileno()))
+            bundle = parse_stream(stream, path)
+            if identity(os.fstat(stream.fileno())) != original_identity:
                 raise InvalidBundle("the file changed while it was read", "unchanged-while-read")
             return bundle
     except (InvalidBundle, OSError) as error:
@@ -97,8 +105,8 @@ def identity(found: os.stat_result) -> tuple[int, int, int, int, int]:
 
 
 def _executable(stream: BinaryIO, path: Path) -> Bundle | None:
-    found = os.fstat(stream.fileno())
-    footer = read_footer(stream, found.st_size)
+    file_stat = os.fstat(stream.fileno())
+    footer = read_footer(stream, file_stat.st_size)
     if footer is None:
         return None
     metadata, digests = read_verified(stream, footer)
@@ -106,18 +114,20 @@ def _executable(stream: BinaryIO, path: Path) -> Bundle | None:
 
 
 def _node(stream: BinaryIO, path: Path) -> Bundle | None:
-    found = read_node(stream)
-    if found is None:
+    contents = read_node(stream)
+    if contents is None:
         return None
-    metadata, digests = found
-    return (
-        Bundle(path, "node", metadata) if digests is None else VerifiedBundle(path, "node", metadata, digests)
-    )
+    metadata, digests = contents
+    if digests is None:
+        return Bundle(path, "node", metadata)
+    return VerifiedBundle(path, "node", metadata, digests)
 
 
 def _python(stream: BinaryIO, path: Path) -> Bundle | None:
     metadata = read_python(stream)
-    return None if metadata is None else Bundle(path, "python", metadata)
+    if metadata is None:
+        return None
+    return Bundle(path, "python", metadata)
 
 
 def _packed_python(stream: BinaryIO, path: Path) -> Bundle | None:
@@ -126,7 +136,9 @@ def _packed_python(stream: BinaryIO, path: Path) -> Bundle | None:
         return None
     metadata, digests = read_verified(stream, footer)
     # Ignore executables in other languages that share the directory.
-    return VerifiedBundle(path, "python", metadata, digests) if metadata.sdk.language == "python" else None
+    if metadata.sdk.language != "python":
+        return None
+    return VerifiedBundle(path, "python", metadata, digests)
 
 
 def _archive(stream: BinaryIO, path: Path) -> Bundle | None:
@@ -195,11 +207,17 @@ def last_line(path: Path) -> bytes | None:
     with path.open("rb") as stream:
         if stream.read(2) != b"#!" or zipfile.is_zipfile(path):
             return b""
-        words = os.fsdecode(stream.readline()).split()
+        shebang_words = os.fsdecode(stream.readline()).split()
         lines = stream.read().splitlines()
-    names = (Path(word).name.rstrip("0123456789.") for word in words)
-    line = next((_LAST_LINES[name] for name in names if name in _LAST_LINES), None)
-    return b"" if line and (line in lines or (lines[-1:] and lines[-1].startswith(line))) else line
+    for word in shebang_words:
+        interpreter = Path(word).name.rstrip("0123456789.")
+        stop_line = _LAST_LINES.get(interpreter)
+        if stop_line is None:
+            continue
+        if stop_line in lines or (lines and lines[-1].startswith(stop_line)):
+            return b""
+        return stop_line
+    return None
 
 
 def pack_executable(
@@ -217,32 +235,32 @@ def pack_executable(
     :raises BundleError: If the output cannot be written or verified.
     """
     sdk = metadata.sdk
-    named = {"language": sdk.language.lower() or "unknown", "version": sdk.version or "unknown"}
-    complete = {"sdk": sdk.model_copy(update=named), "source": metadata.source or binary.name}
-    metadata = metadata.model_copy(update=complete)
+    sdk_fields = {"language": sdk.language.lower() or "unknown", "version": sdk.version or "unknown"}
+    required_fields = {"sdk": sdk.model_copy(update=sdk_fields), "source": metadata.source or binary.name}
+    metadata = metadata.model_copy(update=required_fields)
     target.parent.mkdir(parents=True, exist_ok=True)
     descriptor, name = tempfile.mkstemp(prefix=f".{target.name}.", dir=target.parent)
-    temporary = Path(name)
+    temporary_path = Path(name)
     try:
-        with os.fdopen(descriptor, "wb+") as out:
+        with os.fdopen(descriptor, "wb+") as output:
             with binary.open("rb") as stream:
-                shutil.copyfileobj(stream, out)
-                footer = read_footer(stream, out.tell())
+                shutil.copyfileobj(stream, output)
+                footer = read_footer(stream, output.tell())
             if footer:
-                out.truncate(footer.source_start)
-            if line := last_line(binary):
-                out.seek(0, os.SEEK_END)
-                out.write(b"\n" + line + b"\n")
-            out.seek(0)
+                output.truncate(footer.source_start)
+            if stop_line := last_line(binary):
+                output.seek(0, os.SEEK_END)
+                output.write(b"\n" + stop_line + b"\n")
+            output.seek(0)
             digest = hashlib.sha256()
-            while chunk := out.read(_CHUNK):
+            while chunk := output.read(_CHUNK):
                 digest.update(chunk)
-            out.write(write_tail(digest.digest(), metadata, source))
+            output.write(write_tail(digest.digest(), metadata, source))
         mode = binary.stat().st_mode
-        temporary.chmod(0o755 | stat.S_IMODE(mode) & 0o777)
-        temporary.replace(target)
+        temporary_path.chmod(0o755 | stat.S_IMODE(mode) & 0o777)
+        temporary_path.replace(target)
     except (InvalidBundle, OSError) as error:
-        temporary.unlink(missing_ok=True)
+        temporary_path.unlink(missing_ok=True)
         raise rejected(target, error) from error
     bundle = read_executable(target)
     if not isinstance(bundle, VerifiedBundle):

@@ -16,8 +16,6 @@ from airflow_handoff.bundles.metadata import MAX_MANIFEST, InvalidBundle, parse_
 from airflow_handoff.bundles.readers import READERS
 from airflow_handoff.exceptions import BundleError
 
-_CHUNK = 1 << 20
-
 
 @dataclass(frozen=True)
 class Verdict:
@@ -51,8 +49,8 @@ def verify(path: Path) -> tuple[str, list[Verdict]]:
             bundle = READERS[kind](path)
         except BundleError as error:
             cause = error.__cause__
-            broken = cause.rule if isinstance(cause, InvalidBundle) else f"{kind}-readable"
-            return kind, _broken(_rules(kind, path), broken, error.reason)
+            failed_rule = cause.rule if isinstance(cause, InvalidBundle) else f"{kind}-readable"
+            return kind, _broken(_rules(kind, path), failed_rule, error.reason)
         if bundle is not None:
             digests = [f"{region}-digest" for region in getattr(bundle, "digests", {})]
             return kind, [Verdict(rule, True) for rule in _rules(kind, path, digests)]
@@ -71,17 +69,24 @@ def _rules(kind: str, path: Path, digests: Sequence[str] = ()) -> list[str]:
         head = stream.read(len(script.NODE_LAYOUT))
     if head == script.NODE_LAYOUT:
         return [*script.LAYOUT_RULES, *(digests or ("manifest-digest", "code-digest")), "manifest-valid"]
-    return ["archive-readable", "manifest-valid"] if head.startswith(b"PK") else list(script.LINE_RULES)
+    if head.startswith(b"PK"):  # A ZIP archive.
+        return ["archive-readable", "manifest-valid"]
+    return list(script.LINE_RULES)
 
 
-def _broken(rules: Sequence[str], broken: str, reason: str) -> list[Verdict]:
+def _broken(rules: Sequence[str], failed_rule: str, reason: str) -> list[Verdict]:
     """Mark the checks before a failed one as passed, and those after it as not run."""
-    position = rules.index(broken) if broken in rules else len(rules) - 1 if broken.endswith("-digest") else 0
-    unknown = f"skipped because {broken} failed"
+    if failed_rule in rules:
+        position = rules.index(failed_rule)
+    elif failed_rule.endswith("-digest"):
+        position = len(rules) - 1
+    else:
+        position = 0
+    skip_reason = f"skipped because {failed_rule} failed"
     return [
         *(Verdict(rule, True) for rule in rules[:position]),
-        Verdict(broken, False, reason),
-        *(Verdict(rule, None, unknown) for rule in rules[position:] if rule != broken),
+        Verdict(failed_rule, False, reason),
+        *(Verdict(rule, None, skip_reason) for rule in rules[position:] if rule != failed_rule),
     ]
 
 
@@ -92,48 +97,54 @@ def _is_packed(stream: BinaryIO) -> bool:
 
 
 def _packed(stream: BinaryIO, path: Path) -> Iterator[Verdict]:
-    found = os.fstat(stream.fileno())
-    runnable = os.access(path, os.X_OK)
-    yield Verdict("execute-bit", runnable, "" if runnable else f"chmod +x: {stat.filemode(found.st_mode)}")
-    stream.seek(max(0, found.st_size - TRAILER.size))
+    file_stat = os.fstat(stream.fileno())
+    is_executable = os.access(path, os.X_OK)
+    yield _rule("execute-bit", is_executable, f"chmod +x: {stat.filemode(file_stat.st_mode)}")
+    stream.seek(max(0, file_stat.st_size - TRAILER.size))
     trailer = stream.read()
     if len(trailer) < TRAILER.size:
         yield Verdict("trailer-complete", False, f"expected 64 bytes, got {len(trailer)}")
         return
     yield Verdict("trailer-complete", True)
-    source, manifest, version, digest, reserved, _ = TRAILER.unpack(trailer)
+    source_length, manifest_length, version, digest, reserved, _ = TRAILER.unpack(trailer)
     yield _rule("footer-version", version == VERSION, f"expected {VERSION}, got {version}")
     yield _rule("reserved-zero", not any(reserved), "the 12 reserved bytes of the trailer must be zero")
-    available = found.st_size - TRAILER.size
-    inside = source + manifest <= available
+    available = file_stat.st_size - TRAILER.size
+    regions_fit = source_length + manifest_length <= available
     yield _rule(
-        "regions-inside", inside, f"{source + manifest} bytes are declared, but only {available} exist"
+        "regions-inside",
+        regions_fit,
+        f"{source_length + manifest_length} bytes are declared, but only {available} exist",
     )
-    yield _rule("binary-not-empty", source + manifest != available, "the executable region is empty")
-    if not inside:
+    yield _rule(
+        "binary-not-empty", source_length + manifest_length != available, "the executable region is empty"
+    )
+    if not regions_fit:
         for rule in ("binary-digest", "manifest-size", "manifest-seal", "manifest-valid", "source-digest"):
             yield Verdict(rule, None, "the region offsets are invalid")
         return
-    start = available - manifest
-    actual = _digest(stream, 0, start - source)
+    manifest_start = available - manifest_length
+    actual = script.hash_range(stream, 0, manifest_start - source_length)
     yield _rule(
         "binary-digest", actual == digest.hex(), f"expected {digest.hex()[:16]}..., got {actual[:16]}..."
     )
     yield _rule(
-        "manifest-size", manifest <= MAX_MANIFEST, f"expected at most {MAX_MANIFEST} bytes, got {manifest}"
+        "manifest-size",
+        manifest_length <= MAX_MANIFEST,
+        f"expected at most {MAX_MANIFEST} bytes, got {manifest_length}",
     )
-    if manifest > MAX_MANIFEST:
+    if manifest_length > MAX_MANIFEST:
         return
-    stream.seek(start)
-    yield from _manifest(stream, stream.read(manifest), start - source, start)
+    stream.seek(manifest_start)
+    yield from _manifest(stream, stream.read(manifest_length), manifest_start - source_length, manifest_start)
 
 
 def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int) -> Iterator[Verdict]:
-    seal = SEAL.search(text)
-    if seal:
-        body = text[: seal.start(1) - len(b"# manifest-sha256: ")]
-        same = hashlib.sha256(body).hexdigest() == seal[1].decode()
-        yield _rule("manifest-seal", same, "the manifest was changed after packing: pack it again")
+    digest_match = SEAL.search(text)
+    if digest_match:
+        body = text[: digest_match.start(1) - len(b"# manifest-sha256: ")]
+        digest_matches = hashlib.sha256(body).hexdigest() == digest_match[1].decode()
+        yield _rule("manifest-seal", digest_matches, "the manifest was changed after packing: pack it again")
     else:
         yield Verdict("manifest-seal", None, "no digest recorded; `handoff bundle pack` adds one")
     try:
@@ -145,19 +156,11 @@ def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int)
     if metadata.source_sha256 is None:
         yield Verdict("source-digest", None, "no digest recorded; `handoff bundle pack` adds one")
         return
-    same = _digest(stream, source_start, source_end) == metadata.source_sha256
-    yield _rule("source-digest", same, "the source was changed after packing: pack it again")
+    digest_matches = script.hash_range(stream, source_start, source_end) == metadata.source_sha256
+    yield _rule("source-digest", digest_matches, "the source was changed after packing: pack it again")
 
 
-def _rule(name: str, passed: bool, reason: str) -> Verdict:
-    return Verdict(name, passed, "" if passed else reason)
-
-
-def _digest(stream: BinaryIO, start: int, end: int) -> str:
-    digest = hashlib.sha256()
-    stream.seek(start)
-    left = end - start
-    while left > 0 and (chunk := stream.read(min(_CHUNK, left))):
-        digest.update(chunk)
-        left -= len(chunk)
-    return digest.hexdigest()
+def _rule(name: str, passed: bool, failure_reason: str) -> Verdict:
+    if passed:
+        return Verdict(name, True)
+    return Verdict(name, False, failure_reason)

@@ -43,11 +43,13 @@ def read_written_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
     :raises BundleError: With every error and a suggested fix for each.
     """
     try:
-        data = decoded(text := read_written(path))
+        text = read_written(path)
+        data = decoded(text)
     except OSError as error:
         raise rejected(path, f"cannot be read: {error.strerror}") from error
     except yaml.YAMLError as error:
-        raise rejected(path, "is not YAML: line {}: {}".format(*yaml_error(text, error))) from error
+        line_number, problem = yaml_error(text, error)
+        raise rejected(path, f"is not YAML: line {line_number}: {problem}") from error
     except ValueError as error:
         raise rejected(path, f"cannot be read: {error}") from error
     if not isinstance(data, Mapping):
@@ -67,13 +69,18 @@ def manifest_problems(data: Mapping[str, Any]) -> Iterator[str]:
     import jsonschema
 
     validator = jsonschema.Draft202012Validator(manifest_schema())
-    for error in sorted(validator.iter_errors(data), key=lambda one: [str(part) for part in one.path]):
+    for error in sorted(validator.iter_errors(data), key=lambda error: [str(part) for part in error.path]):
         # A Dag can be a list or a mapping. Report the specific errors for the form that was used.
-        inner = [one for one in error.context or () if isinstance(error.instance, Mapping) and len(one.path)]
-        for one in inner or [error]:
-            yield _describe_error(".".join(map(str, one.absolute_path)), one)
+        nested_errors = []
+        if error.context and isinstance(error.instance, Mapping):
+            nested_errors = [nested for nested in error.context if nested.path]
+        for specific_error in nested_errors or [error]:
+            location = ".".join(map(str, specific_error.absolute_path))
+            yield _describe_error(location, specific_error)
     dags = data.get("dags")
-    for dag_id, entry in dags.items() if isinstance(dags, Mapping) else ():
+    if not isinstance(dags, Mapping):
+        return
+    for dag_id, entry in dags.items():
         if isinstance(entry, Mapping):
             yield from _dag_problems(dag_id, entry)
 
@@ -91,34 +98,35 @@ def _dag_problems(dag_id: str, entry: Mapping[str, Any]) -> Iterator[str]:
                 yield f"dags.{dag_id}.task_options: the Dag has no task {task!r}{hint}"
 
 
-def _describe_error(where: str, error: Any) -> str:
+def _describe_error(location: str, error: Any) -> str:
     value = error.instance
     if isinstance(value, (datetime.date, datetime.datetime)):
-        return f'{where}: YAML parses {value} as a date; put it in quotes: "{value}"'
+        return f'{location}: YAML parses {value} as a date; put it in quotes: "{value}"'
     if error.validator == "type" and error.validator_value == "string" and isinstance(value, bool):
         return (
-            f"{where}: YAML parses yes, no, on and off as booleans (got {str(value).lower()}); put it in "
+            f"{location}: YAML parses yes, no, on and off as booleans (got {str(value).lower()}); put it in "
             "quotes"
         )
     if error.validator == "type" and error.validator_value == "string" and isinstance(value, (int, float)):
-        return f'{where}: expected a string, got the number {value}; put it in quotes: "{value}"'
+        return f'{location}: expected a string, got the number {value}; put it in quotes: "{value}"'
     if error.validator == "required":
-        missing = error.message.split("'")[1]
-        near = closest(missing, value)
-        hint = f"is {near!r} a typo?" if near else "add it"
-        return f"{where + '.' if where else ''}{missing}: is missing; {hint}"
-    if where == "dags" and not value:
+        missing_key = error.message.split("'")[1]
+        similar_key = closest(missing_key, value)
+        hint = f"is {similar_key!r} a typo?" if similar_key else "add it"
+        prefix = f"{location}." if location else ""
+        return f"{prefix}{missing_key}: is missing; {hint}"
+    if location == "dags" and not value:
         return "dags: declares no Dags; list them, `dags: {my_dag: {tasks: [my_task]}}`"
     if error.validator == "pattern":
-        return f"{where}: {value!r} does not match {error.validator_value}"
-    if where.endswith(".execution_timeout"):
-        return f"{where}: expected a positive number of seconds, such as 300, got {value!r}"
+        return f"{location}: {value!r} does not match {error.validator_value}"
+    if location.endswith(".execution_timeout"):
+        return f"{location}: expected a positive number of seconds, such as 300, got {value!r}"
     if error.validator == "type" and error.validator_value in _KINDS:
         actual = "nothing" if value is None else repr(value)
-        return f"{where}: expected {_KINDS[error.validator_value]}, got {actual}"
+        return f"{location}: expected {_KINDS[error.validator_value]}, got {actual}"
     if error.validator == "oneOf":
-        return f"{where}: expected a list of task ids or a mapping with `tasks`, got {value!r}"
-    return f"{where or 'the manifest'}: {error.message}"
+        return f"{location}: expected a list of task ids or a mapping with `tasks`, got {value!r}"
+    return f"{location or 'the manifest'}: {error.message}"
 
 
 def _unknown(data: Mapping[str, Any]) -> Iterator[str]:
@@ -130,11 +138,13 @@ def _unknown(data: Mapping[str, Any]) -> Iterator[str]:
                 yield from _unknown_keys(options, _OPTION_NAMES, f" of {dag_id}.{task}")
 
 
-def _unknown_keys(mapping: Mapping[str, Any], names: Sequence[str], of: str = "") -> Iterator[str]:
+def _unknown_keys(
+    mapping: Mapping[str, Any], valid_keys: Sequence[str], owner_suffix: str = ""
+) -> Iterator[str]:
     for key in mapping:
-        if key not in names:
-            yield f"unknown key {key!r}{of} is ignored{_suggestion(key, names)}"
+        if key not in valid_keys:
+            yield f"unknown key {key!r}{owner_suffix} is ignored{_suggestion(key, valid_keys)}"
 
 
-def _suggestion(name: object, names: Sequence[str]) -> str:
-    return did_you_mean(name, names, cutoff=0.5)
+def _suggestion(name: object, valid_keys: Sequence[str]) -> str:
+    return did_you_mean(name, valid_keys, cutoff=0.5)

@@ -14,6 +14,7 @@ import base64
 import binascii
 import hashlib
 import itertools
+import os
 from collections.abc import Mapping
 from typing import Any, BinaryIO, NamedTuple
 
@@ -57,16 +58,17 @@ def read_node(stream: BinaryIO) -> tuple[BundleMetadata, Mapping[str, str] | Non
     """
     line = stream.readline(MAX_MANIFEST + 1)
     if line.startswith(NODE_MANIFEST):
-        return parse_manifest(_base64(_checked_line(line)[len(NODE_MANIFEST) :])), None
+        encoded_manifest = _checked_line(line).removeprefix(NODE_MANIFEST)
+        return parse_manifest(_base64(encoded_manifest)), None
     if not line.startswith(NODE_LAYOUT):
         return None
-    regions = _layout(_checked_line(line)[len(NODE_LAYOUT) :])
-    second = _checked_line(stream.readline(MAX_MANIFEST + 1))
-    if not second.startswith(NODE_MANIFEST):
+    regions = _layout(_checked_line(line).removeprefix(NODE_LAYOUT))
+    manifest_line = _checked_line(stream.readline(MAX_MANIFEST + 1))
+    if not manifest_line.startswith(NODE_MANIFEST):
         raise InvalidBundle("the line after the layout must be the manifest", "manifest-place")
     start = len(line) + len(NODE_MANIFEST)
-    manifest = second[len(NODE_MANIFEST) :]
-    if regions[0][1:3] != (start, start + len(manifest)):
+    manifest = manifest_line.removeprefix(NODE_MANIFEST)
+    if (regions[0].start, regions[0].end) != (start, start + len(manifest)):
         raise InvalidBundle("the manifest is not at the offset given in the layout", "manifest-place")
     _covers(stream, regions)
     digests = {region.name: _check(stream, region) for region in regions}
@@ -83,8 +85,10 @@ def read_python(stream: BinaryIO) -> BundleMetadata | None:
     for _ in range(PYTHON_LINES):
         line = stream.readline(MAX_MANIFEST + 1)
         if line.startswith(PYTHON_MANIFEST):
-            content = _checked_line(line)[len(PYTHON_MANIFEST) :].strip()
-            return parse_manifest(content if content.startswith(b"{") else _base64(content))
+            content = _checked_line(line).removeprefix(PYTHON_MANIFEST).strip()
+            if not content.startswith(b"{"):
+                content = _base64(content)
+            return parse_manifest(content)
     return None
 
 
@@ -109,10 +113,10 @@ def _layout(content: bytes) -> list[Region]:
         raise InvalidBundle(f"the layout is not JSON: {error}", "layout-valid") from error
     if not isinstance(data, dict) or not isinstance(data.get("sources"), list):
         raise InvalidBundle("the layout must be a mapping with metadata, sources and code", "layout-valid")
-    sources = [
-        _region(f"source {source.get('path') if isinstance(source, dict) else '?'}", source)
-        for source in data["sources"]
-    ]
+    sources = []
+    for source in data["sources"]:
+        path = source.get("path") if isinstance(source, dict) else "?"
+        sources.append(_region(f"source {path}", source))
     return [_region("manifest", data.get("metadata")), *sources, _region("code", data.get("code"))]
 
 
@@ -129,22 +133,25 @@ def _region(name: str, data: Any) -> Region:
 
 def _covers(stream: BinaryIO, regions: list[Region]) -> None:
     """Check that the regions are contiguous up to the end of the file, so that digests cover all code."""
-    size = stream.seek(0, 2)
+    size = stream.seek(0, os.SEEK_END)
     if regions[-1].end != size or any(region.end > size for region in regions):
         raise InvalidBundle("the layout's code does not reach to the end of the file", "regions-cover")
-    for before, after in itertools.pairwise(regions):
-        if after.start <= before.end:
-            raise InvalidBundle(f"the layout's {after.name} overlaps {before.name}", "regions-cover")
-        between = _read(stream, before.end, after.start)
-        opener = b"" if after.name == "code" else f"/*# airflowSource:{after.name[7:]}\n".encode()
-        closer = b"\n" if before.name == "manifest" else b"\n#*/\n"
-        if between != closer + opener:
+    for previous, current in itertools.pairwise(regions):
+        if current.start <= previous.end:
+            raise InvalidBundle(f"the layout's {current.name} overlaps {previous.name}", "regions-cover")
+        gap = _read(stream, previous.end, current.start)
+        opener = b""
+        if current.name != "code":
+            source_path = current.name.removeprefix("source ")
+            opener = f"/*# airflowSource:{source_path}\n".encode()
+        closer = b"\n" if previous.name == "manifest" else b"\n#*/\n"
+        if gap != closer + opener:
             raise InvalidBundle(
-                f"no digest covers the content between {before.name} and {after.name}",
+                f"no digest covers the content between {previous.name} and {current.name}",
                 "regions-cover",
             )
-        if after.name != "code" and b"*/" in _read(stream, after.start, after.end):
-            message = f"{after.name} closes its comment early and would be executed"
+        if current.name != "code" and b"*/" in _read(stream, current.start, current.end):
+            message = f"{current.name} closes its comment early and would be executed"
             raise InvalidBundle(message, "regions-cover")
 
 
@@ -153,17 +160,22 @@ def _read(stream: BinaryIO, start: int, end: int) -> bytes:
     return stream.read(end - start)
 
 
-def _check(stream: BinaryIO, region: Region) -> str:
+def hash_range(stream: BinaryIO, start: int, end: int) -> str:
+    """Return the SHA-256 hex digest of a byte range, or of the part of it that the file has."""
     digest = hashlib.sha256()
-    stream.seek(region.start)
-    left = region.end - region.start
-    while left:
-        chunk = stream.read(min(_CHUNK, left))
+    stream.seek(start)
+    remaining_bytes = end - start
+    while remaining_bytes > 0:
+        chunk = stream.read(min(_CHUNK, remaining_bytes))
         if not chunk:
             break
         digest.update(chunk)
-        left -= len(chunk)
-    if digest.hexdigest() != region.sha256:
+        remaining_bytes -= len(chunk)
+    return digest.hexdigest()
+
+
+def _check(stream: BinaryIO, region: Region) -> str:
+    if hash_range(stream, region.start, region.end) != region.sha256:
         raise InvalidBundle(
             f"the {region.name} was changed after packing: its SHA-256 differs; pack it again",
             f"{region.name}-digest",

@@ -11,16 +11,16 @@ from pathlib import Path
 from typing import Any
 
 
-def read_sealed(path: Path, *owners: int) -> dict[str, Any]:
+def read_sealed(path: Path, *trusted_uids: int) -> dict[str, Any]:
     """
-    Return the data from :func:`write_sealed`, or an empty dictionary if it is unreadable or untrusted.
+    Return the data in a file, or an empty dictionary if it is unreadable or untrusted.
 
-    :param owners: The user IDs that are trusted to own the file.
+    :param trusted_uids: The user IDs that are trusted to own the file.
     """
     try:
         with path.open("rb") as stream:
-            found = os.fstat(stream.fileno())
-            if found.st_uid not in owners or found.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
+            file_stat = os.fstat(stream.fileno())
+            if file_stat.st_uid not in trusted_uids or file_stat.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
                 return {}
             digest, _, content = stream.read().partition(b"\n")
     except OSError:
@@ -39,12 +39,12 @@ def write_sealed(path: Path, data: dict[str, Any], mode: int) -> None:
     """
     content = json.dumps(data, sort_keys=True, separators=(",", ":")).encode()
     descriptor, name = tempfile.mkstemp(prefix=f".{path.stem}.", dir=path.parent)
-    temporary = Path(name)
+    temporary_path = Path(name)
     try:
         with os.fdopen(descriptor, "wb") as stream:
             stream.write(hashlib.sha256(content).hexdigest().encode() + b"\n" + content)
-        temporary.chmod(mode)
-        temporary.replace(path)
+        temporary_path.chmod(mode)
+        temporary_path.replace(path)
     except OSError:
-        temporary.unlink(missing_ok=True)
+        temporary_path.unlink(missing_ok=True)
         raise

@@ -30,17 +30,17 @@ class ShippedIndex:
     def __init__(self, roots: Sequence[Path], kind: str) -> None:
         self._entries: dict[str, Mapping[str, Any]] = {}
         for root in roots:
-            for relative, entry in read_shipped(root).get(kind, {}).items():
-                self._entries[str(root / relative)] = entry
+            for relative_path, entry in read_shipped(root).get(kind, {}).items():
+                self._entries[str(root / relative_path)] = entry
 
-    def get(self, path: str, found: os.stat_result, key: list[int]) -> dict[str, Any] | None:
+    def get(self, path: str, file_stat: os.stat_result, key: list[int]) -> dict[str, Any] | None:
         """
         Return the entry for a file if the file is unchanged.
 
         :param key: The caller's cache key, which replaces the stored one.
         """
         entry = self._entries.get(path)
-        if entry is None or entry["key"] != [found.st_size, int(found.st_mtime)]:
+        if entry is None or entry["key"] != [file_stat.st_size, int(file_stat.st_mtime)]:
             return None
         return {**entry, "key": key}
 
@@ -48,8 +48,10 @@ class ShippedIndex:
 def read_shipped(root: Path) -> dict[str, Any]:
     """Return the index entries of a directory by kind, or none if the index is untrusted."""
     data = read_sealed(root / NAME, 0, os.getuid())
-    kinds: dict[str, Any] = data["kinds"] if data.get("format") == _FORMAT else {}
-    return kinds
+    if data.get("format") != _FORMAT:
+        return {}
+    entries_by_kind: dict[str, Any] = data["kinds"]
+    return entries_by_kind
 
 
 def write_shipped(root: Path, kind: str, entries: Mapping[str, Mapping[str, Any]]) -> Path:
@@ -59,16 +61,16 @@ def write_shipped(root: Path, kind: str, entries: Mapping[str, Mapping[str, Any]
     :param entries: The entries by absolute path. Other files are included so that they are not read again.
     :raises OSError: If the directory is not writable.
     """
-    known = read_shipped(root)
-    known[kind] = {
+    entries_by_kind = read_shipped(root)
+    entries_by_kind[kind] = {
         os.path.relpath(path, root): {"key": _key(path), **entry}
         for path, entry in entries.items()
         if "unsettled" not in entry and os.path.basename(path) != NAME
     }
-    write_sealed(root / NAME, {"format": _FORMAT, "kinds": known}, 0o644)
+    write_sealed(root / NAME, {"format": _FORMAT, "kinds": entries_by_kind}, 0o644)
     return root / NAME
 
 
 def _key(path: str) -> list[int]:
-    found = Path(path).stat()
-    return [found.st_size, int(found.st_mtime)]
+    file_stat = Path(path).stat()
+    return [file_stat.st_size, int(file_stat.st_mtime)]
