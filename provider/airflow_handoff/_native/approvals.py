@@ -30,13 +30,14 @@ def approval_operator(description: Mapping[str, Any], **options: Any) -> Approva
     :param options: Standard task options, including ``task_id``.
     """
     arguments = _arguments(description)
-    if (source := arguments.pop("value_of", None)) is None:
+    source_task_id = arguments.pop("value_of", None)
+    if source_task_id is None:
         return ApprovalOperator(**options, **arguments)
     from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
 
     def value() -> Any:
         context: Any = get_current_context()
-        task = context["task"].dag.get_task(source)
+        task = context["task"].dag.get_task(source_task_id)
         result = task.output.resolve(context)
         return list(result) if task.is_mapped else result
 
@@ -51,11 +52,13 @@ def _argument(name: str, value: Any) -> Any:
     if name in _DURATIONS and not isinstance(value, str):  # A string is a template.
         return timedelta(seconds=value)
     if name.endswith("notifiers"):
-        return [_notifier(item) for item in value]
+        return [_notifier(notifier) for notifier in value]
     if name == "params":
         return {field: Param(**schema) for field, schema in value.items()}
-    if name in ("groups", "escalation"):
-        return [(Group if name == "groups" else EscalationStep)(**_arguments(item)) for item in value]
+    if name == "groups":
+        return [Group(**_arguments(group)) for group in value]
+    if name == "escalation":
+        return [EscalationStep(**_arguments(step)) for step in value]
     return value
 
 
@@ -64,4 +67,5 @@ def _notifier(description: Mapping[str, Any]) -> Any:
     kind = arguments.pop("type", None)
     if kind not in _NOTIFIERS:
         raise ValueError(f"Unknown notifier type {kind!r}{did_you_mean(kind, _NOTIFIERS, or_list=True)}")
-    return pkgutil.resolve_name(f"airflow_handoff.notifications.{_NOTIFIERS[kind]}")(**arguments)
+    notifier_class = pkgutil.resolve_name(f"airflow_handoff.notifications.{_NOTIFIERS[kind]}")
+    return notifier_class(**arguments)

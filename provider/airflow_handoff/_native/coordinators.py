@@ -64,18 +64,20 @@ class _DagParser(base.SubprocessCoordinator):
         """
         from airflow_handoff._native.dags import finalize_result
 
-        def finalize(result: Mapping[str, Any]) -> dict[str, Any]:
+        def finalize_dags(result: Mapping[str, Any]) -> dict[str, Any]:
             relative_path = os.path.relpath(path, bundle_path)
             return import_errors.relocate(finalize_result(result, relative_path), relative_path)
 
-        relay = ParseRelay(comm_address, logs_address, finalize)
+        relay = ParseRelay(comm_address, logs_address, finalize_dags)
         if not self._may_define_dags(path, bundle_path):
             report_schema_version(None)
             relay.report_no_dags(str(path))
             os._exit(0)
         launch = self._launch_dag_file(path, bundle_path)
         report_schema_version(launch.effective_schema(newest_schema_version()))
-        os._exit(relay.run(list(map(str, launch.command)), self._parse_environment(launch)))
+        command = [str(part) for part in launch.command]
+        exit_code = relay.run(command, self._parse_environment(launch))
+        os._exit(exit_code)
 
     def _may_define_dags(self, path: Path, root: Path) -> bool:
         """Return False for programs that only implement stubs, whose SDK may not support parse requests."""
@@ -83,29 +85,33 @@ class _DagParser(base.SubprocessCoordinator):
         return metadata.defines_dags or (metadata.schema_version or "") >= NATIVE_DAG_SCHEMA
 
     def _parse_environment(self, launch: Launch) -> dict[str, str]:
-        queue = {QUEUE: name} if (name := native.queue_of(self)) else {}
-        variables = {**logging_environment(self.logging_settings), **queue, **launch.environment, **self.env}
+        queue = native.queue_of(self)
+        variables = dict(logging_environment(self.logging_settings))
+        if queue:
+            variables[QUEUE] = queue
+        variables.update(launch.environment)
+        variables.update(self.env)
         return dict(allowed_environment(host_environment(), pass_env=self.pass_env, env=variables).values)
 
 
 class _ApprovalRunner(_DagParser):
     """Runs the approvals of native Dags as Python tasks."""
 
-    def _attempt(self, task: Mapping[str, Any], more: Mapping[str, Any]) -> tuple[int, str]:
+    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
 
         try:
             entry = self._approval_dag(task)
         except Exception as error:
-            failed = Prepared(failure=f"Cannot load the Dag from {task['dag_rel_path']}: {error}")
-            return run_program(self.settings, lambda: failed, task)
+            failed_launch = Prepared(failure=f"Cannot load the Dag from {task['dag_rel_path']}: {error}")
+            return run_program(self.settings, lambda: failed_launch, task)
         if entry is None:
-            return super()._attempt(task, more)
+            return super()._attempt(task, extra_kwargs)
         with tempfile.TemporaryDirectory(prefix="handoff-approval-") as folder:
             dag_file = Path(folder, "approval.py")
             dag_file.write_text(_DAG_FILE.format(entry=json.dumps(entry)), encoding="utf-8")
             dag_file.parent.chmod(0o711)  # The task may run as [core] default_impersonation.
-            return native.run_python_task({**task, **more, "dag_rel_path": dag_file})
+            return native.run_python_task({**task, **extra_kwargs, "dag_rel_path": dag_file})
 
     def _approval_dag(self, task: Mapping[str, Any]) -> dict[str, Any] | None:
         """Return the task's Dag at the version of its run, if the task is an approval in a native Dag."""
@@ -120,11 +126,12 @@ class _ApprovalRunner(_DagParser):
                 launch.command, self._parse_environment(launch), self.settings.startup_timeout
             )
         ti = task["what"]
-        entries = result["serialized_dags"]
-        entry: dict[str, Any] = next(
-            (one for one in entries if one["data"]["dag"]["dag_id"] == ti.dag_id), {}
-        )
-        return entry if ti.task_id in (entry.get("approvals") or ()) else None
+        entries: list[dict[str, Any]] = result["serialized_dags"]
+        for entry in entries:
+            if entry["data"]["dag"]["dag_id"] == ti.dag_id:
+                approvals = entry.get("approvals") or ()
+                return entry if ti.task_id in approvals else None
+        return None
 
 
 class ExecutableCoordinator(base.ExecutableCoordinator, _ApprovalRunner, executable.ExecutableCoordinator):  # type: ignore[misc]
@@ -157,14 +164,14 @@ class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):  
             except BundleError:
                 raise error from None
 
-    def _launch_dag_file(self, path: Path, root: Path, what: Any = None) -> Launch:
+    def _launch_dag_file(self, path: Path, root: Path, ti: Any = None) -> Launch:
         return self._airflow_launch([root], path)
 
     def _may_define_dags(self, path: Path, root: Path) -> bool:
-        own = self._read_dag_file(path).metadata.schema_version
-        schemas = (
-            [own] if own else [jar.metadata.schema_version for jar in self.index([root]).scan().bundles()]
-        )
+        declared_schema = self._read_dag_file(path).metadata.schema_version
+        if declared_schema:
+            return declared_schema >= NATIVE_DAG_SCHEMA
+        schemas = [jar.metadata.schema_version for jar in self.index([root]).scan().bundles()]
         return any((schema or "") >= NATIVE_DAG_SCHEMA for schema in schemas)
 
     def _airflow_launch(self, roots: Sequence[Path], jar: Path | None = None) -> Launch:

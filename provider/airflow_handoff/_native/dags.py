@@ -46,41 +46,46 @@ class ProgramTask(BaseOperator):
         raise AirflowFailException(f"Task {self.task_id!r} must be run by its program.")
 
 
-def _placeholder(source: Any, dag: DAG, **options: Any) -> Any:
-    if not source.is_mapped:
+def _placeholder(source_task: Any, dag: DAG, **options: Any) -> Any:
+    if not source_task.is_mapped:
         return ProgramTask(dag=dag, **options)
     # An approval records the length of its result only if a task of its Dag expands over it.
-    results = [dag.task_dict[task.task_id].output for task in source.iter_mapped_dependencies()]
-    return ProgramTask.partial(dag=dag, **options).expand(
-        item=results[0].zip(*results[1:]) if results else [0]
-    )
+    results = [dag.task_dict[task.task_id].output for task in source_task.iter_mapped_dependencies()]
+    partial_task = ProgramTask.partial(dag=dag, **options)
+    if not results:
+        return partial_task.expand(item=[0])
+    return partial_task.expand(item=results[0].zip(*results[1:]))
 
 
 def build_dag(
-    entry: Mapping[str, Any], program_task: Callable[..., Any] = _placeholder, **overrides: Any
+    entry: Mapping[str, Any], build_program_task: Callable[..., Any] = _placeholder, **overrides: Any
 ) -> DAG:
     """
     Return a Python Dag with the same structure and approvals.
 
-    :param program_task: Returns the operator for a task that the program implements, given the deserialized
-        task and the operator's arguments. Its upstream tasks are already in the Dag.
+    :param build_program_task: Returns the operator for a task that the program implements, given the
+        deserialized task and the operator's arguments. Its upstream tasks are already in the Dag.
     :param overrides: Arguments of ``DAG`` that replace the program's.
     :raises Exception: If Airflow would not accept the Dag in Python.
     """
-    source = serialization.load_dag(entry["data"])
+    source_dag = serialization.load_dag(entry["data"])
     approvals = entry.get("approvals") or {}
-    if unknown := sorted(approvals.keys() - source.task_dict.keys()):
-        raise ValueError(f"Approvals are defined for unknown tasks: {', '.join(unknown)}")
-    params = {name: Param(**arguments) for name, arguments in serialization.param_arguments(source).items()}
-    options = {name: getattr(source, name) for name in _DAG_OPTIONS} | {"schedule": source.timetable}
-    dag: DAG = DAG(source.dag_id, params=params, auto_register=False, **options | overrides)
-    upstream = {task.task_id: task.upstream_task_ids for task in source.tasks}
-    for task_id in TopologicalSorter(upstream).static_order():
-        task = _add_task(dag, source.task_dict[task_id], approvals.get(task_id), program_task)
-        task.set_upstream([dag.task_dict[name] for name in upstream[task_id]])
+    if unknown_task_ids := sorted(approvals.keys() - source_dag.task_dict.keys()):
+        raise ValueError(f"Approvals are defined for unknown tasks: {', '.join(unknown_task_ids)}")
+    params = {
+        name: Param(**arguments) for name, arguments in serialization.param_arguments(source_dag).items()
+    }
+    options = {name: getattr(source_dag, name) for name in _DAG_OPTIONS}
+    options["schedule"] = source_dag.timetable
+    options.update(overrides)
+    dag: DAG = DAG(source_dag.dag_id, params=params, auto_register=False, **options)
+    upstream_ids = {task.task_id: task.upstream_task_ids for task in source_dag.tasks}
+    for task_id in TopologicalSorter(upstream_ids).static_order():
+        task = _add_task(dag, source_dag.task_dict[task_id], approvals.get(task_id), build_program_task)
+        task.set_upstream([dag.task_dict[name] for name in upstream_ids[task_id]])
     dag.validate()  # type: ignore[no-untyped-call]
     for task_id, approval in approvals.items():
-        if approval.get("value_of") not in (None, *upstream[task_id]):
+        if approval.get("value_of") not in (None, *upstream_ids[task_id]):
             raise ValueError(
                 f"The approval {task_id!r} must be directly downstream of the task that it approves"
             )
@@ -89,31 +94,35 @@ def build_dag(
 
 
 def _add_task(
-    dag: DAG, source: Any, approval: Mapping[str, Any] | None, program_task: Callable[..., Any]
+    dag: DAG, source_task: Any, approval: Mapping[str, Any] | None, build_program_task: Callable[..., Any]
 ) -> Any:
-    options = {name: value for name in _TASK_OPTIONS if (value := getattr(source, name)) is not None}
-    if source.is_mapped:
-        _validate_mapped(source)
+    options = {}
+    for name in _TASK_OPTIONS:
+        value = getattr(source_task, name)
+        if value is not None:
+            options[name] = value
+    if source_task.is_mapped:
+        _validate_mapped(source_task)
     if approval is None:
-        task = program_task(source, dag=dag, **options)
-    elif source.get_needs_expansion():
-        raise ValueError(f"The approval {source.task_id!r} cannot be mapped in a native Dag")
+        task = build_program_task(source_task, dag=dag, **options)
+    elif source_task.get_needs_expansion():
+        raise ValueError(f"The approval {source_task.task_id!r} cannot be mapped in a native Dag")
     else:
         from airflow_handoff._native.approvals import approval_operator
 
-        task = approval_operator(approval, dag=dag, **options, **serialization.task_assets(source))
-    task.is_setup = source.is_setup
-    task.is_teardown = source.is_teardown
-    task.on_failure_fail_dagrun = source.is_teardown and source.on_failure_fail_dagrun
+        task = approval_operator(approval, dag=dag, **options, **serialization.task_assets(source_task))
+    task.is_setup = source_task.is_setup
+    task.is_teardown = source_task.is_teardown
+    task.on_failure_fail_dagrun = source_task.is_teardown and source_task.on_failure_fail_dagrun
     return task
 
 
-def _validate_mapped(source: Any) -> None:
+def _validate_mapped(source_task: Any) -> None:
     """Run the checks that ``BaseOperator.partial`` postpones or leaves to ``@task``."""
-    ProgramTask(task_id=source.task_id)
-    if source.trigger_rule == "always" and list(source.iter_mapped_dependencies()):
+    ProgramTask(task_id=source_task.task_id)
+    if source_task.trigger_rule == "always" and list(source_task.iter_mapped_dependencies()):
         raise ValueError(
-            f"Task {source.task_id!r} maps over a result, so its trigger rule cannot be 'always'"
+            f"Task {source_task.task_id!r} maps over a result, so its trigger rule cannot be 'always'"
         )
 
 
@@ -135,10 +144,12 @@ def finalize_result(result: Mapping[str, Any], relative_path: str) -> dict[str, 
             dags.append(_finalize(entry))
         except Exception as error:
             dag_id = entry.get("data", {}).get("dag", {}).get("dag_id")
-            message = (
-                f"{entry.get('location') or relative_path}: Dag {dag_id!r}: {type(error).__name__}: {error}"
-            )
-            errors[relative_path] = "\n".join(filter(None, (errors.get(relative_path), message)))
+            location = entry.get("location") or relative_path
+            message = f"{location}: Dag {dag_id!r}: {type(error).__name__}: {error}"
+            if errors.get(relative_path):
+                errors[relative_path] += f"\n{message}"
+            else:
+                errors[relative_path] = message
     return {**result, "serialized_dags": dags, "import_errors": errors or None}
 
 
@@ -147,8 +158,8 @@ def _finalize(entry: Mapping[str, Any]) -> dict[str, Any]:
     dag = build_dag(entry)
     _validate_groups(entry["data"]["dag"].get("task_group") or {})
     normalize_dag_assets(entry["data"]["dag"])
-    for encoded in entry["data"]["dag"]["tasks"]:
-        task = encoded["__var"]
+    for encoded_task in entry["data"]["dag"]["tasks"]:
+        task = encoded_task["__var"]
         if task["task_id"] in (entry.get("approvals") or ()):
             operator = serialization.dump_task(dag.task_dict[task["task_id"]])
             names = (*_APPROVAL_FIELDS, *operator["template_fields"])

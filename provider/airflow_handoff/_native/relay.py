@@ -37,8 +37,10 @@ class ParseRelay:
                 self._host.step(float("inf"))
         if self._host.failure:
             raise self._host.failure
-        code = self._host.exit_code or 0
-        return code if code >= 0 else 128 - code
+        exit_code = self._host.exit_code or 0
+        if exit_code < 0:  # Report a signal as a shell does.
+            return 128 + abs(exit_code)
+        return exit_code
 
     def report_no_dags(self, fileloc: str) -> None:
         """Send an empty result without running a program."""
@@ -64,11 +66,12 @@ class ParseRelay:
         """Forward each request and its reply."""
         for frame in self._frames.feed(data):
             content = decode_payload(frame)
-            if isinstance(content[1], dict) and content[1].get("type") == "DagFileParsingResult":
+            request_id, body = content[:2]
+            if isinstance(body, dict) and body.get("type") == "DagFileParsingResult":
                 # The reply is empty. Sending it first lets the program exit and free its memory, which is
                 # about half of what parsing needs, before the Dags are validated.
-                self._host.send(encode_frame([content[0], None, None]))
-                self._forward([content[0], self._finalize(content[1])])
+                self._host.send(encode_frame([request_id, None, None]))
+                self._forward([request_id, self._finalize(body)])
             else:
                 self._host.send(self._forward(content))
 
