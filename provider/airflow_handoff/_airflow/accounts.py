@@ -46,8 +46,10 @@ class Account(NamedTuple):
     @classmethod
     def of(cls, user: Any) -> Account:
         """Describe an auth manager's user. May block on Keycloak."""
-        shown = getattr(user, "get_full_name", None) or getattr(user, "get_display_name", user.get_name)
-        name = _keycloak_profile(user).get("name") or shown()
+        get_display_name = getattr(user, "get_full_name", None) or getattr(
+            user, "get_display_name", user.get_name
+        )
+        name = _keycloak_profile(user).get("name") or get_display_name()
         return cls(str(user.get_id()), str(user.get_name()), str(name).strip(), email_of(user))
 
 
@@ -56,7 +58,9 @@ def email_of(user: Any) -> str:
     if _fab_base(type(user)):
         return str(getattr(user, "email", None) or "")  # FAB lets users edit only their first and last name.
     profile = _keycloak_profile(user)
-    return str(profile.get("email", "")) if profile.get("email_verified") is True else ""
+    if profile.get("email_verified") is not True:
+        return ""
+    return str(profile.get("email", ""))
 
 
 def is_deactivated(user: Any) -> bool:
@@ -68,7 +72,7 @@ def session_expired(user: Any) -> bool:
     """Return whether Keycloak no longer accepts the access token inside a user's valid Airflow token."""
     if type(user).__module__.startswith(_KEYCLOAK):
         try:
-            _userinfo.__wrapped__(user.access_token)
+            _userinfo.__wrapped__(user.access_token)  # Bypass the cache.
         except Exception as error:
             return getattr(error, "response_code", None) == 401
     return False
@@ -82,7 +86,9 @@ def _keycloak_profile(user: Any) -> Mapping[str, Any]:
     except Exception as error:
         log.warning("Could not read the Keycloak profile of %s: %s", user.get_name(), error)
         return {}
-    return profile if profile.get("sub") == user.get_id() else {}
+    if profile.get("sub") != user.get_id():
+        return {}
+    return profile
 
 
 @functools.lru_cache(maxsize=1024)
@@ -98,13 +104,12 @@ def account(user_id: str, name: str) -> Any:
     :raises NoAccount: If the account does not exist or is deactivated.
     """
     if not has_directory():
-        return next(
-            (user for one in (user_id, name) for user in _simple_users() if user.username == one), None
-        )
+        return _find_simple_auth_user([user_id, name])
+    identifiers = [user_id]
     # An ID must not fall back to the name, which a new account may have taken.
-    names = [user_id] if user_id.isdecimal() or name.isdecimal() else [user_id, name]
-    found = users.load(names)
-    user = next((user for one in names for user in found if _identifies(one, Account.of(user))), None)
+    if not user_id.isdecimal() and not name.isdecimal():
+        identifiers.append(name)
+    user = _find_fab_user(identifiers)
     if user is not None and user.is_active:
         return user
     manager = _manager()
@@ -112,16 +117,44 @@ def account(user_id: str, name: str) -> Any:
     raise NoAccount(user_id, certain=user is not None or is_gone)
 
 
+def _find_simple_auth_user(usernames: list[str]) -> Any:
+    """Return the user for the first username that exists, or ``None``."""
+    for username in usernames:
+        for user in _simple_users():
+            if user.username == username:
+                return user
+    return None
+
+
+def _find_fab_user(identifiers: list[str]) -> Any:
+    """Return the user for the first ID, username or email address that exists, or ``None``."""
+    candidates = users.load(identifiers)
+    for identifier in identifiers:
+        for user in candidates:
+            if _identifies(identifier, Account.of(user)):
+                return user
+    return None
+
+
 def find(names: Collection[str]) -> dict[str, Account]:
     """Map IDs, usernames and email addresses to their FAB accounts, whether active or not."""
-    found = _accounts(users.identified_by(names)) if names and has_directory() else []
-    return {name: one for name in names for one in found if _identifies(name, one)}
+    if not names or not has_directory():
+        return {}
+    candidates = _accounts(users.identified_by(names))
+    accounts_by_name = {}
+    for name in names:
+        for candidate in candidates:
+            if _identifies(name, candidate):
+                accounts_by_name[name] = candidate
+    return accounts_by_name
 
 
-def is_newer(user: Any, at: datetime) -> bool:
-    """Return whether a FAB account was created after *at*, so that records from then are another user's."""
-    created: datetime | None = getattr(user, "created_on", None) if _fab_base(type(user)) else None
-    return created is not None and _is_after(created, at)
+def is_newer(user: Any, timestamp: datetime) -> bool:
+    """Return whether a FAB account was created after *timestamp*, so that older records are not its own."""
+    if not _fab_base(type(user)):
+        return False
+    created_on: datetime | None = getattr(user, "created_on", None)
+    return created_on is not None and _is_after(created_on, timestamp)
 
 
 class Creation(NamedTuple):
@@ -130,20 +163,27 @@ class Creation(NamedTuple):
     id: str
     created_on: datetime | None
 
-    def is_after(self, at: datetime) -> bool:
-        """Return whether the account was created after *at*."""
-        return self.created_on is not None and _is_after(self.created_on, at)
+    def is_after(self, timestamp: datetime) -> bool:
+        """Return whether the account was created after *timestamp*."""
+        return self.created_on is not None and _is_after(self.created_on, timestamp)
 
 
 def creations(names: Collection[str]) -> dict[str, Creation]:
     """Map IDs, usernames and email addresses to the creation of their FAB accounts."""
-    found = [(Account(*row), at) for row, at in users.created_on(names)] if names and has_directory() else []
-    return {name: Creation(one.id, at) for name in names for one, at in found if _identifies(name, one)}
+    if not names or not has_directory():
+        return {}
+    candidates = [(Account(*row), created_on) for row, created_on in users.created_on(names)]
+    creations_by_name = {}
+    for name in names:
+        for candidate, created_on in candidates:
+            if _identifies(name, candidate):
+                creations_by_name[name] = Creation(candidate.id, created_on)
+    return creations_by_name
 
 
-def _is_after(created_on: datetime, at: datetime) -> bool:
+def _is_after(created_on: datetime, timestamp: datetime) -> bool:
     """FAB stores local time without a time zone. Links and MySQL have whole seconds."""
-    return created_on.timestamp() > at.timestamp() + 1
+    return created_on.timestamp() > timestamp.timestamp() + 1
 
 
 def has_self_registration() -> bool:
@@ -173,12 +213,15 @@ def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
     if not _compares_ids(manager):
         return None
 
-    def matching(*, active: bool) -> set[str]:
-        found = _accounts(users.identified_by(names, active=active))
-        return {name for name in names if any(_identifies(name, one) for one in found)}
+    def match_names(*, active: bool) -> set[str]:
+        candidates = _accounts(users.identified_by(names, active=active))
+        return {name for name in names if any(_identifies(name, candidate) for candidate in candidates)}
 
-    new = {name for name in names if _may_register(manager, name)}
-    return frozenset(matching(active=True) | (new and new - matching(active=False)))
+    registrable_names = {name for name in names if _may_register(manager, name)}
+    active_names = match_names(active=True)
+    if registrable_names:
+        active_names |= registrable_names - match_names(active=False)
+    return frozenset(active_names)
 
 
 def called(name: str, usernames: Collection[str]) -> list[Account]:
@@ -197,17 +240,25 @@ def search(text: str, limit: int) -> list[Account]:
 
 def with_role(role: str) -> list[Account]:
     """Return the active accounts that have a FAB role, directly or through a group."""
-    return _accounts(users.with_role(role)) if has_directory() else []
+    if not has_directory():
+        return []
+    return _accounts(users.with_role(role))
 
 
 def roles_without_inbox() -> list[str]:
     """Return the FAB roles that may answer requests but cannot see the inbox in the navigation."""
     from airflow.api_fastapi.app import get_auth_manager_cls
 
-    roles = users.permissions_by_role() if _fab_base(get_auth_manager_cls()) else {}
-    answers = ("can_edit", "HITL Detail")
-    sees = ("can_read", "Plugins")
-    return sorted(name for name, granted in roles.items() if answers in granted and sees not in granted)
+    if not _fab_base(get_auth_manager_cls()):
+        return []
+    roles = users.permissions_by_role()
+    answer_permission = ("can_edit", "HITL Detail")
+    inbox_permission = ("can_read", "Plugins")
+    return sorted(
+        name
+        for name, permissions in roles.items()
+        if answer_permission in permissions and inbox_permission not in permissions
+    )
 
 
 def registration_role() -> str | None:
@@ -220,7 +271,9 @@ def registration_role() -> str | None:
     with contextlib.suppress(RuntimeError):  # Only an API server has an auth manager.
         manager = _manager()
     config = read_fab_config(manager)
-    return config.get("AUTH_USER_REGISTRATION_ROLE") if _is_registering(config) else None
+    if not _is_registering(config):
+        return None
+    return config.get("AUTH_USER_REGISTRATION_ROLE")
 
 
 def has_directory() -> bool:
@@ -260,23 +313,30 @@ def _simple_users() -> list[Any]:
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
     from airflow.configuration import conf
 
-    if not isinstance(_manager(), SimpleAuthManager) or conf.getboolean(
-        "core", "simple_auth_manager_all_admins"
-    ):
+    if not isinstance(_manager(), SimpleAuthManager):
         return []
-    # Dictionaries on Airflow 3.1 and 3.2, and objects later.
-    return [SimpleAuthManagerUser(**one) if isinstance(one, dict) else one for one in _manager().get_users()]
+    if conf.getboolean("core", "simple_auth_manager_all_admins"):
+        return []
+    simple_users = []
+    for user in _manager().get_users():
+        if isinstance(user, dict):  # Airflow 3.1 and 3.2
+            simple_users.append(SimpleAuthManagerUser(**user))
+        else:
+            simple_users.append(user)
+    return simple_users
 
 
-def _fab_base(cls: type) -> Any:
+def _fab_base(cls: type) -> type | None:
     return next((base for base in cls.__mro__ if base.__module__.startswith(_FAB)), None)
 
 
 def _compares_ids(manager: Any) -> bool:
     """Return whether this is FAB with its default rule that assignees are user IDs."""
-    fab = _fab_base(type(manager))
-    rule = "is_authorized_hitl_task"
-    return fab is not None and getattr(type(manager), rule, None) is getattr(fab, rule, None)
+    fab_class = _fab_base(type(manager))
+    method_name = "is_authorized_hitl_task"
+    return fab_class is not None and getattr(type(manager), method_name, None) is getattr(
+        fab_class, method_name, None
+    )
 
 
 def _may_register(manager: Any, name: str) -> bool:
@@ -287,13 +347,11 @@ def _may_register(manager: Any, name: str) -> bool:
     return not name.isdecimal() and _registers_users(manager)
 
 
-def _identifies(name: str, found: Account) -> bool:
+def _identifies(name: str, candidate: Account) -> bool:
     """A number is always an ID, so that a numeric username cannot pose as another user."""
-    return (
-        name == found.id
-        if name.isdecimal()
-        else name.lower() in (found.username.lower(), found.email.lower())
-    )
+    if name.isdecimal():
+        return name == candidate.id
+    return name.lower() in (candidate.username.lower(), candidate.email.lower())
 
 
 def _accounts(rows: list[users.UserRow]) -> list[Account]:

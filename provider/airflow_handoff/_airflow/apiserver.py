@@ -12,6 +12,8 @@ from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES, HITL_READ_NEEDS_T
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
+    from airflow.api_fastapi.auth.managers.models.base_user import BaseUser
+
 log = logging.getLogger(__name__)
 
 #: The scope key through which the authenticator returns the user.
@@ -36,17 +38,22 @@ async def user_of(request: Any) -> Any:
     from airflow.api_fastapi.core_api.security import resolve_user_from_token
 
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
-    return await resolve_user_from_token(token if scheme.lower() == "bearer" and token else None)
+    if scheme.lower() != "bearer" or not token:
+        return await resolve_user_from_token(None)
+    return await resolve_user_from_token(token)
 
 
-def names(user: Any) -> tuple[str, ...]:
+def names(user: BaseUser) -> tuple[str, ...]:
     """Return the names that Airflow may record for a user: the username and, on 3.4+, the display name."""
-    return tuple({str(user.get_name()), str(getattr(user, "get_display_name", user.get_name)())})
+    read_display_name = getattr(user, "get_display_name", user.get_name)
+    return tuple({str(user.get_name()), str(read_display_name())})
 
 
-def display_name(user: Any) -> str:
+def display_name(user: BaseUser) -> str:
     """Return the name that Airflow shows for a user in its audit log."""
-    return str(user.get_display_name() if HAS_DISPLAY_NAMES else user.get_name())
+    if HAS_DISPLAY_NAMES:
+        return str(user.get_display_name())
+    return str(user.get_name())
 
 
 def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
@@ -55,15 +62,17 @@ def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
     from airflow.api_fastapi.core_api.security import requires_access_dag
     from fastapi import Depends
 
-    required = requires_access_dag(method=method, access_entity=DagAccessEntity[entity])
+    entity_dependency = requires_access_dag(method=method, access_entity=DagAccessEntity[entity])
     if not needs_task_access(method, entity):
-        return required
-    tasks = access_dependency("GET", "TASK_INSTANCE")
+        return entity_dependency
+    task_dependency = access_dependency("GET", "TASK_INSTANCE")
 
-    def both(_requests: None = Depends(required), _tasks: None = Depends(tasks)) -> None:
+    def require_both(
+        _requests: None = Depends(entity_dependency), _tasks: None = Depends(task_dependency)
+    ) -> None:
         pass
 
-    return both
+    return require_both
 
 
 def needs_task_access(method: Method, entity: Entity) -> bool:
@@ -81,16 +90,16 @@ def configuration_dependency() -> Callable[..., Any]:
     from airflow.api_fastapi.core_api.security import get_user
     from fastapi import Depends, HTTPException
 
-    def check(user: Any = Depends(get_user)) -> None:  # noqa: B008
+    def check_permissions(user: Any = Depends(get_user)) -> None:  # noqa: B008
         manager = get_auth_manager()
-        reads = manager.is_authorized_configuration(method="GET", user=user)
-        if not (reads and manager.is_authorized_connection(method="PUT", user=user)):
+        may_read_config = manager.is_authorized_configuration(method="GET", user=user)
+        if not (may_read_config and manager.is_authorized_connection(method="PUT", user=user)):
             raise HTTPException(403, "Forbidden")
 
-    return check
+    return check_permissions
 
 
-def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) -> bool:
+def may_access(user: BaseUser, method: Method, entity: Entity, dag_id: str | None) -> bool:
     """Return whether *user* may access an entity of a Dag, or of any Dag for ``None``."""
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
@@ -98,7 +107,9 @@ def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) ->
 
     if needs_task_access(method, entity) and not may_access(user, "GET", "TASK_INSTANCE", dag_id):
         return False
-    details = None if dag_id is None else DagDetails(id=dag_id, team_name=DagModel.get_team_name(dag_id))
+    details = None
+    if dag_id is not None:
+        details = DagDetails(id=dag_id, team_name=DagModel.get_team_name(dag_id))
     return bool(
         get_auth_manager().is_authorized_dag(
             method=method, access_entity=DagAccessEntity[entity], details=details, user=user
@@ -106,7 +117,7 @@ def may_access(user: Any, method: Method, entity: Entity, dag_id: str | None) ->
     )
 
 
-def admits(user: Any, assigned_ids: Collection[Any]) -> bool:
+def admits(user: BaseUser, assigned_ids: Collection[Any]) -> bool:
     """Ask the auth manager whether *user* may answer a request that is assigned to these IDs.
 
     A custom auth manager may interpret them as groups. *assigned_ids* must not be empty.
@@ -132,9 +143,12 @@ def known_users(names: Collection[str]) -> frozenset[str] | None:
         return accounts.active_users(manager, names)
     if conf.getboolean("core", "simple_auth_manager_all_admins"):
         return None
-    # Dictionaries on Airflow 3.1 and 3.2, objects later.
-    users = (user["username"] if isinstance(user, dict) else user.username for user in manager.get_users())
-    return frozenset(map(str, users)) & frozenset(names)
+    usernames = set()
+    for user in manager.get_users():
+        # Dictionaries on Airflow 3.1 and 3.2, objects later.
+        username = user["username"] if isinstance(user, dict) else user.username
+        usernames.add(str(username))
+    return frozenset(usernames) & frozenset(names)
 
 
 def answer_payload_model() -> Any:
@@ -151,7 +165,7 @@ def base_url() -> str:
     return str(conf.get("api", "base_url", fallback="") or "")
 
 
-def may_edit_variable(user: Any, name: str) -> bool:
+def may_edit_variable(user: BaseUser, name: str) -> bool:
     """Return whether *user* may edit a global Variable."""
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.auth.managers.models.resource_details import VariableDetails
@@ -165,31 +179,32 @@ async def authenticated_user(scope: Any) -> Any:
 
     This runs Airflow's own dependency, because the rules for cookies differ by version and auth manager.
     """
-    found: list[Any] = []
+    users: list[Any] = []
 
     async def receive() -> dict[str, str]:
         return {"type": "http.request"}
 
-    async def discard(_message: Any) -> None:
+    async def discard_response(_message: object) -> None:
         pass
 
     try:
-        await _authenticator()(
-            {**scope, "method": "GET", "path": "/", "root_path": "", _USERS: found}, receive, discard
-        )
+        authenticator_app = _authenticator()
+        app_scope = {**scope, "method": "GET", "path": "/", "root_path": "", _USERS: users}
+        await authenticator_app(app_scope, receive, discard_response)
     except Exception:
         log.exception("Could not authenticate the caller of %s", scope["path"])
-    return found[0] if found else None
+    return users[0] if users else None
 
 
 @functools.cache
 def _authenticator() -> Any:
     from fastapi import Depends, FastAPI, Request
 
-    async def remember(request: Any, user: Any = Depends(user_dependency())) -> None:  # noqa: B008
+    async def store_user(request: Any, user: Any = Depends(user_dependency())) -> None:  # noqa: B008
         request.scope[_USERS].append(user)
 
-    remember.__annotations__["request"] = Request  # FastAPI cannot resolve a name that is imported locally.
+    # FastAPI cannot resolve a name that is imported locally.
+    store_user.__annotations__["request"] = Request
     app = FastAPI(openapi_url=None)
-    app.get("/")(remember)
+    app.get("/")(store_user)
     return app

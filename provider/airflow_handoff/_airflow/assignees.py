@@ -13,16 +13,29 @@ from airflow_handoff._store import inbox
 def abandoned() -> list[inbox.Key]:
     """Return the open requests that have no active assignee, oldest first."""
     keys = [key for key in inbox.keys(inbox.Filters(), "oldest") if key.is_open]
-    distinct = list({key.assignees for key in keys})
-    inactive = dict(zip(distinct, have_left([json.loads(text) or () for text in distinct]), strict=True))
-    return [key for key in keys if inactive[key.assignees]]
+    encoded_lists = list({key.assignees for key in keys})
+    assignee_lists = [json.loads(text) or () for text in encoded_lists]
+    is_inactive = dict(zip(encoded_lists, have_left(assignee_lists), strict=True))
+    return [key for key in keys if is_inactive[key.assignees]]
 
 
-def have_left(lists: Sequence[Sequence[Mapping[str, Any]]]) -> list[bool]:
+def have_left(assignee_lists: Sequence[Sequence[Mapping[str, Any]]]) -> list[bool]:
     """Return, for each list of assignees, whether the auth manager knows that none of them is active."""
-    aliases = [{str(user.get(part)) for user in users for part in ("id", "name")} for users in lists]
-    known = apiserver.known_users(set().union(*aliases)) if any(aliases) else None
-    if known is None:
-        return [False] * len(aliases)
+    name_sets = [_collect_ids_and_names(assignees) for assignees in assignee_lists]
+    active_names = None
+    if any(name_sets):
+        active_names = apiserver.known_users(set().union(*name_sets))
+    if active_names is None:
+        return [False] * len(name_sets)
+    return [_are_all_inactive(names, active_names) for names in name_sets]
+
+
+def _collect_ids_and_names(assignees: Sequence[Mapping[str, Any]]) -> set[str]:
+    return {str(user.get(field)) for user in assignees for field in ("id", "name")}
+
+
+def _are_all_inactive(names: set[str], active_names: frozenset[str]) -> bool:
     # The assignee of a callback contains a colon and has no account.
-    return [bool(names) and not names & known and not any(":" in name for name in names) for names in aliases]
+    if not names or any(":" in name for name in names):
+        return False
+    return names.isdisjoint(active_names)

@@ -24,6 +24,7 @@ from airflow_handoff.hitl.files import unpacked
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
+    from sqlalchemy.orm import Session
 
 
 #: Triggers that wait for human input. All other triggers run inline.
@@ -127,9 +128,11 @@ def run_dag(
     _check_instead(dag, instead or {})
     write_dag(dag)
     loop = _Loop(decide, move_to, now, instead or {}, started_by)
+    run_conf = None if conf is None else dict(conf)
     with loop.installed():
-        run = dag.test(run_conf=dict(conf) if conf is not None else None)
-    if not (tasks := loop.ends(run)) and dag.tasks:
+        run = dag.test(run_conf=run_conf)
+    tasks = loop.ends(run)
+    if not tasks and dag.tasks:
         raise RunStuck(f"Dag {dag.dag_id!r} ran no task, because today is outside its start and end dates.")
     return RunEnd(
         dag_id=dag.dag_id,
@@ -139,13 +142,15 @@ def run_dag(
     )
 
 
-def _check_instead(dag: DAG, instead: Mapping[str, Any]) -> None:
-    for name in instead:
-        if name not in dag.task_dict:
-            known = ", ".join(sorted(dag.task_dict))
-            raise LookupError(f"Task {name!r} was not found in {dag.dag_id!r}. Available tasks: {known}.")
-        if dag.task_dict[name].is_mapped:
-            raise LookupError(f"Task {name!r} is mapped, so it cannot be mocked with `instead`.")
+def _check_instead(dag: DAG, mocked_results: Mapping[str, Any]) -> None:
+    for task_id in mocked_results:
+        if task_id not in dag.task_dict:
+            task_ids = ", ".join(sorted(dag.task_dict))
+            raise LookupError(
+                f"Task {task_id!r} was not found in {dag.dag_id!r}. Available tasks: {task_ids}."
+            )
+        if dag.task_dict[task_id].is_mapped:
+            raise LookupError(f"Task {task_id!r} is mapped, so it cannot be mocked with `instead`.")
 
 
 @dataclass
@@ -167,12 +172,12 @@ class _Loop:
 
         update_state = DagRun.update_state
         run_task = definitions._run_task
-        made = supervisor.in_process_api_server
+        original_api_factory = supervisor.in_process_api_server
 
-        def update(run: Any, *arguments: Any, **named: Any) -> Any:
-            return self._update(functools.partial(update_state, run), run, arguments, named)
+        def update_run_state(run: Any, *args: Any, **kwargs: Any) -> Any:
+            return self._update(functools.partial(update_state, run), run, args, kwargs)
 
-        def run_one(*, ti: Any, task: Any, run_triggerer: bool = False) -> Any:
+        def run_or_mock_task(*, ti: Any, task: Any, run_triggerer: bool = False) -> Any:
             if task.task_id in self.instead:
                 value = self.instead[task.task_id]
                 task = copy.copy(task)
@@ -182,42 +187,44 @@ class _Loop:
                 self.errors[str(ti.id)] = result.error
             return result
 
-        anything: tuple[Any, Any, Any] = (DagRun, definitions, supervisor)
-        run_class, dag_module, supervisor_module = anything
-        run_class.update_state = update
-        dag_module._run_task = run_one
+        untyped_targets: tuple[Any, Any, Any] = (DagRun, definitions, supervisor)
+        run_class, dag_module, supervisor_module = untyped_targets
+        run_class.update_state = update_run_state
+        dag_module._run_task = run_or_mock_task
         supervisor_module.in_process_api_server = in_process_api
         try:
             yield
         finally:
             run_class.update_state = update_state
             dag_module._run_task = run_task
-            supervisor_module.in_process_api_server = made
+            supervisor_module.in_process_api_server = original_api_factory
 
-    def _update(self, update: Callable[..., Any], run: Any, arguments: Any, named: Any) -> Any:
+    def _update(self, update_state: Callable[..., Any], run: Any, args: Any, kwargs: Any) -> Any:
         """Update the run's state until a task is ready or the run has finished."""
-        session = named["session"]
+        session = kwargs["session"]
         run.triggering_user_name = self.started_by or run.triggering_user_name
-        before: Any = None
+        previous_states: Any = None
         while True:
-            result = update(*arguments, **named)
+            result = update_state(*args, **kwargs)
             session.commit()
             session.expire_all()
             tasks = run.get_task_instances(session=session)
             states = {(ti.task_id, str(ti.id)): str(ti.state) for ti in tasks}
-            if result[0] or "scheduled" in states.values() or str(run.state) not in ("running", "queued"):
+            schedulable_tasks = result[0]
+            is_finished = str(run.state) not in ("running", "queued")
+            if schedulable_tasks or "scheduled" in states.values() or is_finished:
                 return result
-            if states != before:  # trigger rules work through the Dag one level at a time
-                before = states
+            if states != previous_states:  # trigger rules work through the Dag one level at a time
+                previous_states = states
                 continue
             if not self._advance(tasks, session):
-                waiting = ", ".join(f"{name[0]}: {state}" for name, state in sorted(states.items()))
-                raise RunStuck(f"Dag {run.dag_id!r} cannot make progress. Task states: {waiting}.")
-            before = None
+                summary = ", ".join(f"{task_id}: {state}" for (task_id, _), state in sorted(states.items()))
+                raise RunStuck(f"Dag {run.dag_id!r} cannot make progress. Task states: {summary}.")
+            previous_states = None
 
-    def _advance(self, tasks: list[Any], session: Any) -> bool:
+    def _advance(self, tasks: list[Any], session: Session) -> bool:
         """Unblock one waiting task, and return whether the run might now make progress."""
-        suspended = [ti for ti in tasks if str(ti.state) == "awaiting_input" or str(ti.state) == "deferred"]
+        suspended = [ti for ti in tasks if str(ti.state) in ("awaiting_input", "deferred")]
         for ti in suspended:
             if str(ti.state) == "deferred" and _trigger_class(ti, session) not in HUMAN_TRIGGERS:
                 _run_trigger(ti, session)
@@ -228,15 +235,18 @@ class _Loop:
             positions = read_instances(suspended[0].dag_id, suspended[0].run_id)
             # Parallel tasks are suspended in arbitrary order, so sort them for reproducible tests.
             suspended.sort(key=lambda ti: (ti.task_id, positions[str(ti.id)]))
-            chosen = self.decide([_waiting(ti, positions[str(ti.id)], session) for ti in suspended])
-            if chosen is not None:
-                ti = next(one for one in suspended if str(one.id) == chosen[0].ti_id)
-                _respond(ti, chosen[1], self.now(), session)
+            choice = self.decide([_waiting(ti, positions[str(ti.id)], session) for ti in suspended])
+            if choice is not None:
+                waiting_task, response = choice
+                chosen_ti = next(ti for ti in suspended if str(ti.id) == waiting_task.ti_id)
+                _respond(chosen_ti, response, self.now(), session)
             return True
-        due = [when for ti in tasks if (when := _due(ti, session)) is not None]
-        if due:
-            self.move_to(min(due))
-        return bool(due)
+        due_times = [_due(ti, session) for ti in tasks]
+        next_time = min((due_time for due_time in due_times if due_time is not None), default=None)
+        if next_time is None:
+            return False
+        self.move_to(next_time)
+        return True
 
     def ends(self, run: Any) -> list[TaskEnd]:
         from airflow.utils.session import create_session
@@ -245,24 +255,22 @@ class _Loop:
 
         with create_session(scoped=False) as session:
             positions = read_instances(run.dag_id, run.run_id)
-            ends = [
-                TaskEnd(
-                    ti.task_id,
-                    *positions[str(ti.id)],
-                    None if ti.state is None else str(getattr(ti.state, "value", ti.state)),
-                    ti.try_number,
-                    self.errors.get(str(ti.id)),
-                )
-                for ti in run.get_task_instances(session=session)
-            ]
-            return sorted(ends, key=lambda end: (end.task_id, end.map_index, end.iteration or 0))
+            final_states = []
+            for ti in run.get_task_instances(session=session):
+                map_index, iteration = positions[str(ti.id)]
+                state = None
+                if ti.state is not None:
+                    state = str(getattr(ti.state, "value", ti.state))
+                error = self.errors.get(str(ti.id))
+                final_states.append(TaskEnd(ti.task_id, map_index, iteration, state, ti.try_number, error))
+            return sorted(final_states, key=lambda task: (task.task_id, task.map_index, task.iteration or 0))
 
 
 def _due(ti: Any, session: Any) -> datetime | None:
     """Return the time of a task's next retry or reschedule."""
     if str(ti.state) == "up_for_retry":
-        at: datetime = ti.next_retry_datetime()
-        return at
+        retry_time: datetime = ti.next_retry_datetime()
+        return retry_time
     if str(ti.state) == "up_for_reschedule":
         from airflow.models.taskreschedule import TaskReschedule
         from sqlalchemy import select
@@ -272,7 +280,7 @@ def _due(ti: Any, session: Any) -> datetime | None:
     return None
 
 
-def _row_of(ti: Any, session: Any) -> Any:
+def _row_of(ti: Any, session: Session) -> Any:
     from airflow.models.hitl import HITLDetail
 
     row = session.get(HITLDetail, ti.id)
@@ -281,14 +289,14 @@ def _row_of(ti: Any, session: Any) -> Any:
     return row
 
 
-def _trigger_class(ti: Any, session: Any) -> str | None:
+def _trigger_class(ti: Any, session: Session) -> str | None:
     from airflow.models.trigger import Trigger
 
     trigger = session.get(Trigger, ti.trigger_id)
     return None if trigger is None else trigger.classpath
 
 
-def _waiting(ti: Any, position: tuple[int, int | None], session: Any) -> Waiting:
+def _waiting(ti: Any, position: tuple[int, int | None], session: Session) -> Waiting:
     row = _row_of(ti, session)
     names = ("subject", "body", "options", "defaults", "multiple", "params", "responded_at", "created_at")
     return Waiting(
@@ -305,32 +313,37 @@ def _waiting(ti: Any, position: tuple[int, int | None], session: Any) -> Waiting
             "responded_by": row.responded_by,
         },
         next_kwargs=ti.next_kwargs,
-        deadline=ti.trigger_timeout if HAS_AWAITING_INPUT else _trigger_deadline(ti, session),
+        deadline=_trigger_deadline(ti, session),
     )
 
 
 def _trigger_deadline(ti: Any, session: Any) -> datetime | None:
     from airflow.models.trigger import Trigger
 
-    kwargs = session.get(Trigger, ti.trigger_id).kwargs
-    at: datetime | None = kwargs.get("timeout_datetime")
-    return at
+    if HAS_AWAITING_INPUT:
+        task_deadline: datetime | None = ti.trigger_timeout
+        return task_deadline
+    trigger_kwargs = session.get(Trigger, ti.trigger_id).kwargs
+    trigger_deadline: datetime | None = trigger_kwargs.get("timeout_datetime")
+    return trigger_deadline
 
 
-def _respond(ti: Any, response: Response, now: datetime, session: Any) -> None:
+def _respond(ti: Any, response: Response, now: datetime, session: Session) -> None:
     """Store a response and resume the task, as the API server does.
 
     For a timeout, this simulates the scheduler (Airflow 3.3 and later) or the trigger.
     """
     row = _row_of(ti, session)
     timedout = response.chosen_options is None
-    chosen = row.defaults if timedout else list(response.chosen_options or ())
-    if chosen is None:
+    chosen_options = row.defaults if timedout else list(response.chosen_options or ())
+    if chosen_options is None:
         error = "The response timeout expired without an answer."
         return _submit(ti, {"error": error, "error_type": "timeout"}, session)
-    values = {name: _default(value) for name, value in (row.params or {}).items()} if timedout else {}
-    row.chosen_options = list(chosen)
-    row.params_input = values or dict(response.params_input)
+    default_values = {}
+    if timedout and row.params:
+        default_values = {name: _default(param) for name, param in row.params.items()}
+    row.chosen_options = list(chosen_options)
+    row.params_input = default_values or dict(response.params_input)
     row.responded_at = now
     row.responded_by = None if response.respondent is None else dict(response.respondent)
     session.add(row)
@@ -344,11 +357,13 @@ def _respond(ti: Any, response: Response, now: datetime, session: Any) -> None:
     return _submit(ti, payload, session)
 
 
-def _default(field_: Any) -> Any:
-    return field_["value"] if isinstance(field_, Mapping) and "value" in field_ else field_
+def _default(param: object) -> object:
+    if isinstance(param, Mapping) and "value" in param:
+        return param["value"]
+    return param
 
 
-def _submit(ti: Any, payload: dict[str, Any], session: Any) -> None:
+def _submit(ti: Any, payload: dict[str, Any], session: Session) -> None:
     from airflow.models.trigger import handle_event_submit
     from airflow.triggers.base import TriggerEvent
 
@@ -364,32 +379,32 @@ def _run_trigger(ti: Any, session: Any) -> None:
     from airflow.models.trigger import Trigger
     from airflow.sdk.definitions.dag import _run_inline_trigger
 
-    stored = session.get(Trigger, ti.trigger_id)
-    name = stored.classpath
+    trigger_row = session.get(Trigger, ti.trigger_id)
+    classpath = trigger_row.classpath
     task_id = ti.task_id
-    module, _, class_name = name.rpartition(".")
-    trigger = getattr(importlib.import_module(module), class_name)(**stored.kwargs)
+    module, _, class_name = classpath.rpartition(".")
+    trigger = getattr(importlib.import_module(module), class_name)(**trigger_row.kwargs)
 
-    class Limited:
+    class TimeLimitedTrigger:
         async def run(self) -> Any:
             events = trigger.run()
             try:
                 yield await asyncio.wait_for(anext(events), TRIGGER_LIMIT)
             except asyncio.TimeoutError:
                 raise RunStuck(
-                    f"The trigger {name} of {task_id!r} did not fire within {TRIGGER_LIMIT:.0f} seconds."
+                    f"The trigger {classpath} of {task_id!r} did not fire within {TRIGGER_LIMIT:.0f} seconds."
                 ) from None
             except StopAsyncIteration:
                 return
 
-    event = _run_inline_trigger(Limited(), SimpleNamespace(id=ti.id))  # type: ignore[no-untyped-call]
+    event = _run_inline_trigger(TimeLimitedTrigger(), SimpleNamespace(id=ti.id))  # type: ignore[no-untyped-call]
     session.expire_all()
     if event is None:
-        raise RunStuck(f"The trigger {name} of {task_id!r} ended without an event.")
+        raise RunStuck(f"The trigger {classpath} of {task_id!r} ended without an event.")
     _submit(ti, event.payload, session)
 
 
-def stored_response(one: Waiting) -> Response | None:
+def stored_response(waiting: Waiting) -> Response | None:
     """Return a response that the API server has stored.
 
     :returns: ``None`` if there is no response yet, or if the API server has already resumed the task.
@@ -401,14 +416,14 @@ def stored_response(one: Waiting) -> Response | None:
     from airflow_handoff._store.records import native
 
     with create_session(scoped=False) as session:
-        task = session.get(TI, native(TI.id, one.ti_id))
-        row = session.get(HITLDetail, native(HITLDetail.ti_id, one.ti_id))
+        task = session.get(TI, native(TI.id, waiting.ti_id))
+        row = session.get(HITLDetail, native(HITLDetail.ti_id, waiting.ti_id))
         if task is None or row is None or str(task.state) != SUSPENDED or row.responded_at is None:
             return None
         return Response(list(row.chosen_options or ()), row.params_input or {}, row.responded_by)
 
 
-def is_waiting(one: Waiting) -> bool:
+def is_waiting(waiting: Waiting) -> bool:
     """Return whether a task is still waiting."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
@@ -416,7 +431,7 @@ def is_waiting(one: Waiting) -> bool:
     from airflow_handoff._store.records import native
 
     with create_session(scoped=False) as session:
-        task = session.get(TI, native(TI.id, one.ti_id))
+        task = session.get(TI, native(TI.id, waiting.ti_id))
         return task is not None and str(task.state) == SUSPENDED
 
 
@@ -425,7 +440,9 @@ def read_file(waiting: Waiting, sha256: str) -> bytes | None:
     from airflow_handoff._store import file_contents, records
 
     record = records.read_attempt(waiting.ti_id)
-    return unpacked(file_contents.from_xcom(record, sha256), sha256) if record else None
+    if not record:
+        return None
+    return unpacked(file_contents.from_xcom(record, sha256), sha256)
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:
@@ -437,12 +454,13 @@ def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: in
 
     from airflow_handoff._store.xcoms import read_xcoms
 
-    def read(value: Any) -> Any:
+    def deserialize_value(value: Any) -> Any:
         return XCom.deserialize_value(SimpleNamespace(value=value))
 
-    found = [
-        value
-        for position, value in read_xcoms(run.dag_id, run.run_id, key, [task_id], read).items()
-        if position[3] == map_index and iteration in (None, position[4])
-    ]
-    return found[-1] if found else None
+    xcoms = read_xcoms(run.dag_id, run.run_id, key, [task_id], deserialize_value)
+    latest_value = None
+    for position, value in xcoms.items():
+        xcom_map_index, xcom_iteration = position[3:5]
+        if xcom_map_index == map_index and iteration in (None, xcom_iteration):
+            latest_value = value
+    return latest_value

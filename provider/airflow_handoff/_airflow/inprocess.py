@@ -34,17 +34,17 @@ def use_private_database(folder: Path) -> None:
     """
     from airflow import settings
 
-    dags = folder / "dags"
-    dags.mkdir(parents=True)
-    local = "airflow.dag_processing.bundles.local.LocalDagBundle"
-    bundles = [{"name": BUNDLE, "classpath": local, "kwargs": {"path": str(dags)}}]
+    dags_folder = folder / "dags"
+    dags_folder.mkdir(parents=True)
+    bundle_classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
+    bundles = [{"name": BUNDLE, "classpath": bundle_classpath, "kwargs": {"path": str(dags_folder)}}]
     os.environ.update(
         {
             "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": f"sqlite:///{folder / 'airflow.db'}",
             # Airflow 3.4 cannot close pooled connections at interpreter exit.
             "AIRFLOW__DATABASE__SQL_ALCHEMY_POOL_ENABLED": "False",
             "AIRFLOW__CORE__LOAD_EXAMPLES": "False",
-            "AIRFLOW__CORE__DAGS_FOLDER": str(dags),
+            "AIRFLOW__CORE__DAGS_FOLDER": str(dags_folder),
             "AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST": json.dumps(bundles),
             # Otherwise, a second Dag with the same ID would not replace the first.
             "AIRFLOW__CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
@@ -54,11 +54,11 @@ def use_private_database(folder: Path) -> None:
     )
     os.environ.setdefault("AIRFLOW__API_AUTH__JWT_SECRET", secrets.token_hex(32))
     os.environ.pop("AIRFLOW__DATABASE__SQL_ALCHEMY_CONN_ASYNC", None)
-    anything: Any = settings
-    anything.MIN_SERIALIZED_DAG_UPDATE_INTERVAL = 0  # Airflow 3.1 has read it already
-    anything.configure_vars()
+    untyped_settings: Any = settings
+    untyped_settings.MIN_SERIALIZED_DAG_UPDATE_INTERVAL = 0  # Airflow 3.1 has read it already
+    untyped_settings.configure_vars()
     settings.dispose_orm(do_log=False)
-    anything.configure_orm()
+    untyped_settings.configure_orm()
     _make_tables()
     in_process_api().transport  # noqa: B018 - starts it
 
@@ -84,14 +84,14 @@ def in_process_api() -> Any:
     if HAS_AWAITING_INPUT:  # Airflow 3.3 and later wait for startup.
         return api
     middleware = ASGIMiddleware(api.app)
-    started = contextlib.AsyncExitStack()
-    begun = asyncio.run_coroutine_threadsafe(
-        started.enter_async_context(api.app.router.lifespan_context(api.app)), middleware.loop
+    lifespan_stack = contextlib.AsyncExitStack()
+    startup = asyncio.run_coroutine_threadsafe(
+        lifespan_stack.enter_async_context(api.app.router.lifespan_context(api.app)), middleware.loop
     )
-    begun.result(timeout=60)
+    startup.result(timeout=60)
     transport = httpx.WSGITransport(app=middleware)  # type: ignore[arg-type]
     # Keep a reference to the exit stack, or the lifespan ends when it is garbage collected.
-    return SimpleNamespace(app=api.app, transport=transport, started=started)
+    return SimpleNamespace(app=api.app, transport=transport, started=lifespan_stack)
 
 
 def load_dags(path: Path) -> dict[str, DAG]:
@@ -109,10 +109,10 @@ def load_dags(path: Path) -> dict[str, DAG]:
     bag.process_file(str(path.resolve()), only_if_updated=False, safe_mode=False)  # type: ignore[no-untyped-call]
     for reason in bag.import_errors.values():
         raise DagFileUnreadable(f"{path} cannot be imported: {str(reason).strip().splitlines()[-1]}")
-    found: Any = bag.dags
-    if not found:
+    dags: Any = bag.dags
+    if not dags:
         raise DagFileUnreadable(f"{path} defines no Dag.")
-    return dict(found)
+    return dict(dags)
 
 
 def write_dag(dag: DAG) -> None:
@@ -124,8 +124,10 @@ def write_dag(dag: DAG) -> None:
         from airflow.serialization.definitions.dag import LazyDeserializedDAG  # type: ignore[attr-defined]
     except ImportError:
         from airflow.serialization.serialized_objects import LazyDeserializedDAG
-    accepted = inspect.signature(update_dag_parsing_results_in_db).parameters
-    options: dict[str, Any] = {"files_parsed": set()} if "files_parsed" in accepted else {}  # Not in 3.1.0.
+    parameters = inspect.signature(update_dag_parsing_results_in_db).parameters
+    options: dict[str, Any] = {}
+    if "files_parsed" in parameters:  # Not in 3.1.0.
+        options["files_parsed"] = set()
     with create_session(scoped=False) as session:
         update_dag_parsing_results_in_db(
             BUNDLE,

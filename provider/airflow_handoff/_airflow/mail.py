@@ -36,6 +36,6 @@ def send(conn_id: str, message: EmailMessage, sender: str | None) -> None:
     except (OSError, AirflowException) as error:
         # The server's response could quote the email, including its signed links.
         code = getattr(error, "smtp_code", None) or getattr(error, "errno", None)
-        text = str(error) if isinstance(error, AirflowException) else type(error).__name__
-        reason = f"{text} {code}" if code else text
+        cause = str(error) if isinstance(error, AirflowException) else type(error).__name__
+        reason = f"{cause} {code}" if code else cause
         raise MailNotSent(f"Cannot send email with connection {conn_id}: {reason.rstrip('.')}") from error

@@ -32,9 +32,9 @@ def incr(name: str, tags: Tags) -> None:
     _send(lambda stats, stat, labels: stats.incr(stat, tags=labels), name, tags)
 
 
-def timing(name: str, took: timedelta, tags: Tags) -> None:
+def timing(name: str, duration: timedelta, tags: Tags) -> None:
     """Record a duration, in milliseconds. Never raises."""
-    _send(lambda stats, stat, labels: stats.timing(stat, took, tags=labels), name, tags)
+    _send(lambda stats, stat, labels: stats.timing(stat, duration, tags=labels), name, tags)
 
 
 def gauge(name: str, value: float, tags: Tags) -> None:
@@ -51,9 +51,12 @@ def _send(
     labels = {key: str(value) for key, value in tags.items()}
     try:
         stats = _stats()
-        if total or _tagged() or not labels:
-            send(stats, name, labels if _tagged() else {})
-        if labels and not _tagged():
+        if _tagged():
+            send(stats, name, labels)
+            return
+        if total or not labels:
+            send(stats, name, {})
+        if labels:
             send(stats, ".".join([name, *map(_part, labels.values())]), {})
     except Exception:
         log.warning("The metric %s could not be sent", name, exc_info=True)
@@ -68,7 +71,9 @@ def _part(value: str) -> str:
 def _tagged() -> bool:
     if _switch("statsd_datadog_enabled"):
         return _switch("statsd_datadog_metrics_tags", True)
-    return _switch("statsd_influxdb_enabled") if _switch("statsd_on") else _switch("otel_on")
+    if _switch("statsd_on"):
+        return _switch("statsd_influxdb_enabled")
+    return _switch("otel_on")
 
 
 @functools.cache
@@ -84,8 +89,10 @@ def _stats() -> Any:
         from airflow.stats import Stats
 
         return Stats
-    if "airflow.sdk.execution_time.task_runner" in sys.modules and (found := _of_tasks()) is not None:
-        return found
+    if "airflow.sdk.execution_time.task_runner" in sys.modules:
+        task_client = _of_tasks()
+        if task_client is not None:
+            return task_client
     return _of_servers()
 
 
@@ -93,7 +100,9 @@ def _of_tasks() -> Any:
     """Return the task SDK's metrics client if the task runner has initialized it."""
     from airflow.sdk.observability import stats
 
-    return getattr(stats, "Stats", stats) if _is_set_up(stats) else None
+    if not _is_set_up(stats):
+        return None
+    return getattr(stats, "Stats", stats)
 
 
 def _of_servers() -> Any:
@@ -123,5 +132,5 @@ def _set_up(stats: Any) -> None:
             export_legacy_names=conf.getboolean("metrics", "legacy_names_on"),
         )
     else:
-        make: Any = stats_utils.get_stats_factory
-        stats.Stats.initialize(factory=make(stats.Stats))
+        get_factory: Any = stats_utils.get_stats_factory
+        stats.Stats.initialize(factory=get_factory(stats.Stats))

@@ -29,17 +29,17 @@ def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, E
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
 
-    if any(needs_task_access(*one) for one in access):
+    if any(needs_task_access(method, entity) for method, entity in access):
         access += (("GET", "TASK_INSTANCE"),)
     manager = get_auth_manager()
     teams = dags.read_teams(dag_ids)
     checks: list[tuple[Method, Any]] = [(method, DagAccessEntity[entity]) for method, entity in access]
-    found = set(teams)
-    has_own_list = _overrides(manager, "get_authorized_dag_ids")
-    if not has_own_list:
+    candidate_ids = set(teams)
+    lists_authorized_dags = _overrides(manager, "get_authorized_dag_ids")
+    if not lists_authorized_dags:
         checks.insert(0, ("GET", None))  # The default implementation would check every Dag.
-    elif found:
-        found &= set(manager.get_authorized_dag_ids(user=user, method="GET"))
+    elif candidate_ids:
+        candidate_ids &= set(manager.get_authorized_dag_ids(user=user, method="GET"))
 
     def is_permitted(dag_id: str) -> bool:
         details = DagDetails(id=dag_id, team_name=teams[dag_id])
@@ -49,29 +49,29 @@ def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, E
         )
 
     # The Keycloak and AWS auth managers have their own filter, because each check is an HTTP request.
-    if not has_own_list and _overrides(manager, "filter_authorized_dag_ids"):
-        return _ask_remotely(found, is_permitted, (str(user.get_id()), access))
-    return set(filter(is_permitted, found))
+    if not lists_authorized_dags and _overrides(manager, "filter_authorized_dag_ids"):
+        return _ask_remotely(candidate_ids, is_permitted, (str(user.get_id()), access))
+    return set(filter(is_permitted, candidate_ids))
 
 
-def _overrides(manager: Any, method: str) -> bool:
+def _overrides(manager: object, method: str) -> bool:
     from airflow.api_fastapi.auth.managers.base_auth_manager import BaseAuthManager
 
     return getattr(type(manager), method) is not getattr(BaseAuthManager, method)
 
 
-def _ask_remotely(dag_ids: set[str], is_permitted: Callable[[str], bool], key: object) -> set[str]:
+def _ask_remotely(dag_ids: set[str], is_permitted: Callable[[str], bool], cache_key: object) -> set[str]:
     """Check Dags concurrently. A denial is not cached, because it may be due to an expired session."""
-    granted = _granted(time.monotonic() // CACHE_SECONDS).setdefault(key, set())
-    unknown = list(dag_ids - granted)
+    granted_ids = _granted(time.monotonic() // CACHE_SECONDS).setdefault(cache_key, set())
+    unchecked_ids = list(dag_ids - granted_ids)
     try:
         with ThreadPoolExecutor(CONCURRENT_CALLS) as pool:
-            results = list(pool.map(is_permitted, unknown))
+            results = list(pool.map(is_permitted, unchecked_ids))
     except Exception as error:
         log.exception("The auth manager could not check permissions")
         raise HandoffError("Your permissions could not be checked. Try again later.") from error
-    granted.update(dag_id for dag_id, allowed in zip(unknown, results, strict=True) if allowed)
-    return dag_ids & granted
+    granted_ids.update(dag_id for dag_id, allowed in zip(unchecked_ids, results, strict=True) if allowed)
+    return dag_ids & granted_ids
 
 
 @functools.lru_cache(maxsize=1)

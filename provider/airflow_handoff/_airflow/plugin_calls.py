@@ -16,6 +16,9 @@ from airflow_handoff.hitl.delivery.revocations import key_of
 from airflow_handoff.hitl.delivery.token import encoded
 from airflow_handoff.hitl.question import Respondent
 
+#: The IDs are sent in an XCom key, which is part of a URL.
+_MAX_IDS_PER_CALL = 50
+
 
 class AttemptsInfo(TypedDict):
     """The attempts of a task instance since its last clear."""
@@ -39,8 +42,8 @@ class RequesterInfo(TypedDict):
 
 def attempts(ti: Any) -> AttemptsInfo | None:
     """Describe the task's attempts, or return ``None`` without the plugin."""
-    found: AttemptsInfo | None = comms.pull_plainly(ti, Call.ATTEMPTS)
-    return found
+    reply: AttemptsInfo | None = comms.pull_plainly(ti, Call.ATTEMPTS)
+    return reply
 
 
 def checks_starts(ti: Any) -> bool:
@@ -50,14 +53,14 @@ def checks_starts(ti: Any) -> bool:
 
 def has_delayed_answers(ti: Any) -> bool:
     """Return whether an answer holds a ticket for this attempt."""
-    found = comms.pull_plainly(ti, Call.DELAYED_ANSWERS)
-    return isinstance(found, dict) and bool(found.get("tickets"))
+    reply = comms.pull_plainly(ti, Call.DELAYED_ANSWERS)
+    return isinstance(reply, dict) and bool(reply.get("tickets"))
 
 
 def requester(ti: Any) -> RequesterInfo | None:
     """Identify the requester, or return ``None`` without the plugin."""
-    found: RequesterInfo | None = comms.pull_plainly(ti, Call.REQUESTER)
-    return found
+    reply: RequesterInfo | None = comms.pull_plainly(ti, Call.REQUESTER)
+    return reply
 
 
 def requester_contacts(ti: Any) -> list[dict[str, str]]:
@@ -84,8 +87,11 @@ def unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
 def email_addresses(ti: Any, users: Iterable[Respondent]) -> dict[str, str]:
     """Map the IDs of *users* to the email addresses of their FAB accounts."""
     ids = [user.id for user in users]
-    batches = (ids[start : start + 50] for start in range(0, len(ids), 50))  # The key is part of a URL.
-    return dict(pair for batch in batches for pair in _list(ti, Call.EMAIL_ADDRESSES + encoded(batch)))
+    addresses: dict[str, str] = {}
+    for start in range(0, len(ids), _MAX_IDS_PER_CALL):
+        batch = ids[start : start + _MAX_IDS_PER_CALL]
+        addresses.update(_list(ti, Call.EMAIL_ADDRESSES + encoded(batch)))
+    return addresses
 
 
 def role_members(ti: Any, role: str) -> list[dict[str, str]]:
@@ -120,8 +126,8 @@ def threads(ti: Any) -> dict[str, str]:
 
 def superseded_by(ti: Any, approval_key: str) -> dict[str, str | None] | None:
     """Return the ``run_id`` of a newer run with the same approval, or ``None`` without the plugin."""
-    found: dict[str, str | None] | None = comms.pull_plainly(ti, Call.SUPERSEDED_BY + encoded(approval_key))
-    return found
+    reply: dict[str, str | None] | None = comms.pull_plainly(ti, Call.SUPERSEDED_BY + encoded(approval_key))
+    return reply
 
 
 def resume_older(ti: Any, approval_key: str) -> None:
@@ -136,17 +142,18 @@ def add_run_note(ti: Any, text: str) -> None:
 
 def last_cleared_try(ti: Any, retries: int | None) -> int:
     """Return the last try number before a clear, assuming that ``retries`` has not changed since."""
-    return max(int(getattr(ti, "max_tries", 0) or 0) - (retries or 0), 0)
+    max_tries = int(getattr(ti, "max_tries", 0) or 0)
+    return max(max_tries - (retries or 0), 0)
 
 
 def _since_clear(context: Mapping[str, Any], prefix: str, retries: int | None) -> list[Any]:
     ti = context["ti"]
-    cleared = last_cleared_try(ti, retries)
-    if ti.try_number <= cleared + 1 and not context.get("task_reschedule_count"):
+    cleared_try_number = last_cleared_try(ti, retries)
+    if ti.try_number <= cleared_try_number + 1 and not context.get("task_reschedule_count"):
         return []
-    return _list(ti, f"{prefix}{cleared}")
+    return _list(ti, f"{prefix}{cleared_try_number}")
 
 
 def _list(ti: Any, key: str) -> list[Any]:
-    found = comms.pull_plainly(ti, key)
-    return found if isinstance(found, list) else []
+    reply = comms.pull_plainly(ti, key)
+    return reply if isinstance(reply, list) else []

@@ -77,7 +77,8 @@ def _of(router: Any, prefix: str = "") -> Iterator[str]:
     from fastapi import routing
 
     # Recent versions of FastAPI keep included routers as a tree.
-    for route in getattr(routing, "iter_route_contexts", iter)(router.routes):
+    flatten_routes = getattr(routing, "iter_route_contexts", iter)
+    for route in flatten_routes(router.routes):
         yield from (f"{method} {prefix}{route.path_format}" for method in route.methods)
 
 

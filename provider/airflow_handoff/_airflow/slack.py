@@ -30,6 +30,8 @@ def _connect(token: str, base_url: str | None, proxy: str | None) -> tuple[Any, 
     from slack_sdk import WebClient
 
     client = WebClient(token, base_url=base_url or WebClient.BASE_URL, proxy=proxy or None, timeout=10)
-    found = client.auth_test()
-    organization = found.get("enterprise_id") if found.get("is_enterprise_install") else None
-    return client, frozenset(filter(None, (found.get("team_id"), organization)))
+    identity = client.auth_test()
+    workspace_ids = [identity.get("team_id")]
+    if identity.get("is_enterprise_install"):
+        workspace_ids.append(identity.get("enterprise_id"))
+    return client, frozenset(workspace_id for workspace_id in workspace_ids if workspace_id)

@@ -13,9 +13,13 @@ import os
 import sys
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat.versions import HAS_GLOBAL_TRACER
+
+if TYPE_CHECKING:
+    from opentelemetry.context import Context
+    from opentelemetry.trace import Span, SpanContext
 
 log = logging.getLogger(__name__)
 
@@ -52,8 +56,12 @@ def begin(
         return provider.get_tracer(_NAME).start_span(
             name,
             context=_context(carrier),
-            links=[trace.Link(found) for found in map(_span_context, links) if found is not None],
-            start_time=None if start is None else nanoseconds(start),
+            links=[
+                trace.Link(link_context)
+                for link_context in map(_span_context, links)
+                if link_context is not None
+            ],
+            start_time=nanoseconds(start),
             attributes=dict(attributes or {}),
         )
     except Exception:
@@ -61,14 +69,20 @@ def begin(
         return None
 
 
-def event(span: Any, name: str, attributes: Attributes | None = None, at: datetime | None = None) -> None:
+def event(
+    span: Span | None, name: str, attributes: Attributes | None = None, at: datetime | None = None
+) -> None:
     """Add an event to a span of :func:`begin`."""
     if span is not None:
-        span.add_event(name, dict(attributes or {}), None if at is None else nanoseconds(at))
+        span.add_event(name, dict(attributes or {}), nanoseconds(at))
 
 
 def end(
-    span: Any, attributes: Attributes | None = None, *, at: datetime | None = None, error: str | None = None
+    span: Span | None,
+    attributes: Attributes | None = None,
+    *,
+    at: datetime | None = None,
+    error: str | None = None,
 ) -> None:
     """End and export a span. Never raises.
 
@@ -82,7 +96,7 @@ def end(
             from opentelemetry.trace import Status, StatusCode
 
             span.set_status(Status(StatusCode.ERROR, error))
-        span.end(None if at is None else nanoseconds(at))
+        span.end(nanoseconds(at))
         flush = getattr(_provider(), "force_flush", None)
         # On Airflow 3.1, task processes exit without flushing their spans.
         if flush is not None and not HAS_GLOBAL_TRACER:
@@ -91,7 +105,7 @@ def end(
         log.warning("A span could not be sent", exc_info=True)
 
 
-def environment(span: Any) -> dict[str, str]:
+def environment(span: Span | None) -> dict[str, str]:
     """Return the ``TRACEPARENT`` and ``TRACESTATE`` environment variables for a child process."""
     if span is None:
         return {}
@@ -117,9 +131,11 @@ def current() -> str | None:
     return carrier.get("traceparent")
 
 
-def nanoseconds(at: datetime) -> int:
-    """Convert a datetime to nanoseconds since the epoch."""
-    return int(at.timestamp() * 1_000_000) * 1_000
+def nanoseconds(timestamp: datetime | None) -> int | None:
+    """Convert a datetime to nanoseconds since the epoch. ``None``, which means now, is passed through."""
+    if timestamp is None:
+        return None
+    return int(timestamp.timestamp() * 1_000_000) * 1_000
 
 
 def _provider() -> Any:
@@ -127,10 +143,12 @@ def _provider() -> Any:
     if "opentelemetry.trace" in sys.modules or "OTEL_PYTHON_TRACER_PROVIDER" in os.environ:
         from opentelemetry import trace
 
-        found = trace.get_tracer_provider()
-        if not isinstance(found, (trace.ProxyTracerProvider, trace.NoOpTracerProvider)):
-            return found
-    return None if HAS_GLOBAL_TRACER else _airflows_own(os.getpid())
+        provider = trace.get_tracer_provider()
+        if not isinstance(provider, (trace.ProxyTracerProvider, trace.NoOpTracerProvider)):
+            return provider
+    if HAS_GLOBAL_TRACER:
+        return None
+    return _airflows_own(os.getpid())
 
 
 @functools.lru_cache(maxsize=1)
@@ -141,22 +159,24 @@ def _airflows_own(pid: int) -> Any:
     if not conf.getboolean("traces", "otel_on", fallback=False):
         return None
     try:
-        made: Any = importlib.import_module("airflow.traces.otel_tracer")
-        trace: Any = importlib.import_module("airflow.traces.tracer")
-        return made.get_otel_tracer_for_task(trace.Trace).get_otel_tracer_provider()
+        otel_module: Any = importlib.import_module("airflow.traces.otel_tracer")
+        tracer_module: Any = importlib.import_module("airflow.traces.tracer")
+        return otel_module.get_otel_tracer_for_task(tracer_module.Trace).get_otel_tracer_provider()
     except Exception:
         log.warning("Tracing is disabled because Airflow's tracer could not be set up", exc_info=True)
         return None
 
 
-def _context(carrier: Mapping[str, str] | None) -> Any:
+def _context(carrier: Mapping[str, str] | None) -> Context | None:
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-    return TraceContextTextMapPropagator().extract(dict(carrier)) if carrier else None
+    if not carrier:
+        return None
+    return TraceContextTextMapPropagator().extract(dict(carrier))
 
 
-def _span_context(traceparent: str) -> Any:
+def _span_context(traceparent: str) -> SpanContext | None:
     from opentelemetry import trace
 
-    found = trace.get_current_span(_context({"traceparent": traceparent})).get_span_context()
-    return found if found.is_valid else None
+    span_context = trace.get_current_span(_context({"traceparent": traceparent})).get_span_context()
+    return span_context if span_context.is_valid else None

@@ -33,18 +33,22 @@ def normalize_dag_assets(dag: dict[str, Any]) -> None:
             dependency["dependency_id"] = json.dumps(_normalized(json.loads(dependency["dependency_id"])))
 
 
-def _normalize_nested(value: Any) -> None:
+def _normalize_nested(value: object) -> None:
     if isinstance(value, dict) and value.get("__type") == "asset":
         asset = content(value)
         asset.update(_normalized(asset))
-    elif isinstance(value, (dict, list)):
-        for item in value.values() if isinstance(value, dict) else value:
-            _normalize_nested(item)
+    elif isinstance(value, dict):
+        for child in value.values():
+            _normalize_nested(child)
+    elif isinstance(value, list):
+        for child in value:
+            _normalize_nested(child)
 
 
 def normalize_outlets(body: dict[str, Any]) -> None:
     """Normalize the assets of a ``SucceedTask`` message in place, leaving invalid ones to Airflow."""
     with contextlib.suppress(AttributeError, TypeError, ValueError):
-        events = [event.get("dest_asset_key") or {} for event in body.get("outlet_events") or ()]
-        for asset in (*(body.get("task_outlets") or ()), *events):
+        event_assets = [event.get("dest_asset_key") or {} for event in body.get("outlet_events") or ()]
+        outlets = body.get("task_outlets") or ()
+        for asset in (*outlets, *event_assets):
             asset.update(_normalized(asset))

@@ -2,14 +2,15 @@
 Forward a program's requests through the supervisor of the Python task that runs it.
 
 The operator returns or raises to put Airflow's task runner into the state that the program reported.
-:func:`ending` then copies the program's fields into the runner's terminal message, so that the outcome is the
-same as under a coordinator.
+:func:`ending` then copies the program's fields into the runner's terminal message, so that
+the outcome is the same as under a coordinator.
 """
 
 from __future__ import annotations
 
 import contextlib
 import functools
+import logging
 import os
 import signal
 from collections.abc import Callable, Iterator, Mapping
@@ -73,7 +74,7 @@ class TaskBridge:
         if type(model).__name__ == "SetXCom" and not (self._has_pushed or bypasses_xcom_backend(model.key)):
             self._has_pushed = True
             if backend := custom_xcom_backend():
-                self.emit(30, _BYPASSED.format(backend), {})
+                self.emit(logging.WARNING, _BYPASSED.format(backend), {})
         return self._lookups.answer(model, self._forward)
 
     def _forward(self, model: Any) -> Reply:
@@ -105,11 +106,11 @@ class TaskBridge:
 
 def _for_this_airflow(body: dict[str, Any]) -> dict[str, Any]:
     """Remove optional fields from newer schemas that this Airflow version does not accept."""
-    known = getattr(_comms, str(body.get("type")), None)
-    if body.get("type") in ("RetryTask", "DeferTask") and isinstance(known, type):
-        fields = known.model_fields  # type: ignore[attr-defined]
-        optional = ("retry_reason", "retry_delay_seconds", "queue")
-        return {key: value for key, value in body.items() if key in fields or key not in optional}
+    model_class = getattr(_comms, str(body.get("type")), None)
+    if body.get("type") in ("RetryTask", "DeferTask") and isinstance(model_class, type):
+        fields = model_class.model_fields  # type: ignore[attr-defined]
+        optional_fields = ("retry_reason", "retry_delay_seconds", "queue")
+        return {key: value for key, value in body.items() if key in fields or key not in optional_fields}
     return body
 
 
@@ -118,50 +119,55 @@ def _fetched(message: Any) -> Any:
     from airflow.sdk.bases.xcom import BaseXCom
     from airflow.sdk.execution_time.xcom import XCom
 
-    def value(found: Any) -> Any:
-        return None if found.value is None else encoded(XCom.deserialize_value(found))
+    def load_value(stored_xcom: Any) -> Any:
+        if stored_xcom.value is None:
+            return None
+        return encoded(XCom.deserialize_value(stored_xcom))
 
     if XCom is BaseXCom:
         return message
     if isinstance(message, _comms.XComResult):
-        return message.model_copy(update={"value": value(message)})
+        return message.model_copy(update={"value": load_value(message)})
     if isinstance(message, _comms.XComSequenceIndexResult):
-        return message.model_copy(update={"root": value(SimpleNamespace(value=message.root))})
+        return message.model_copy(update={"root": load_value(SimpleNamespace(value=message.root))})
     if isinstance(message, _comms.XComSequenceSliceResult):
-        return message.model_copy(
-            update={"root": [value(SimpleNamespace(value=item)) for item in message.root]}
-        )
+        values = [load_value(SimpleNamespace(value=reference)) for reference in message.root]
+        return message.model_copy(update={"root": values})
     return message
 
 
 @contextlib.contextmanager
 def _uninterrupted() -> Iterator[None]:
     """Block the ``execution_timeout`` alarm, which could leave a reply unread for the next request."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGALRM})
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGALRM})
     try:
         yield
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
 def _emitter() -> Emit:
     """Return a function that writes to the task log at any level. The program filters its own records."""
-    found = structlog.get_config()["processors"]
-    processors = [one for one in found if not isinstance(one, structlog.processors.CallsiteParameterAdder)]
+    configured_processors = structlog.get_config()["processors"]
+    processors = [
+        processor
+        for processor in configured_processors
+        if not isinstance(processor, structlog.processors.CallsiteParameterAdder)
+    ]
     logger = structlog.wrap_logger(None, processors=processors, wrapper_class=structlog.BoundLogger)
 
-    def emit(level: int, event: str, fields: Mapping[str, Any]) -> None:
-        known = dict(fields)
-        if isinstance(known.get("timestamp"), datetime):
-            known["timestamp"] = known["timestamp"].isoformat()
+    def log_message(level: int, event: str, fields: Mapping[str, Any]) -> None:
+        log_fields = dict(fields)
+        if isinstance(log_fields.get("timestamp"), datetime):
+            log_fields["timestamp"] = log_fields["timestamp"].isoformat()
         write = getattr(logger, _LEVELS.get(level, "info"))
         try:
-            write(event, **known)
+            write(event, **log_fields)
         except Exception:
             with contextlib.suppress(Exception):
-                write(f"{event} {known!r}")
+                write(f"{event} {log_fields!r}")
 
-    return emit
+    return log_message
 
 
 # -- the start
@@ -177,8 +183,10 @@ def startup_details(
     :param resumed: The method name and keyword arguments if the task is resuming, otherwise None.
     :param bindings: The task's arguments. The key is omitted if there are none.
     """
-    served = getattr(ti, "_ti_context_from_server", None)
-    context: dict[str, Any] = served.model_dump() if served is not None else {}
+    server_context = getattr(ti, "_ti_context_from_server", None)
+    context: dict[str, Any] = {}
+    if server_context is not None:
+        context = server_context.model_dump()
     run = context.get("dag_run")
     if run is not None:
         context["dag_run"] = {
@@ -190,9 +198,13 @@ def startup_details(
     context["next_method"] = None
     context["next_kwargs"] = None
     if resumed is not None:
-        raw = getattr(served, "next_kwargs", None) if HAS_RAW_NEXT_KWARGS else None
-        context["next_method"] = resumed[0]
-        context["next_kwargs"] = raw if isinstance(raw, dict) and raw else encoded(dict(resumed[1]))
+        next_method, next_kwargs = resumed
+        context["next_method"] = next_method
+        raw_kwargs = getattr(server_context, "next_kwargs", None)
+        if HAS_RAW_NEXT_KWARGS and isinstance(raw_kwargs, dict) and raw_kwargs:
+            context["next_kwargs"] = raw_kwargs
+        else:
+            context["next_kwargs"] = encoded(dict(next_kwargs))
     if bindings:
         context["arg_bindings"] = bindings
     bundle = getattr(ti, "bundle_instance", None)
@@ -221,17 +233,21 @@ def _instance(ti: Any) -> dict[str, Any]:
         "hostname",
         "context_carrier",
     )
-    found = {name: getattr(ti, name, None) for name in names}
-    index = getattr(ti, "map_index", None)
+    fields = {name: getattr(ti, name, None) for name in names}
+    map_index = getattr(ti, "map_index", None)
+    if map_index is None:
+        map_index = -1
     queue = getattr(ti, "queue", None) or getattr(ti.task, "queue", None) or "default"
-    return {**found, "map_index": -1 if index is None else index, "queue": queue}
+    return {**fields, "map_index": map_index, "queue": queue}
 
 
 def dag_rel_path(ti: Any) -> str:
     """Return the path of the Dag file, relative to its bundle if known."""
     path = str(getattr(ti.task.dag, "fileloc", "") or "")
     root = getattr(getattr(ti, "bundle_instance", None), "path", None)
-    return os.path.relpath(path, root) if path and root else path
+    if path and root:
+        return os.path.relpath(path, root)
+    return path
 
 
 def encoded(value: Any) -> Any:
@@ -264,10 +280,10 @@ def _serde() -> Any:
 class _Ending:
     """Wraps the task's supervisor channel to modify one terminal message, then removes itself."""
 
-    def __init__(self, channel: Any, kind: str, change: Callable[[Any], Any]) -> None:
+    def __init__(self, channel: Any, message_type: str, amend_message: Callable[[Any], Any]) -> None:
         self._channel = channel
-        self._kind = kind
-        self._change = change
+        self._kind = message_type
+        self._change = amend_message
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._channel, name)
@@ -293,19 +309,19 @@ def ending(body: Mapping[str, Any]) -> None:
 
     :param body: The program's terminal message.
     """
-    kind = str(body["type"])
-    change = {
+    message_type = str(body["type"])
+    amend_message = {
         "SucceedTask": _succeeded,
         "TaskState": _stated,
         "RetryTask": _fields("retry_delay_seconds", "retry_reason"),
         "DeferTask": _deferred,
         "AwaitInputTask": _fields("next_kwargs"),
-    }.get(kind)
-    if kind == "AwaitInputTask" and not HAS_AWAITING_INPUT:
-        kind = "DeferTask"  # The operator defers on this Airflow version.
-    if change is not None:
+    }.get(message_type)
+    if message_type == "AwaitInputTask" and not HAS_AWAITING_INPUT:
+        message_type = "DeferTask"  # The operator defers on this Airflow version.
+    if amend_message is not None:
         _runner.SUPERVISOR_COMMS = _Ending(  # type: ignore[assignment]
-            _runner.SUPERVISOR_COMMS, kind, lambda message: change(message, body)
+            _runner.SUPERVISOR_COMMS, message_type, lambda message: amend_message(message, body)
         )
 
 
@@ -314,22 +330,28 @@ def _stated(message: Any, body: Mapping[str, Any]) -> Any:
 
 
 def _fields(*names: str) -> Callable[[Any, Mapping[str, Any]], Any]:
-    def change(message: Any, body: Mapping[str, Any]) -> Any:
-        known = {name: body.get(name) for name in names if name in type(message).model_fields}
-        return message.model_copy(update={name: value for name, value in known.items() if value is not None})
+    def copy_fields(message: BaseModel, body: Mapping[str, Any]) -> BaseModel:
+        supported_names = [name for name in names if name in type(message).model_fields]
+        return message.model_copy(
+            update={name: body[name] for name in supported_names if body.get(name) is not None}
+        )
 
-    return change
+    return copy_fields
 
 
 def _succeeded(message: Any, body: Mapping[str, Any]) -> Any:
     """Add the program's outlets to those of the Dag."""
-    theirs = _requests().validate_python(_plain(body))
-    known = {(one.name, one.uri) for one in message.task_outlets or []}
-    more = [one for one in theirs.task_outlets or [] if (one.name, one.uri) not in known]
+    program_message = _requests().validate_python(_plain(body))
+    dag_outlets = {(outlet.name, outlet.uri) for outlet in message.task_outlets or []}
+    added_outlets = [
+        outlet
+        for outlet in program_message.task_outlets or []
+        if (outlet.name, outlet.uri) not in dag_outlets
+    ]
     update = {
-        "task_outlets": [*(message.task_outlets or []), *more],
-        "outlet_events": [*(message.outlet_events or []), *(theirs.outlet_events or [])],
-        "rendered_map_index": theirs.rendered_map_index or message.rendered_map_index,
+        "task_outlets": [*(message.task_outlets or []), *added_outlets],
+        "outlet_events": [*(message.outlet_events or []), *(program_message.outlet_events or [])],
+        "rendered_map_index": program_message.rendered_map_index or message.rendered_map_index,
     }
     return message.model_copy(update=update)
 
@@ -349,13 +371,17 @@ def revived(value: Any) -> Any:
         if "__classname__" in value:
             return _serde().deserialize(value)
         return {key: revived(item) for key, item in value.items()}
-    return [revived(item) for item in value] if isinstance(value, list) else value
+    if isinstance(value, list):
+        return [revived(item) for item in value]
+    return value
 
 
 def _plain(body: Mapping[str, Any]) -> dict[str, Any]:
     """Return a message with the outlets as maps."""
-    outlets = [
-        one if isinstance(one, Mapping) else {name: getattr(one, name) for name in ("name", "uri", "type")}
-        for one in body.get("task_outlets") or []
-    ]
+    outlets = []
+    for outlet in body.get("task_outlets") or []:
+        if isinstance(outlet, Mapping):
+            outlets.append(outlet)
+        else:
+            outlets.append({"name": outlet.name, "uri": outlet.uri, "type": outlet.type})
     return {**body, "task_outlets": outlets}

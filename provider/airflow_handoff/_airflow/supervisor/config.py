@@ -42,10 +42,11 @@ class NoCoordinators(EnvironmentUnfit):
     """Raised when a coordinator is used on an Airflow version that does not support them."""
 
     def __init__(self) -> None:
-        found = installed_airflow()
+        version = installed_airflow()
+        version_text = ".".join(map(str, version)) if version else "none"
         super().__init__(
             "Coordinators require Apache Airflow 3.3 or later, but "
-            f"{'.'.join(map(str, found)) if found else 'none'} is installed. Upgrade apache-airflow, or "
+            f"{version_text} is installed. Upgrade apache-airflow, or "
             "run the program with airflow_handoff.operators.runtime.ExternalRuntimeOperator."
         )
 
@@ -118,13 +119,14 @@ def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
         "namespace_levels": conf.get("logging", "namespace_levels", fallback=""),
     }
     for name in settings:
-        found = conf.get("logging", name, fallback=None)
-        if found is not None:
-            values[name] = found
+        setting_value = conf.get("logging", name, fallback=None)
+        if setting_value is not None:
+            values[name] = setting_value
     variables = {f"AIRFLOW__LOGGING__{name.upper()}": str(value) for name, value in values.items()}
     for section, name, default in _SDK_SETTINGS:
-        read = conf.getboolean if isinstance(default, bool) else conf.get
-        if (value := read(section, name, fallback=default)) is not None:
+        read_option = conf.getboolean if isinstance(default, bool) else conf.get
+        value = read_option(section, name, fallback=default)
+        if value is not None:
             variables[f"AIRFLOW__{section}__{name}".upper()] = str(value)
     return variables
 
@@ -132,7 +134,10 @@ def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
 def custom_xcom_backend() -> str | None:
     """Return the class path of the configured XCom backend, unless it is Airflow's default."""
     path = str(_conf().get("core", "xcom_backend", fallback="") or "")
-    return None if not path or (path.startswith("airflow.") and path.endswith(".BaseXCom")) else path
+    is_default = path.startswith("airflow.") and path.endswith(".BaseXCom")
+    if not path or is_default:
+        return None
+    return path
 
 
 def host_environment() -> Mapping[str, str]:

@@ -38,51 +38,58 @@ class OpenedBundle(msgspec.Struct, frozen=True):
 
 
 @contextlib.contextmanager
-def opened(info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
+def opened(bundle_info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
     """
     Make a Dag bundle available on this worker for the duration of the context.
 
-    :param info: The task's bundle, with its name, the Dag run's version, and its path if already open.
+    :param bundle_info: The task's bundle, with its name, the Dag run's version, and its path if already open.
     :param name: Another configured bundle to open instead, pinned to its current version.
     :raises DagBundleUnavailable: If the bundle is not configured or cannot be initialized.
     """
-    own = str(getattr(info, "name", "") or "")
-    version = getattr(info, "version", None)
-    path = getattr(info, "path", None)
-    follows = version is None and getattr(info, "supports_versioning", False)
-    if name in (None, own) and path is not None and not follows:
-        yield OpenedBundle(own, version, Path(path))  # The task has already locked it.
+    task_bundle_name = str(getattr(bundle_info, "name", "") or "")
+    version = getattr(bundle_info, "version", None)
+    path = getattr(bundle_info, "path", None)
+    tracks_latest = version is None and getattr(bundle_info, "supports_versioning", False)
+    if name in (None, task_bundle_name) and path is not None and not tracks_latest:
+        yield OpenedBundle(task_bundle_name, version, Path(path))  # The task has already locked it.
         return
-    wanted, wanted_version = (own, version) if name in (None, own) else (str(name), None)
-    if not wanted:
+    if name in (None, task_bundle_name):
+        bundle_name = task_bundle_name
+        bundle_version = version
+    else:
+        bundle_name = str(name)
+        bundle_version = None
+    if not bundle_name:
         raise DagBundleUnavailable(
             "This task has no Dag bundle to search for programs. Configure a directory for the coordinator."
         )
-    data = getattr(info, "version_data", None)
-    if wanted_version is None:
+    version_data = getattr(bundle_info, "version_data", None)
+    if bundle_version is None:
         # Pin the version, because the tracking directory can change while a program is running.
-        with _locked(wanted, None) as newest:
-            found = newest.get_current_version()
-            wanted_version = getattr(found, "version", found)  # This is a string before Airflow 3.3.
-            data = getattr(found, "data", None)
-    with _locked(wanted, wanted_version, data) as bundle:
-        content = Path(bundle.path)
-        if not content.exists():
-            raise DagBundleUnavailable(f"the Dag bundle {wanted!r} has no content at {content}")
-        yield OpenedBundle(wanted, wanted_version, content)
+        with _locked(bundle_name, None) as latest_bundle:
+            current_version = latest_bundle.get_current_version()
+            # The current version is a string before Airflow 3.3.
+            bundle_version = getattr(current_version, "version", current_version)
+            version_data = getattr(current_version, "data", None)
+    with _locked(bundle_name, bundle_version, version_data) as bundle:
+        directory = Path(bundle.path)
+        if not directory.exists():
+            raise DagBundleUnavailable(f"the Dag bundle {bundle_name!r} has no content at {directory}")
+        yield OpenedBundle(bundle_name, bundle_version, directory)
 
 
 @contextlib.contextmanager
-def _locked(name: str, version: str | None, data: Any = None) -> Iterator[Any]:
+def _locked(name: str, version: str | None, version_data: Any = None) -> Iterator[Any]:
     """Initialize a bundle version, or the latest content, and lock it against cleanup."""
     from airflow.dag_processing.bundles.base import BundleVersionLock
     from airflow.dag_processing.bundles.manager import DagBundlesManager
 
-    manage: Any = DagBundlesManager
-    hold: Any = BundleVersionLock
+    manager_class: Any = DagBundlesManager
+    lock_class: Any = BundleVersionLock
+    options = {"version_data": version_data} if version_data else {}
     try:
-        bundle = manage().get_bundle(name=name, version=version, **({"version_data": data} if data else {}))
-        lock = hold(bundle_name=name, bundle_version=version)
+        bundle = manager_class().get_bundle(name=name, version=version, **options)
+        lock = lock_class(bundle_name=name, bundle_version=version)
     except ValueError as error:
         reason = f"the Dag bundle {name!r} is not configured on this worker: {error}"
         raise DagBundleUnavailable(reason) from error

@@ -20,20 +20,19 @@ def relocate(result: Mapping[str, Any], path: str) -> dict[str, Any]:
     if result["serialized_dags"] and path in errors:
         errors[path + _SUFFIX] = errors.pop(path)
     # Airflow deletes the earlier errors of all locations that were parsed.
-    parsed = [*(result.get("parsed_definitions") or ()), path + _SUFFIX]
-    return {**result, "import_errors": errors or None, "parsed_definitions": parsed}
+    parsed_locations = [*(result.get("parsed_definitions") or ()), path + _SUFFIX]
+    return {**result, "import_errors": errors or None, "parsed_definitions": parsed_locations}
 
 
 def retain_on_refresh() -> None:
     """Stop the Dag processor's bundle refresh from deleting these errors while their program exists."""
     manager: Any = getattr(sys.modules.get("airflow.dag_processing.manager"), "DagFileProcessorManager", None)
-    original = getattr(manager, "clear_orphaned_import_errors", None)
-    if original is None or original.__module__ == __name__:
+    original_clear = getattr(manager, "clear_orphaned_import_errors", None)
+    if original_clear is None or original_clear.__module__ == __name__:
         return
 
-    def clear(self: Any, bundle_name: str, observed_filelocs: set[str], **kwargs: Any) -> None:
-        original(
-            self, bundle_name, observed_filelocs | {path + _SUFFIX for path in observed_filelocs}, **kwargs
-        )
+    def clear_errors(self: Any, bundle_name: str, observed_filelocs: set[str], **kwargs: Any) -> None:
+        error_locations = {path + _SUFFIX for path in observed_filelocs}
+        original_clear(self, bundle_name, observed_filelocs | error_locations, **kwargs)
 
-    manager.clear_orphaned_import_errors = clear
+    manager.clear_orphaned_import_errors = clear_errors

@@ -40,31 +40,34 @@ class LimitUnknown(HandoffError):
     """Raised when the API server does not provide a task's options."""
 
 
-def ask_limit(client: Any, what: Any) -> tuple[float | None, list[str]]:
+def ask_limit(client: Any, ti: Any) -> tuple[float | None, list[str]]:
     """
     Fetch a task's timeout in seconds (or None) and its ignored options. This runs on the worker.
 
     :param client: Airflow's API client, with the task's token.
-    :param what: The task instance.
+    :param ti: The task instance.
     :raises LimitUnknown: If Handoff is not installed on the API server. Client errors also propagate.
     """
-    options = client.xcoms.get(what.dag_id, what.run_id, what.task_id, Call.TASK_OPTIONS).value
+    options = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_OPTIONS).value
     if not isinstance(options, list):
         raise LimitUnknown("Handoff is not installed on the API server")
-    return None if options[0] is None else float(options[0]), [str(name) for name in options[1:]]
+    timeout_seconds = None if options[0] is None else float(options[0])
+    return timeout_seconds, [str(name) for name in options[1:]]
 
 
-def read_limit(attempt: str) -> list[Any]:
+def read_limit(ti_id: str) -> list[Any]:
     """
     Return the timeout followed by the ignored options. This runs on the API server.
 
-    :param attempt: The task instance ID.
+    :param ti_id: The task instance ID.
     """
     from airflow_handoff._store import dags
 
-    task = dags.read_task(attempt)
-    limit = task.execution_timeout
-    return [None if limit is None else float(limit.total_seconds()), *ignored_options(task)]
+    task = dags.read_task(ti_id)
+    timeout_seconds = None
+    if task.execution_timeout is not None:
+        timeout_seconds = float(task.execution_timeout.total_seconds())
+    return [timeout_seconds, *ignored_options(task)]
 
 
 def ignored_options(task: Any) -> list[str]:
@@ -73,24 +76,26 @@ def ignored_options(task: Any) -> list[str]:
 
     :param task: A task from a serialized Dag.
     """
-    found = [name for name in _PYTHON_ONLY_OPTIONS if getattr(task, name, None)]
+    option_names = [name for name in _PYTHON_ONLY_OPTIONS if getattr(task, name, None)]
     if not getattr(task, "do_xcom_push", True):
-        found.append("do_xcom_push")
+        option_names.append("do_xcom_push")
     if getattr(task, "multiple_outputs", False):  # Implied by `-> dict`, so report it only if a key is read.
-        read = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
-        if any(read.search(f"{vars(one)}") for one in task.downstream_list):
-            found.append("multiple_outputs")
+        key_read_pattern = re.compile(f"task_ids='{re.escape(task.task_id)}'[^)]*key='(?!return_value')")
+        if any(key_read_pattern.search(f"{vars(downstream)}") for downstream in task.downstream_list):
+            option_names.append("multiple_outputs")
     if task.is_mapped:
         if not is_native(task.dag.fileloc):  # The program of a native Dag resolves them itself.
-            found.append(MAPPED_ARGUMENTS)
+            option_names.append(MAPPED_ARGUMENTS)
     elif hasattr(task, "arg_bindings"):
-        if any("{{" in str(one.get("value")) for one in task.arg_bindings or ()):
-            found.append(TEMPLATES)
+        if any("{{" in str(binding.get("value")) for binding in task.arg_bindings or ()):
+            option_names.append(TEMPLATES)
     else:  # Airflow 3.3 derives only dependencies from the arguments.
-        given = [*(getattr(task, "op_args", None) or ()), *(getattr(task, "op_kwargs", None) or {}).values()]
-        if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in given):
-            found.append("arguments")
-    return [name.removeprefix("has_").removesuffix("_hook").removeprefix("_") for name in found]
+        op_args = getattr(task, "op_args", None) or ()
+        op_kwargs = getattr(task, "op_kwargs", None) or {}
+        arguments = [*op_args, *op_kwargs.values()]
+        if any(not str(value).startswith("{{ task_instance.xcom_pull(") for value in arguments):
+            option_names.append("arguments")
+    return [name.removeprefix("has_").removesuffix("_hook").removeprefix("_") for name in option_names]
 
 
 class Stub(NamedTuple):
@@ -109,9 +114,9 @@ def used_queues() -> dict[str, list[Stub]]:
     """
     from airflow_handoff._store import dags
 
-    found: dict[str, list[Stub]] = {}
+    stubs_by_queue: dict[str, list[Stub]] = {}
     for task in dags.read_all_tasks():
         if (getattr(task, "operator_name", None) or task.task_type) in ("@task.stub", "_StubOperator"):
             stub = Stub(task.dag_id, task.task_id, ignored_options(task))
-            found.setdefault(str(task.queue or "default"), []).append(stub)
-    return found
+            stubs_by_queue.setdefault(str(task.queue or "default"), []).append(stub)
+    return stubs_by_queue

@@ -19,7 +19,7 @@ def emitter(targets: Iterable[Any]) -> Emit:
     """Return a function that writes to Airflow's loggers at any level. The program filters its records."""
     loggers = tuple(map(_copy_logger, targets))
 
-    def emit(level: int, event: str, fields: Mapping[str, Any]) -> None:
+    def log_message(level: int, event: str, fields: Mapping[str, Any]) -> None:
         for logger in loggers:
             try:
                 logger.log(level, event, **fields)
@@ -28,7 +28,7 @@ def emitter(targets: Iterable[Any]) -> Emit:
                 with contextlib.suppress(Exception):
                     logger.log(level, "%s", f"{event} {dict(fields)!r}")
 
-    return emit
+    return log_message
 
 
 def _copy_logger(target: Any) -> Any:
@@ -42,10 +42,10 @@ def _masker() -> Callable[..., dict[str, Any]]:
     """Return an equivalent of ``mask_logs`` that checks each field name once instead of on every line."""
 
     @functools.lru_cache(1000)
-    def sensitive(name: str) -> str | None:
+    def get_name_if_sensitive(name: str) -> str | None:
         return name if redact("", name) else None
 
-    def mask(logger: Any, method: str, record: Mapping[str, Any]) -> dict[str, Any]:
-        return {name: redact(value, sensitive(name)) for name, value in record.items()}
+    def mask_record(logger: object, method: str, record: Mapping[str, Any]) -> dict[str, Any]:
+        return {name: redact(value, get_name_if_sensitive(name)) for name, value in record.items()}
 
-    return mask
+    return mask_record

@@ -24,11 +24,11 @@ class Lookups:
     """
     The lookups of one task attempt.
 
-    :param emit: Writes to the task log.
+    :param log_message: Writes to the task log.
     """
 
-    def __init__(self, emit: Emit) -> None:
-        self._emit = emit
+    def __init__(self, log_message: Emit) -> None:
+        self._emit = log_message
         #: The tasks whose results are arguments of the program.
         self.argument_tasks: Collection[str] = ()
 
@@ -57,10 +57,13 @@ class Lookups:
         values = reply.body["root"]
         # xcom_pull unwraps a single value, but an argument is a list regardless of its length.
         is_argument = request.key == "return_value" and request.task_id in self.argument_tasks
-        unwrap = len(values) == 1 and not (is_argument and values != [None])
-        return Reply(
-            {"type": "XComResult", "key": request.key, "value": values[0] if unwrap else values or None}
-        )
+        if not values or values == [None]:
+            value = None
+        elif len(values) == 1 and not is_argument:
+            value = values[0]
+        else:
+            value = values
+        return Reply({"type": "XComResult", "key": request.key, "value": value})
 
     @functools.cached_property
     def _backends(self) -> list[Any]:
@@ -74,26 +77,34 @@ class Lookups:
     @functools.cached_property
     def _other_backends(self) -> list[Any]:
         """The backends without the environment's, which reads the configuration for every lookup."""
-        paths = (f"{type(one).__module__}.{type(one).__name__}" for one in self._backends)
-        return [one for one, path in zip(self._backends, paths, strict=True) if path != _ENVIRONMENT_BACKEND]
+        return [
+            backend
+            for backend in self._backends
+            if f"{type(backend).__module__}.{type(backend).__name__}" != _ENVIRONMENT_BACKEND
+        ]
 
     @functools.cached_property
     def _environment(self) -> frozenset[str]:
         return frozenset(os.environ)
 
     def _is_in_environment(self, request: Any) -> bool:
-        is_variable = type(request).__name__ == "GetVariable"
-        name = f"AIRFLOW_VAR_{request.key}" if is_variable else f"AIRFLOW_CONN_{request.conn_id}"
-        return name.upper() in self._environment
+        if type(request).__name__ == "GetVariable":
+            return f"AIRFLOW_VAR_{request.key}".upper() in self._environment
+        return f"AIRFLOW_CONN_{request.conn_id}".upper() in self._environment
+
+    def _select_backends(self, request: Any) -> list[Any]:
+        if self._is_in_environment(request):
+            return self._backends
+        return self._other_backends
 
     def _from_worker(self, request: Any) -> Reply | None:
         try:
-            backends = self._backends if self._is_in_environment(request) else self._other_backends
+            backends = self._select_backends(request)
         except Exception as error:
             return failure(f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None)
         for backend in backends:
             try:
-                found = _read_secret(backend, request)
+                secret = _read_secret(backend, request)
             except Exception as error:
                 # The message is omitted because it can contain a connection URI.
                 problem = f"The secrets backend {type(backend).__name__} raised {type(error).__name__}"
@@ -101,9 +112,9 @@ class Lookups:
                     return failure(problem, 403)
                 self._emit(_WARNING, f"{problem}. Trying the next source.", {})
                 continue
-            if found is not None:
-                mask_secrets(found)
-                return Reply(found.model_dump(by_alias=True))
+            if secret is not None:
+                mask_secrets(secret)
+                return Reply(secret.model_dump(by_alias=True))
         return None
 
 
@@ -117,14 +128,18 @@ def _read_secret(backend: Any, request: Any) -> Any:
 
     if isinstance(request, GetVariable):
         value = backend.get_variable(key=request.key)
-        return None if value is None else VariableResult(key=request.key, value=_as_text(value))
-    found = backend.get_connection(conn_id=request.conn_id)
-    if not found:
+        if value is None:
+            return None
+        return VariableResult(key=request.key, value=_as_text(value))
+    connection = backend.get_connection(conn_id=request.conn_id)
+    if not connection:
         return None
-    fields = {name: getattr(found, name) for name in _CONNECTION_FIELDS}
-    return ConnectionResult(conn_id=request.conn_id, conn_type=found.conn_type or "", **fields)
+    fields = {name: getattr(connection, name) for name in _CONNECTION_FIELDS}
+    return ConnectionResult(conn_id=request.conn_id, conn_type=connection.conn_type or "", **fields)
 
 
-def _as_text(value: Any) -> str:
+def _as_text(value: object) -> str:
     """Convert a Variable to a string. Backends that read JSON or YAML files can return other types."""
-    return value if isinstance(value, str) else json.dumps(value, default=str)
+    if isinstance(value, str):
+        return value
+    return json.dumps(value, default=str)

@@ -35,14 +35,14 @@ def mask_derived(message: Any) -> None:
 
     :param message: Airflow's model of a reply, whose strings Airflow masks only as a whole.
     """
-    name = _STRUCTURED.get(type(message).__name__)
-    if name is None:
+    json_field = _STRUCTURED.get(type(message).__name__)
+    if json_field is None:
         return
-    text = getattr(message, name)
+    text = getattr(message, json_field)
     if isinstance(text, str) and text[:1] in ("{", "["):
         with contextlib.suppress(ValueError):
             _mask(json.loads(text), getattr(message, "key", None))
-    if name == "extra" and (password := message.password):
+    if json_field == "extra" and (password := message.password):
         forms = {quote(password, safe) for safe in _UNENCODED} | {quote_plus(password)}
         forms |= {json.dumps(password, ensure_ascii=escaped)[1:-1] for escaped in (True, False)}
         for form in forms - {password}:
@@ -59,7 +59,9 @@ def masked_reason(reason: str) -> str:
     """Return a retry reason without secrets, and without NUL characters, which PostgreSQL cannot store."""
     from airflow.sdk._shared.secrets_masker import redact
 
-    if len(reason) == REASON_LENGTH or 0 <= REASON_LENGTH - len(reason.encode(errors="replace")) <= 3:
+    # An SDK cuts by characters or by bytes, and may drop up to three bytes of a partial character.
+    spare_bytes = REASON_LENGTH - len(reason.encode(errors="replace"))
+    if len(reason) == REASON_LENGTH or 0 <= spare_bytes <= 3:
         reason = _masked_end(reason)
     return str(redact(reason)).replace("\0", "\N{REPLACEMENT CHARACTER}")
 
@@ -68,8 +70,8 @@ def masked_line(line: str) -> str:
     """Return a log line without the part of a secret that precedes its truncation marker, if it has one."""
     if not line.endswith(" more bytes]"):
         return line
-    kept, marker, count = line.rpartition(_TRUNCATED)
-    return _masked_end(kept) + marker + count
+    text, marker, suffix = line.rpartition(_TRUNCATED)
+    return _masked_end(text) + marker + suffix
 
 
 def _masked_end(text: str) -> str:
@@ -77,9 +79,9 @@ def _masked_end(text: str) -> str:
     from airflow.sdk._shared.secrets_masker import _secrets_masker
 
     secrets = [re.sub(r"\\(.)", r"\1", pattern, flags=re.DOTALL) for pattern in _secrets_masker().patterns]
-    for kept in (text, _PARTIAL_CHARACTER.sub("", text)):
-        if length := max((_overlap(kept, secret) for secret in secrets), default=0):
-            return f"{kept[:-length]}***"
+    for candidate in (text, _PARTIAL_CHARACTER.sub("", text)):
+        if length := max((_overlap(candidate, secret) for secret in secrets), default=0):
+            return f"{candidate[:-length]}***"
     return text
 
 
@@ -87,6 +89,9 @@ def _overlap(text: str, secret: str) -> int:
     """Return the length of the longest end of a text with which a secret starts."""
     tail = text[-len(secret) :]
     # A secret can be a large Variable, so compare only where its start matches, and the last few positions.
-    likely = (match.start() for match in re.finditer(f"(?={re.escape(secret[:16])})", tail))
-    starts = itertools.chain(likely, range(max(len(tail) - 16, 0), len(tail)))
-    return next((len(tail) - at for at in starts if secret.startswith(tail[at:])), 0)
+    likely_starts = (match.start() for match in re.finditer(f"(?={re.escape(secret[:16])})", tail))
+    starts = itertools.chain(likely_starts, range(max(len(tail) - 16, 0), len(tail)))
+    for start in starts:
+        if secret.startswith(tail[start:]):
+            return len(tail) - start
+    return 0

@@ -29,27 +29,31 @@ def unmapped_bundles() -> dict[str, str | None]:
     from airflow.sdk.execution_time.coordinator import CoordinatorManager
 
     manager = CoordinatorManager.from_config()
-    ambiguous = [path for path in PARSERS.values() if len(manager.get_coordinator_keys_for_class(path)) > 1]
-    mapped = configured("sdk", "dag_bundle_to_coordinator")
+    ambiguous_classpaths = [
+        path for path in PARSERS.values() if len(manager.get_coordinator_keys_for_class(path)) > 1
+    ]
+    mapped_bundles = configured("sdk", "dag_bundle_to_coordinator")
     names = [bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")]
+    if not ambiguous_classpaths:
+        return {}
     return {
-        name: _fallback(manager, ambiguous[0], name) for name in names if ambiguous and name not in mapped
+        name: _fallback(manager, ambiguous_classpaths[0], name)
+        for name in names
+        if name not in mapped_bundles
     }
 
 
 def _fallback(manager: Any, classpath: str, bundle_name: str) -> str | None:
     """Return the first Handoff coordinator of a class, preferring one that searches the Dag bundle."""
     name = classpath.rpartition(".")[2]
-    keys = (
-        manager.get_coordinator_keys_for_class(f"airflow_handoff.coordinators.{name}")
-        if name in PARSERS
-        else []
-    )
+    if name not in PARSERS:
+        return None
+    keys = manager.get_coordinator_keys_for_class(f"airflow_handoff.coordinators.{name}")
     if name == "ExecutableCoordinator" and not keys:
         keys = manager.get_coordinator_keys_for_class("airflow_handoff.coordinators.GoCoordinator")
     for key in keys:
-        found = manager.get_coordinator(key)
-        if not found.roots and found.dag_bundle_name in (None, bundle_name):
+        coordinator = manager.get_coordinator(key)
+        if not coordinator.roots and coordinator.dag_bundle_name in (None, bundle_name):
             return str(key)
     return next(iter(keys), None)
 
@@ -58,8 +62,8 @@ def needs_parser_fallback() -> bool:
     """Return whether several coordinators are configured and some Dag bundle is not mapped to one."""
     try:
         bundles = {bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")}
-        unmapped = bundles.difference(configured("sdk", "dag_bundle_to_coordinator"))
-        return HAS_NATIVE_DAGS and len(configured("sdk", "coordinators")) > 1 and bool(unmapped)
+        unmapped_names = bundles.difference(configured("sdk", "dag_bundle_to_coordinator"))
+        return HAS_NATIVE_DAGS and len(configured("sdk", "coordinators")) > 1 and bool(unmapped_names)
     except (ValueError, TypeError, KeyError):  # Airflow reports invalid configuration itself.
         return False
 
@@ -74,27 +78,33 @@ def install_parser_fallback() -> None:
     """
     from airflow.sdk.execution_time.coordinator import CoordinatorManager, InvalidCoordinatorError
 
-    original = CoordinatorManager.get_dag_parsing_coordinator_key
+    original_get_key = CoordinatorManager.get_dag_parsing_coordinator_key
 
-    def key_of(self: Any, coordinator_classpath: str, bundle_name: str) -> str:
+    def get_key_with_fallback(self: CoordinatorManager, coordinator_classpath: str, bundle_name: str) -> str:
         try:
-            return original(self, coordinator_classpath, bundle_name)
+            return original_get_key(self, coordinator_classpath, bundle_name)
         except InvalidCoordinatorError:
-            mapped = bundle_name in configured("sdk", "dag_bundle_to_coordinator")
-            if mapped or (key := _fallback(self, coordinator_classpath, bundle_name)) is None:
+            if bundle_name in configured("sdk", "dag_bundle_to_coordinator"):
+                raise
+            key = _fallback(self, coordinator_classpath, bundle_name)
+            if key is None:
                 raise
             return key
 
-    CoordinatorManager.get_dag_parsing_coordinator_key = key_of  # type: ignore[method-assign]
+    CoordinatorManager.get_dag_parsing_coordinator_key = get_key_with_fallback  # type: ignore[method-assign]
 
 
-def queue_of(coordinator: Any) -> str:
+def queue_of(coordinator: object) -> str:
     """Return a queue that is routed to a coordinator, or an empty string if there is none."""
     from airflow.sdk.execution_time.coordinator import get_coordinator_manager
 
     manager = get_coordinator_manager()
-    made = [key for key, each in manager._created_coordinators.items() if each is coordinator]
-    return next((queue for queue, key in manager._queue_to_coordinator.items() if key in made), "")
+    coordinator_keys = [
+        key for key, instance in manager._created_coordinators.items() if instance is coordinator
+    ]
+    return next(
+        (queue for queue, key in manager._queue_to_coordinator.items() if key in coordinator_keys), ""
+    )
 
 
 def java_command(options: Any, roots: Sequence[Path], jar: Path | None) -> tuple[list[str], str | None]:

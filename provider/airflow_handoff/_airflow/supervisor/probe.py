@@ -82,9 +82,12 @@ def incompatibilities(expected: Iterable[str]) -> list[str]:
         except (ImportError, AttributeError):
             problems.append(f"{path} does not exist")
             continue
-        accepted = inspect.signature(member).parameters if parameters else ()
-        if missing := [name for name in re.findall(r"\w+", parameters) if name not in accepted]:
-            problems.append(f"{path} does not accept {', '.join(missing)}")
+        if not parameters:
+            continue
+        accepted_names = inspect.signature(member).parameters
+        missing_names = [name for name in re.findall(r"\w+", parameters) if name not in accepted_names]
+        if missing_names:
+            problems.append(f"{path} does not accept {', '.join(missing_names)}")
     return problems
 
 

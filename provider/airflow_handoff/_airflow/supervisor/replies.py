@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.assets import normalize_outlets
 from airflow_handoff._airflow.supervisor.masking import masked_reason
+
+if TYPE_CHECKING:
+    from pydantic import ValidationError
 
 #: Writes one record to the task log: level number, text, fields.
 Emit = Callable[[int, str, Mapping[str, Any]], None]
@@ -33,7 +36,7 @@ class BadRequest(Exception):
         self.status_code = status_code
 
 
-def failure(message: str, status_code: int | None, detail: Any = None) -> Reply:
+def failure(message: str, status_code: int | None, detail: object = None) -> Reply:
     """Return an error reply in the format that Airflow uses for API server errors."""
     body: dict[str, Any] = {"status_code": status_code, "message": message}
     if detail is not None:
@@ -54,9 +57,13 @@ def completed(body: dict[str, Any]) -> dict[str, Any]:
     return {**body, "params": body.get("params") or {}, "assigned_users": body.get("assigned_users") or []}
 
 
-def refusal(error: Any) -> BadRequest:
-    """Return the reason of a pydantic ``ValidationError`` as one line."""
-    first = error.errors(include_url=False, include_input=False)[0]
-    unknown = first["type"].startswith("union_tag")
-    where = ".".join(str(part) for part in first["loc"])
-    return BadRequest(f"{where}: {first['msg']}" if where else first["msg"], 400 if unknown else 422)
+def refusal(error: ValidationError) -> BadRequest:
+    """Return a ``BadRequest`` that describes the first problem in one line."""
+    problem = error.errors(include_url=False, include_input=False)[0]
+    reason = problem["msg"]
+    location = ".".join(str(part) for part in problem["loc"])
+    if location:
+        reason = f"{location}: {reason}"
+    if problem["type"].startswith("union_tag"):  # The message type is unknown.
+        return BadRequest(reason, 400)
+    return BadRequest(reason, 422)

@@ -8,6 +8,7 @@ incompatible Airflow version causes a clear error instead of a traceback in a ru
 from __future__ import annotations
 
 import functools
+import logging
 import time
 from collections.abc import Callable, Mapping
 from datetime import datetime, timezone
@@ -87,6 +88,8 @@ class TaskSupervisor(ActivitySubprocess):
         use_xcom_backend: bool = True,
         keep_alive: Callable[[], bool] | None = None,
     ) -> None:
+        if schema_version == newest_schema_version():
+            schema_version = None
         super().__init__(
             id=task["what"].id,
             pid=pid,
@@ -95,7 +98,7 @@ class TaskSupervisor(ActivitySubprocess):
             start_time=time.monotonic(),
             stdin=None,  # type: ignore[arg-type]  # send_msg is overridden
             client=task["client"],
-            subprocess_schema_version=None if schema_version == newest_schema_version() else schema_version,
+            subprocess_schema_version=schema_version,
             subprocess_logs_to_stdout=bool(task["subprocess_logs_to_stdout"]),
         )
         self.selector.close()  # The host has its own selector.
@@ -108,10 +111,9 @@ class TaskSupervisor(ActivitySubprocess):
         self._bound: tuple[str, ...] = ()
         self.emit = emitter(self._get_target_loggers())
         self._lookups = Lookups(self.emit)
-        backend = custom_xcom_backend() if use_xcom_backend else None
-        self._xcoms = (
-            XComBackend(backend, task["what"], self.emit, keep_alive or self.is_wanted) if backend else None
-        )
+        self._xcoms: XComBackend | None = None
+        if use_xcom_backend and (backend := custom_xcom_backend()):
+            self._xcoms = XComBackend(backend, task["what"], self.emit, keep_alive or self.is_wanted)
 
     # -- start
 
@@ -128,14 +130,18 @@ class TaskSupervisor(ActivitySubprocess):
             sentry_integration=self._task["sentry_integration"],
         )
         self._last_heartbeat_attempt = time.monotonic()  # Starting the task counts as a heartbeat.
-        body = dict(self._replies.pop().body or {}) if self._replies else {}
-        if self._bound and not (body.get("ti_context") or {}).get("arg_bindings"):
+        body: dict[str, Any] = {}
+        if self._replies:
+            body.update(self._replies.pop().body or {})
+        ti_context = body.get("ti_context") or {}
+        if self._bound and not ti_context.get("arg_bindings"):
+            names = ", ".join(self._bound)
             text = (
-                f"The program does not receive the task's arguments ({', '.join(self._bound)}) because "
+                f"The program does not receive the task's arguments ({names}) because "
                 "its schema version does not support them. Build it with a newer SDK, or read the "
                 "XComs of upstream tasks instead."
             )
-            self.emit(30, text, {})
+            self.emit(logging.WARNING, text, {})
         return body
 
     def clear_xcoms(self, details: Mapping[str, Any]) -> None:
@@ -143,19 +149,18 @@ class TaskSupervisor(ActivitySubprocess):
         ti = self._task["what"]
         context = details.get("ti_context") or {}
         for key in context.get("xcom_keys_to_clear") or ():
-            where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
+            task_key = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
             if self._xcoms is None:
-                self.client.xcoms.delete(key=key, **where)
-            elif error := self.answer(DeleteXCom(key=key, **where), 0, None).error:
+                self.client.xcoms.delete(key=key, **task_key)
+            elif error := self.answer(DeleteXCom(key=key, **task_key), 0, None).error:
                 raise BackendError(error["detail"].get("message"))
             context["xcom_keys_to_clear"] = []
 
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
         """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
-        self._bound = tuple(str(one.root.name) for one in ti_context.arg_bindings or ())
-        self._lookups.argument_tasks = {
-            getattr(one.root, "task_id", "") for one in ti_context.arg_bindings or ()
-        }
+        bindings = [binding.root for binding in ti_context.arg_bindings or ()]
+        self._bound = tuple(str(binding.name) for binding in bindings)
+        self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
         return ti_context
 
     @property
@@ -195,7 +200,9 @@ class TaskSupervisor(ActivitySubprocess):
 
     def _forward(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         self._replies.clear()
-        token = _trace_context.attach(_propagator.extract(carrier)) if carrier else None
+        token = None
+        if carrier:
+            token = _trace_context.attach(_propagator.extract(carrier))
         try:
             self._handle_request(model, self._log, request_id)
         except ServerResponseError as error:
@@ -221,8 +228,10 @@ class TaskSupervisor(ActivitySubprocess):
         if msg is not None:
             mask_derived(msg)
             self._replies.append(Reply(body=self._serialize_response(msg, **dump_opts)))
+        elif error is not None:
+            self._replies.append(Reply(error=self._serialize_response(error)))
         else:
-            self._replies.append(Reply(error=self._serialize_response(error) if error is not None else None))
+            self._replies.append(Reply())
 
     def _send_new_log_fd(self, req_id: int) -> None:
         self._replies.append(failure("file descriptors cannot be sent over TCP", 400))
@@ -285,12 +294,12 @@ class TaskSupervisor(ActivitySubprocess):
     def _report_outcome(self, failure: str | None) -> str:
         if self.is_gone:
             return _SERVER_TERMINATED
-        pending = self._pending_terminal_state_msg
-        if pending is not None:
+        pending_message = self._pending_terminal_state_msg
+        if pending_message is not None:
             # An earlier API call failed and the runtime may not have retried it. Airflow 3.4 also delays
             # TaskState and RetryTask messages until the process has exited.
             try:
-                self._send_terminal_state_msg(pending)
+                self._send_terminal_state_msg(pending_message)
             except Exception as error:
                 failure = f"Airflow did not accept the task's result: {_reason(error)}"
                 self._pending_terminal_state_msg = self._terminal_state = None
@@ -307,7 +316,7 @@ class TaskSupervisor(ActivitySubprocess):
         return str(getattr(self._terminal_state, "value", self._terminal_state))
 
     def _fail(self, failure: str) -> str:
-        self.emit(40, failure, {})
+        self.emit(logging.ERROR, failure, {})
         if self.should_retry:
             # Mask the reason, because it can include the program's output.
             reason = masked_reason(failure)[:REASON_LENGTH]
@@ -325,9 +334,9 @@ class TaskSupervisor(ActivitySubprocess):
             rendered_map_index=self._rendered_map_index,
         )
 
-    def _deliver(self, call: Callable[[], None]) -> bool:
+    def _deliver(self, update_state: Callable[[], None]) -> bool:
         try:
-            call()
+            update_state()
         except Exception as error:
             # The task was cleared or marked, or the server is unavailable. The scheduler resolves the state.
             self._log.warning("Failed to update the task state", ti_id=str(self.id), reason=_reason(error))
@@ -347,4 +356,6 @@ def _detail(error: ServerResponseError) -> Any:
 
 def _reason(error: Exception) -> str:
     detail = getattr(error, "detail", None)
-    return f"{error} ({detail})" if detail else f"{type(error).__name__}: {error}"
+    if detail:
+        return f"{error} ({detail})"
+    return f"{type(error).__name__}: {error}"

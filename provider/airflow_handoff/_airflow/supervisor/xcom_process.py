@@ -19,40 +19,44 @@ if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
 
-def serve(channel: Connection, worker: int) -> None:
+def serve(channel: Connection, worker_pid: int) -> None:
     """
     Answer calls until the channel is closed.
 
-    :param worker: The PID of the parent process.
+    :param worker_pid: The PID of the parent process.
     """
-    _detach(channel, worker)
+    _detach(channel, worker_pid)
     from airflow.sdk.execution_time import task_runner
 
     task_runner.SUPERVISOR_COMMS = _Supervisor(channel)  # type: ignore[assignment]
     while True:
-        function, arguments = channel.recv()
+        function_name, arguments = channel.recv()
         try:
-            channel.send(("result", _FUNCTIONS[function](_backend(), *arguments)))
+            result = _FUNCTIONS[function_name](_backend(), *arguments)
+            channel.send(("result", result))
         except Exception as error:
             channel.send(("error", f"{type(error).__name__}: {error}"))
 
 
-def _detach(channel: Connection, worker: int) -> None:
+def _detach(channel: Connection, worker_pid: int) -> None:
     """Give up the worker's signal handlers, sockets and pipes, and exit when the worker does."""
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, signal.SIG_DFL)
-    null = os.open(os.devnull, os.O_RDWR)
-    for descriptor in {*map(int, os.listdir("/dev/fd"))} - {0, 1, 2, channel.fileno()}:
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    open_descriptors = {int(name) for name in os.listdir("/dev/fd")}
+    for descriptor in open_descriptors - {0, 1, 2, channel.fileno()}:
         with contextlib.suppress(OSError):
             if stat.S_IFMT(os.fstat(descriptor).st_mode) in (stat.S_IFSOCK, stat.S_IFIFO):
-                os.dup2(null, descriptor, inheritable=False)  # Inherited objects still refer to the number.
+                os.dup2(
+                    null_fd, descriptor, inheritable=False
+                )  # Inherited objects still refer to the number.
 
-    def watch() -> None:
-        while os.getppid() == worker:
+    def exit_with_worker() -> None:
+        while os.getppid() == worker_pid:
             time.sleep(1)
         os._exit(1)
 
-    threading.Thread(target=watch, daemon=True).start()
+    threading.Thread(target=exit_with_worker, daemon=True).start()
 
 
 class _Supervisor:
@@ -72,7 +76,9 @@ class _Supervisor:
             body, error = self._channel.recv()
         if error is not None:
             raise AirflowRuntimeError(comms.ErrorResponse.model_validate(error))
-        return None if body is None else getattr(comms, body["type"]).model_validate(body)
+        if body is None:
+            return None
+        return getattr(comms, body["type"]).model_validate(body)
 
     async def asend(self, msg: Any) -> Any:
         """Do the same as :meth:`send`."""
@@ -92,9 +98,14 @@ def _load(backend: Any, key: str, rows: list[Any]) -> list[Any]:
     from airflow.sdk.execution_time.comms import XComResult
     from airflow.sdk.serde import serialize
 
-    load = backend._load if HAS_XCOM_COORDINATES else backend.deserialize_value
-    values = (None if row is None else load(XComResult(key=key, value=row)) for row in rows)
-    return [serialize(decimals.preserved(value)) for value in values]
+    load_value = backend._load if HAS_XCOM_COORDINATES else backend.deserialize_value
+    serialized_values = []
+    for row in rows:
+        value = None
+        if row is not None:
+            value = load_value(XComResult(key=key, value=row))
+        serialized_values.append(serialize(decimals.preserved(value)))
+    return serialized_values
 
 
 def _store(backend: Any, ti: Any, request: Any) -> Any:
@@ -103,13 +114,16 @@ def _store(backend: Any, ti: Any, request: Any) -> Any:
     from airflow.sdk.serde import deserialize
 
     value = decimals.preserved(deserialize(request.value))
-    where = {name: getattr(request, name) for name in ("dag_id", "run_id", "task_id")}
-    index = -1 if request.map_index is None else request.map_index
+    task_key = {name: getattr(request, name) for name in ("dag_id", "run_id", "task_id")}
+    map_index = -1 if request.map_index is None else request.map_index
     if not HAS_XCOM_COORDINATES:
-        return backend.serialize_value(value=value, key=request.key, map_index=index, **where)
-    is_own = all(getattr(ti, name) == where[name] for name in where) and index in (-1, ti.map_index)
-    coordinate = xcom._own_coordinate(ti) if is_own else xcom.XComCoordinate(**where)
-    return backend._store(coordinate, index, request.key, value)
+        return backend.serialize_value(value=value, key=request.key, map_index=map_index, **task_key)
+    is_same_task = all(getattr(ti, name) == task_key[name] for name in task_key)
+    if is_same_task and map_index in (-1, ti.map_index):
+        coordinate = xcom._own_coordinate(ti)
+    else:
+        coordinate = xcom.XComCoordinate(**task_key)
+    return backend._store(coordinate, map_index, request.key, value)
 
 
 def _delete(backend: Any, request: Any) -> None:
@@ -143,8 +157,8 @@ class _Unknown:
 
 @functools.cache
 def _unknown_class(name: str, version: int = 0) -> type[_Unknown]:
-    module, _, own_name = name.rpartition(".")
-    return type(own_name, (_Unknown,), {"__module__": module, "__version__": version})
+    module, _, class_name = name.rpartition(".")
+    return type(class_name, (_Unknown,), {"__module__": module, "__version__": version})
 
 
 def _keep_unknown_classes() -> None:

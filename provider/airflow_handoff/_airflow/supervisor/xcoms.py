@@ -45,14 +45,14 @@ class XComBackend:
 
     :param name: The class path, for error messages.
     :param ti: The task instance.
-    :param emit: Writes to the task log.
+    :param log_message: Writes to the task log.
     :param keep_alive: Called regularly while the backend is busy. It returns False to abandon the request.
     """
 
-    def __init__(self, name: str, ti: Any, emit: Emit, keep_alive: Callable[[], bool]) -> None:
+    def __init__(self, name: str, ti: Any, log_message: Emit, keep_alive: Callable[[], bool]) -> None:
         self._name = name
         self._ti = ti
-        self._emit = emit
+        self._emit = log_message
         self._keep_alive = keep_alive
         self._process: tuple[int, Connection] | None = None
 
@@ -67,8 +67,8 @@ class XComBackend:
             return forward(request)
         try:
             if name == "SetXCom":
-                stored = self._call(forward, "store", self._ti, request)
-                return forward(request.model_copy(update={"value": stored}))
+                stored_value = self._call(forward, "store", self._ti, request)
+                return forward(request.model_copy(update={"value": stored_value}))
             if name == "DeleteXCom":
                 self._call(forward, "delete", request)
                 return Reply()
@@ -86,20 +86,24 @@ class XComBackend:
         reply = forward(request)
         name = type(request).__name__
         field = str(_REQUESTS[name])
-        if reply.body is None or (stored := reply.body.get(field)) is None:
+        if reply.body is None or reply.body.get(field) is None:
             return reply
-        if name == "GetXComSequenceSlice":
-            loaded = self._call(forward, "load", request.key, stored) if stored else []
+        stored_value = reply.body[field]
+        if name != "GetXComSequenceSlice":
+            (value,) = self._call(forward, "load", request.key, [stored_value])
+        elif stored_value:
+            value = self._call(forward, "load", request.key, stored_value)
         else:
-            (loaded,) = self._call(forward, "load", request.key, [stored])
-        return Reply({**reply.body, field: loaded})
+            value = []
+        return Reply({**reply.body, field: value})
 
-    def _call(self, forward: Forward, function: str, *arguments: Any) -> Any:
+    def _call(self, forward: Forward, function_name: str, *arguments: Any) -> Any:
         """Call a function of ``xcom_process``, and forward its requests for connections and Variables."""
         try:
-            self._process = self._process or _start()
-            channel = self._process[1]
-            channel.send((function, arguments))
+            if self._process is None:
+                self._process = _start()
+            _pid, channel = self._process
+            channel.send((function_name, arguments))
             while self._keep_alive():
                 if not channel.poll(_POLL_SECONDS):
                     continue
@@ -134,12 +138,12 @@ def _start() -> tuple[int, Connection]:
 
     from airflow_handoff._airflow.supervisor.xcom_process import serve
 
-    worker = os.getpid()
-    ours, theirs = Pipe()
-    with theirs:
+    worker_pid = os.getpid()
+    parent_end, child_end = Pipe()
+    with child_end:
         if pid := os.fork():
-            return pid, ours
+            return pid, parent_end
         try:
-            serve(theirs, worker)
+            serve(child_end, worker_pid)
         finally:
             os._exit(0)
