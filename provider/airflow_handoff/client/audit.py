@@ -60,7 +60,7 @@ def pages(
     """
     filters = {name: value for name, value in filters.items() if value is not None}
     position: dict[str, Any] = {"offset": 0}
-    warned = False
+    has_warned = False
     while None not in position.values():
         try:
             page = client.run(ask(Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE, **position})))
@@ -69,27 +69,42 @@ def pages(
         entries = [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
         if page.get("full") is None and {"full", "until", "search"} & set(filters):
             raise ServerUnreachable(_OUTDATED)  # It has ignored them.
-        lacks_rows = _NO_ROWS if "rows" in filters and "user" not in page else None
-        if not warned and (warning := " ".join(filter(None, (page.get("withheld"), lacks_rows)))):
+        warning = _describe_missing_data(page, wants_rows="rows" in filters)
+        if warning and not has_warned:
             warn(warning)
-            warned = True
+            has_warned = True
         for text in page.get("incomplete") or ():
             warn(text)
         if about is not None:
             about |= {name: page.get(name) for name in ("user", "oldest")}
         yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
         # Older servers support only offsets.
-        kind = "cursor" if "next_cursor" in page else "offset"
-        position = {kind: page.get(f"next_{kind}")}
+        paging_parameter = "cursor" if "next_cursor" in page else "offset"
+        position = {paging_parameter: page.get(f"next_{paging_parameter}")}
+
+
+def _describe_missing_data(page: Mapping[str, Any], *, wants_rows: bool) -> str:
+    sentences = []
+    if page.get("withheld"):
+        sentences.append(page["withheld"])
+    if wants_rows and "user" not in page:  # Servers that can export rows also name the user.
+        sentences.append(_NO_ROWS)
+    return " ".join(sentences)
 
 
 def write_json(pages: Iterable[Page]) -> None:
     """Print a JSON array. An error leaves it unterminated, so a partial export cannot be parsed."""
     separator = "["
-    for page in filter(None, pages):
-        print(separator + json.dumps(page, indent=2)[1:-2], end="", flush=True)  # noqa: T201
+    for page in pages:
+        if not page:
+            continue
+        elements = json.dumps(page, indent=2).removeprefix("[").removesuffix("\n]")
+        print(separator + elements, end="", flush=True)  # noqa: T201
         separator = ","
-    sys.stdout.write("[]\n" if separator == "[" else "\n]\n")
+    if separator == "[":  # Nothing was printed.
+        sys.stdout.write("[]\n")
+    else:
+        sys.stdout.write("\n]\n")
 
 
 def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: bool = False) -> None:
@@ -100,9 +115,10 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
     if bom and isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace")
     writer = csv.DictWriter(sys.stdout, columns)
-    for number, page in enumerate(pages):
-        if number == 0:
-            sys.stdout.write("\ufeff" if bom else "")
+    for page_index, page in enumerate(pages):
+        if page_index == 0:
+            if bom:
+                sys.stdout.write("\ufeff")
             writer.writeheader()
         writer.writerows(flat(entry, columns) for entry in page)
         sys.stdout.flush()
@@ -127,8 +143,9 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
 def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
     dag_id, run_id, task_id = (str(entry.get(name) or "") for name in ("dag_id", "run_id", "task_id"))
     map_index = entry.get("map_index")
-    iteration = entry.get("iteration")
-    ref = RequestRef(dag_id, run_id, task_id, map_index if isinstance(map_index, int) else -1, iteration)
+    if not isinstance(map_index, int):
+        map_index = -1
+    ref = RequestRef(dag_id, run_id, task_id, map_index, entry.get("iteration"))
     # Depending on its version, the API server might send only one of "door" and "channel".
     return {"request": str(ref), "channel": entry.get("door"), "door": entry.get("channel"), **entry}
 
@@ -141,15 +158,17 @@ def flat(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str
     return {name: _cell(entry.get(name)) for name in columns}
 
 
-def _cell(value: Any) -> str:
+def _cell(value: object) -> str:
     from airflow_handoff import workbook  # It imports Pydantic.
 
     if value is None:
         return ""
+    if isinstance(value, int):
+        return str(value)
     if isinstance(value, list) and all(isinstance(item, str) for item in value):
         text = " | ".join(value)
     elif isinstance(value, (dict, list)):
         text = json.dumps(value, sort_keys=True, ensure_ascii=False)
     else:
-        return str(value) if isinstance(value, int) else workbook.csv_text(str(value))
+        text = str(value)
     return workbook.csv_text(text)

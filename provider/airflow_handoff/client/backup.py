@@ -51,10 +51,10 @@ def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, 
             tempfile.TemporaryDirectory(prefix=".handoff-backup-", dir=target.parent) as folder,
             client_of(connection) as client,
         ):
-            partial = Path(folder, target.name)
-            with zipfile.ZipFile(partial, "w", zipfile.ZIP_DEFLATED) as archive:
+            partial_path = Path(folder, target.name)
+            with zipfile.ZipFile(partial_path, "w", zipfile.ZIP_DEFLATED) as archive:
                 summary = _Backup(client, archive, dag_id).write(Path(folder))
-            partial.rename(target)
+            partial_path.rename(target)
     except OSError as error:
         raise InvalidUse(f"Cannot write {target}: {error.strerror}.") from None
     for text in summary["incomplete"]:
@@ -85,30 +85,30 @@ class _Backup:
 
         :param folder: For temporary files.
         """
-        began = datetime.now(timezone.utc).replace(microsecond=0)
-        files = FileCollector(self._client, folder)
+        started_at = datetime.now(timezone.utc).replace(microsecond=0)
+        file_collector = FileCollector(self._client, folder)
         with self._archive.open("audit-log.jsonl", "w", force_zip64=True) as member:
             for entry in self._stored_entries():
                 member.write(json.dumps(entry).encode() + b"\n")
-                files.read_entry(entry)
-        sheets = folder / "decisions.xlsx"
+                file_collector.read_entry(entry)
+        workbook_path = folder / "decisions.xlsx"
         with (
             self._archive.open("decisions.jsonl", "w", force_zip64=True) as member,
-            sheets.open("wb") as file,
+            workbook_path.open("wb") as file,
         ):
             self._write_decisions(member, file)
-        self._archive.write(sheets, sheets.name)
-        for _ in files.write_files(self._archive):
+        self._archive.write(workbook_path, workbook_path.name)
+        for _ in file_collector.write_files(self._archive):
             self._counts["files"] += 1
             self._report()
-        self._warnings += files.warnings
+        self._warnings += file_collector.warnings
         if self._truncated:
             ids = ", ".join(map(str, self._truncated))
             self._warnings.append(f"Part of the text, values or rows is missing in these entries: {ids}.")
         self._report(is_done=True)
         summary = {
             "version": 1,
-            "created_at": began.isoformat(),
+            "created_at": started_at.isoformat(),
             "dag_id": self._dag_id,
             **self._counts,
             "incomplete": self._warnings,
@@ -126,25 +126,30 @@ class _Backup:
             except RequestNotFound:
                 text = "A backup requires Handoff's plugin on the API server, in a version that supports it."
                 raise RequestNotFound(text, status=404) from None
-            found = part(page, "entries", list)
-            yield from found
-            self._counts["entries"] += len(found)
+            entries = part(page, "entries", list)
+            yield from entries
+            self._counts["entries"] += len(entries)
             self._report()
             query["cursor"] = page.get("next_cursor")
 
-    def _write_decisions(self, lines: IO[bytes], sheets: IO[bytes]) -> None:
-        about: dict[str, Any] = {"dag_id": self._dag_id}
+    def _write_decisions(self, jsonl_file: IO[bytes], workbook_file: IO[bytes]) -> None:
+        export_metadata: dict[str, Any] = {"dag_id": self._dag_id}
         pages = audit.pages(
-            self._client, warn=self._warnings.append, about=about, dag_id=self._dag_id, full=True, rows=True
+            self._client,
+            warn=self._warnings.append,
+            about=export_metadata,
+            dag_id=self._dag_id,
+            full=True,
+            rows=True,
         )
-        with workbook.writing(sheets) as book:
+        with workbook.writing(workbook_file) as book:
             for page in pages:
                 book.add(page)
                 for decision in page:
-                    lines.write(json.dumps(decision).encode() + b"\n")
+                    jsonl_file.write(json.dumps(decision).encode() + b"\n")
                     self._count_decision(decision)
                 self._report()
-            book.describe(about, self._warnings)
+            book.describe(export_metadata, self._warnings)
 
     def _count_decision(self, decision: Mapping[str, Any]) -> None:
         self._counts["decisions"] += 1

@@ -33,8 +33,12 @@ class _Sources:
     parts: dict[int, Path] = field(default_factory=dict)
 
     def list_names(self) -> list[tuple[str, RequestRef]]:
-        named = [(name, ref) for ref, names in self.names.items() for name in sorted(names)]
-        return named or [("(unnamed)", ref) for ref in self.names]
+        names_and_requests = []
+        for ref, names in self.names.items():
+            names_and_requests += [(name, ref) for name in sorted(names)]
+        if not names_and_requests:
+            return [("(unnamed)", ref) for ref in self.names]
+        return names_and_requests
 
 
 class FileCollector:
@@ -79,7 +83,8 @@ class FileCollector:
         for sha256, sources in self._files.items():
             names = sources.list_names()
             path = None
-            if (content := self._read_content(sha256, sources)) is None:
+            content = self._read_content(sha256, sources)
+            if content is None:
                 name, ref = names[0]
                 self.warnings.append(f"{name!r} of {ref} is no longer stored.")
             else:
@@ -108,7 +113,8 @@ class FileCollector:
 
     def _read_content(self, sha256: str, sources: _Sources) -> bytes | None:
         data = "".join(path.read_text(encoding="ascii") for _, path in sorted(sources.parts.items()))
-        if (content := unpacked(data, sha256)) is not None:
+        content = unpacked(data, sha256)
+        if content is not None:
             return content
         # A large attachment is stored only with the runs that still exist, which are the latest.
         for ref in reversed(sources.names):

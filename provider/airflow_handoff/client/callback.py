@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import Any
+from typing import BinaryIO
 
 import click
 
@@ -51,7 +51,7 @@ def callback(
     profile: str | None,
     run_id: str,
     callback_key: str,
-    data: Any,
+    data: BinaryIO | None,
     status: str,
     message: str | None,
     dag_id: str | None,
@@ -72,8 +72,14 @@ def callback(
             raise InvalidUse(f"--data must be valid JSON: {error}") from None
     secret = os.environ.get(SECRET_VARIABLE)
     url = url or os.environ.get(URL_VARIABLE)
-    signed = Connection(url.rstrip("/"), "") if secret and url else None
-    with client_of(signed or resolve(url, token, profile)) as client:
+    if secret and url:
+        base_url = url.rstrip("/")
+        connection = Connection(base_url, token="")  # The signature replaces the token.
+    else:
+        connection = resolve(url, token, profile)
+    if map_index is None:
+        map_index = -1
+    with client_of(connection) as client:
         result = client.run(
             post(
                 run_id,
@@ -82,12 +88,13 @@ def callback(
                 status=status,
                 message=message,
                 dag_id=dag_id,
-                map_index=-1 if map_index is None else map_index,
+                map_index=map_index,
                 iteration=iteration,
                 idempotency_key=idempotency_key,
                 secret=secret,
             )
         )
-    later = " It is stored until the task starts waiting." if result.get("held") else ""
-    summary = f"Sent {status} callback to {result.get('dag_id')}/{run_id}/{callback_key}.{later}"
+    summary = f"Sent {status} callback to {result.get('dag_id')}/{run_id}/{callback_key}."
+    if result.get("held"):
+        summary += " It is stored until the task starts waiting."
     print_result(result, as_json, summary)

@@ -118,20 +118,15 @@ def error_of(reply: Reply, call: Call) -> ClientError:
     """Convert an error response to an exception."""
     detail = _detail(reply.body) or f"{call.method} {call.path} returned HTTP {reply.status}"
     if reply.status in (425, 429):
-        return NotSettled(
-            detail,
-            retry_after=1.0 if reply.retry_after is None else reply.retry_after,
-            status=reply.status,
-            body=reply.body,
-        )
-    choices = [
-        option for name, option in _CHOICES.items() if isinstance(reply.body, Mapping) and name in reply.body
-    ]
-    if reply.status == 409 and choices:
-        return InvalidUse(f"{detail} (on the command line: {choices[0]})", status=409, body=reply.body)
+        retry_after = 1.0 if reply.retry_after is None else reply.retry_after
+        return NotSettled(detail, retry_after=retry_after, status=reply.status, body=reply.body)
+    if reply.status == 409 and isinstance(reply.body, Mapping):
+        for name, option in _CHOICES.items():
+            if name in reply.body:
+                return InvalidUse(f"{detail} (on the command line: {option})", status=409, body=reply.body)
     if reply.status in (400, 422) and (call.method == "GET" or _is_url_error(reply.body)):
         return InvalidUse(detail, status=reply.status, body=reply.body)
-    kinds: dict[int, type[ClientError]] = {
+    classes_by_status: dict[int, type[ClientError]] = {
         400: AnswerRejected,
         401: NotAuthenticated,
         403: NotAllowed,
@@ -141,20 +136,20 @@ def error_of(reply: Reply, call: Call) -> ClientError:
         415: AnswerRejected,
         422: AnswerRejected,
     }
-    kind = kinds.get(reply.status, ServerUnreachable)
-    detail = _with_hint(detail, kind, reply, call)
-    return kind(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
+    error_class = classes_by_status.get(reply.status, ServerUnreachable)
+    detail = _with_hint(detail, error_class, reply, call)
+    return error_class(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
 
-def _with_hint(detail: str, kind: type[ClientError], reply: Reply, call: Call) -> str:
+def _with_hint(detail: str, error_class: type[ClientError], reply: Reply, call: Call) -> str:
     """Add the likely cause of an error, if the server does not say it."""
     # Airflow and Handoff answer with JSON, and proxies with HTML or text.
     if reply.status in _PROXY_HINTS and not isinstance(reply.body, Mapping):
         return f"{call.method} {call.path} returned HTTP {reply.status}. {_PROXY_HINTS[reply.status]}"
     # Airflow returns 403 for a malformed token.
-    if (kind is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
+    if (error_class is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
         return f"{detail} (The token is missing, invalid or expired. Run `handoff login`.)"
-    if kind is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
+    if error_class is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
         # Keycloak reports an expired session in the same way as a missing permission.
         return f"{detail} (If your session has expired, run `handoff login`.)"
     return detail
@@ -172,21 +167,21 @@ _PROXY_HINTS = {
 _CHOICES = {"dags": "--dag-id", "map_indexes": "--map-index", "task_ids": "the task id as KEY"}
 
 
-def _is_url_error(body: Any) -> bool:
+def _is_url_error(body: object) -> bool:
     """Return whether all validation errors concern the path or query, not the body."""
-    found = body.get("detail") if isinstance(body, Mapping) else None
-    items = found if isinstance(found, list) else []
-    locations = [item.get("loc") or [None] for item in items if isinstance(item, Mapping)]
+    if not isinstance(body, Mapping) or not isinstance(body.get("detail"), list):
+        return False
+    locations = [error.get("loc") or [None] for error in body["detail"] if isinstance(error, Mapping)]
     return bool(locations) and all(location[0] in ("query", "path") for location in locations)
 
 
-def part(body: Mapping[str, Any], name: str, kind: type) -> Any:
+def part(body: Mapping[str, Any], name: str, expected_type: type) -> Any:
     """Return a field of a response.
 
     :raises ServerUnreachable: If the field is missing or has the wrong type.
     """
     value = body.get(name)
-    if not isinstance(value, kind):
+    if not isinstance(value, expected_type):
         raise ServerUnreachable(f"The response has no {name} field. {_CHECK_VERSION}")
     return value
 
@@ -200,21 +195,25 @@ def _request(detail: Any) -> Request:
         ) from None
 
 
-def _detail(body: Any) -> str:
+def _detail(body: object) -> str:
     if not isinstance(body, Mapping):
         return ""
     detail = body.get("detail") or ""
     if isinstance(detail, Mapping):
         reasons = detail.get("reasons")
-        detail = "; ".join(map(str, reasons)) if reasons else detail.get("message", detail)
+        if reasons:
+            return "; ".join(map(str, reasons))
+        detail = detail.get("message", detail)
     if isinstance(detail, list):
-        return "; ".join(
-            f"{'.'.join(map(str, item.get('loc', ())))}: {item.get('msg')}"
-            if isinstance(item, Mapping)
-            else str(item)
-            for item in detail
-        )
+        return "; ".join(_describe_validation_error(error) for error in detail)
     return str(detail)
+
+
+def _describe_validation_error(error: object) -> str:
+    if not isinstance(error, Mapping):
+        return str(error)
+    location = ".".join(map(str, error.get("loc", ())))
+    return f"{location}: {error.get('msg')}"
 
 
 def list_requests(
@@ -233,24 +232,27 @@ def list_requests(
 
 
 def _all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]]:
-    chosen = {name: value for name, value in filters.items() if value is not None}
-    found: dict[tuple[str, str, RequestRef], Request] = {}
+    params = {name: value for name, value in filters.items() if value is not None}
+    requests_by_key: dict[tuple[str, str, RequestRef], Request] = {}
     offset = 0
-    before = 0
+    previous_total = 0
     while True:
         page = yield from ask(
-            Call("GET", path, {"order_by": "created_at", **chosen, "limit": PAGE, "offset": offset})
+            Call("GET", path, {"order_by": "created_at", **params, "limit": PAGE, "offset": offset})
         )
         details: list[Any] = part(page, "hitl_details", list)
         for request in map(_request, details):
-            found.setdefault((*request.identity, request.ref), request)
+            requests_by_key.setdefault((*request.identity, request.ref), request)
         total: int = part(page, "total_entries", int)
         # Requests answered since the previous page shift the rest forward, so step back by that number.
-        late = max(0, before - total)
-        before = total
-        offset += -min(late, offset) if late else len(details)
-        if not late and (not details or offset >= total):
-            return list(found.values())
+        removed_count = max(0, previous_total - total)
+        previous_total = total
+        if removed_count:
+            offset = max(0, offset - removed_count)
+            continue
+        offset += len(details)
+        if not details or offset >= total:
+            return list(requests_by_key.values())
 
 
 def pending(
@@ -271,13 +273,14 @@ def pending(
         with contextlib.suppress(RequestNotFound):
             requests = yield from _pending_pages({**(filters or {}), "dag_id": dag_id, "run_id": run_id})
     if requests is None:
-        unanswered = {"response_received": "false", **(filters or {})}
-        requests = yield from list_requests(unanswered, dag_id=dag_id, run_id=run_id)
-    return [
-        request
-        for request in requests
-        if request.waiting and (user is None or request.open_to(user)) and (mine is None or mine(request))
-    ]
+        unanswered_filters = {"response_received": "false", **(filters or {})}
+        requests = yield from list_requests(unanswered_filters, dag_id=dag_id, run_id=run_id)
+    requests = [request for request in requests if request.waiting]
+    if user is not None:
+        requests = [request for request in requests if request.open_to(user)]
+    if mine is not None:
+        requests = [request for request in requests if mine(request)]
+    return requests
 
 
 def oldest(filters: Mapping[str, Any], limit: int) -> Operation[tuple[list[Request], str | None]]:
@@ -287,17 +290,18 @@ def oldest(filters: Mapping[str, Any], limit: int) -> Operation[tuple[list[Reque
     """
     params = {name: value for name, value in filters.items() if value not in (None, "", "~")}
     page = yield from ask(Call("GET", "/handoff/v1/inbox", {**params, "limit": limit}))
-    return list(map(_request, part(page, "hitl_details", list))), page.get("next_cursor")
+    requests = [_request(detail) for detail in part(page, "hitl_details", list)]
+    return requests, page.get("next_cursor")
 
 
 def _pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]:
     params = {name: value for name, value in filters.items() if value not in (None, "~")}
-    found: list[Request] = []
+    requests: list[Request] = []
     while True:
         page = yield from ask(Call("GET", "/handoff/v1/pending", {**params, "limit": 1000}))
-        found += map(_request, part(page, "hitl_details", list))
+        requests += map(_request, part(page, "hitl_details", list))
         if not page.get("next_cursor"):
-            return sorted(found, key=lambda request: request.created_at.rstrip("Z"))
+            return sorted(requests, key=lambda request: request.created_at.rstrip("Z"))
         params["cursor"] = page["next_cursor"]
 
 
@@ -306,19 +310,20 @@ def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
 
     :param try_number: An earlier attempt to read (Airflow 3.2 and later).
     """
-    params = {
-        "map_index": ref.map_index,
-        **ref.instance,
-        **({} if try_number is None else {"try": try_number}),
-    }
+    params = {"map_index": ref.map_index, **ref.instance}
+    if try_number is not None:
+        params["try"] = try_number
     try:
-        return _request((yield from ask(Call("GET", _request_path(ref), params))))
+        detail = yield from ask(Call("GET", _request_path(ref), params))
     except RequestNotFound:
         if ref.iteration is not None:
             raise  # Airflow's endpoint identifies iterations only by region.
         # Either the plugin or the request is missing. Airflow's endpoint distinguishes the two.
-        path = ref.path if try_number is None else f"{ref.path}/tries/{try_number}"
-        return _request((yield from ask(Call("GET", path))))
+        path = ref.path
+        if try_number is not None:
+            path += f"/tries/{try_number}"
+        detail = yield from ask(Call("GET", path))
+    return _request(detail)
 
 
 def _request_path(ref: RequestRef) -> str:
@@ -328,14 +333,18 @@ def _request_path(ref: RequestRef) -> str:
 
 def files(ref: RequestRef, try_number: int | None = None) -> Operation[list[dict[str, Any]]]:
     """List the ``name``, ``size`` and ``sha256`` of a request's files."""
-    params = {**ref.instance, **({} if try_number is None else {"try": try_number})}
-    return list(part((yield from ask(Call("GET", f"{_request_path(ref)}/files", params))), "files", list))
+    params = dict(ref.instance)
+    if try_number is not None:
+        params["try"] = try_number
+    body = yield from ask(Call("GET", f"{_request_path(ref)}/files", params))
+    return list(part(body, "files", list))
 
 
 def file(ref: RequestRef, sha256: str) -> Operation[bytes]:
-    """Download one of them."""
+    """Download a file of a request."""
     path = f"{_request_path(ref)}/files/{quote(sha256, safe='')}"
-    return bytes(part((yield from ask(Call("GET", path, ref.instance))), "content", bytes))
+    body = yield from ask(Call("GET", path, ref.instance))
+    return bytes(part(body, "content", bytes))
 
 
 def answer(
@@ -362,9 +371,10 @@ def answer(
     form = dict(params_input or {})
     if comment is not None:
         form["comment"] = comment
-    seen, region = yield from _seen(ref, try_number, digest)
+    seen_header, region = yield from _seen(ref, try_number, digest)
     payload = {"chosen_options": list(options), "params_input": form}
-    call = Call("PATCH", ref.path, region, json=payload, headers={SEEN: seen} if seen else {})
+    headers = {SEEN: seen_header} if seen_header else {}
+    call = Call("PATCH", ref.path, region, json=payload, headers=headers)
     body: dict[str, Any] = yield from _with_retries(call, retry_timeout, clock)
     return body
 
@@ -388,7 +398,9 @@ def _seen(
             f"The question has changed (try {request.try_number}, digest {request.digest or 'unknown'}). "
             f"Review it with `handoff show {ref}` and answer again."
         )
-    return f"{request.ti_id}:{request.digest or ''}" if request.ti_id else None, request.region
+    if not request.ti_id:
+        return None, request.region
+    return f"{request.ti_id}:{request.digest or ''}", request.region
 
 
 def decide_one(
@@ -405,18 +417,22 @@ def decide_one(
     :raises InvalidUse: If the request is not an approval.
     """
     request = yield from show(ref)
-    chosen = APPROVE if approved else REJECT
+    option = APPROVE if approved else REJECT
     if set(request.options) != {APPROVE, REJECT}:
         raise InvalidUse(
             f"{ref} is not an approval. Use `handoff answer {ref} OPTION` with "
             f"one of {', '.join(request.options)}."
         )
-    meant: dict[str, Any] = {"try_number": try_number, "digest": digest}
+    expected_question: dict[str, Any] = {"try_number": try_number, "digest": digest}
     key = (request.handoff or {}).get("approval_key")
     if not isinstance(key, str):
-        return (yield from answer(ref, [chosen], data, comment, **meant))
-    where: dict[str, Any] = {"dag_id": ref.dag_id, **ref.instance}
-    return (yield from decide(ref.run_id, key, approved, data=data, comment=comment, **where, **meant))
+        return (yield from answer(ref, [option], data, comment, **expected_question))
+    task_selector: dict[str, Any] = {"dag_id": ref.dag_id, **ref.instance}
+    return (
+        yield from decide(
+            ref.run_id, key, approved, data=data, comment=comment, **task_selector, **expected_question
+        )
+    )
 
 
 def form_of(
@@ -429,14 +445,16 @@ def form_of(
 ) -> Operation[Mapping[str, Any]]:
     """Return the form of a request, or an empty mapping if the request is not found."""
     try:
-        listed = yield from list_requests({"response_received": "false"}, dag_id=dag_id or "~", run_id=run_id)
+        requests = yield from list_requests(
+            {"response_received": "false"}, dag_id=dag_id or "~", run_id=run_id
+        )
     except RequestNotFound:
         return {}
-    for request in reversed(listed):  # the latest iteration of a loop comes last
+    for request in reversed(requests):  # the latest iteration of a loop comes last
         ref = request.ref
         key = (request.handoff or {}).get("approval_key")
-        meant = map_index in (None, ref.map_index) and iteration in (None, ref.iteration)
-        if approval_key in (ref.task_id, key) and meant:
+        is_selected_instance = map_index in (None, ref.map_index) and iteration in (None, ref.iteration)
+        if approval_key in (ref.task_id, key) and is_selected_instance:
             return request.form
     return {}
 
@@ -466,8 +484,8 @@ def decide(
     payload: dict[str, Any] = {"approved": approved, "data": dict(data or {})}
     if comment is not None:
         payload["comment"] = comment
-    meant = {"try_number": try_number, "digest": digest}
-    payload.update({name: value for name, value in meant.items() if value is not None})
+    expected_question = {"try_number": try_number, "digest": digest}
+    payload.update({name: value for name, value in expected_question.items() if value is not None})
     path = f"{run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"
     instance = {"map_index": map_index, "iteration": iteration}
     params = {name: value for name, value in instance.items() if value is not None}
@@ -477,18 +495,18 @@ def decide(
 
 def _with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) -> Operation[Any]:
     """Send an answer, retrying while the server reports that the task is not ready."""
-    give_up = clock() + retry_timeout
+    deadline = clock() + retry_timeout
     while True:
         try:
             return (yield from ask(call))
-        except NotSettled as early:
-            if clock() + early.retry_after > give_up:
+        except NotSettled as error:
+            if clock() + error.retry_after > deadline:
                 raise
-            if call.method == "POST" and isinstance(early.body, Mapping) and "digest" in early.body:
+            if call.method == "POST" and isinstance(error.body, Mapping) and "digest" in error.body:
                 # Another vote may correct the values before the retry.
-                seen = {name: early.body.get(name) for name in ("digest", "try_number")}
-                call = replace(call, json={**seen, **call.json})
-            yield Pause(early.retry_after, "The task is not ready, so the answer is not saved yet. Retrying.")
+                seen_question = {name: error.body.get(name) for name in ("digest", "try_number")}
+                call = replace(call, json={**seen_question, **call.json})
+            yield Pause(error.retry_after, "The task is not ready, so the answer is not saved yet. Retrying.")
 
 
 def trigger(dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> Operation[str]:
@@ -502,8 +520,10 @@ def trigger(dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | No
 
 def run_path(run_id: str, dag_id: str | None = None) -> str:
     """Return the path of a Dag run in Handoff's API."""
-    scope = "" if dag_id is None else f"/dags/{quote(dag_id, safe='')}"
-    return f"/handoff/v1{scope}/runs/{quote(run_id, safe='')}"
+    prefix = "/handoff/v1"
+    if dag_id is not None:
+        prefix += f"/dags/{quote(dag_id, safe='')}"
+    return f"{prefix}/runs/{quote(run_id, safe='')}"
 
 
 def run_status(run_id: str, dag_id: str | None = None) -> Operation[dict[str, Any]]:
@@ -524,19 +544,21 @@ def wait(
 
     Connection errors are retried only after the first response, so that a wrong URL fails immediately.
     """
-    give_up = None if timeout is None else clock() + timeout
-    replied = False
+    deadline = None if timeout is None else clock() + timeout
+    has_responded = False
     while True:
         try:
             status = yield from run_status(run_id, dag_id)
         except (ServerUnreachable, NotSettled) as error:
             pause = max(every, error.retry_after or 0)
-            passes = error.status in (425, 429, 502, 503, 504) or (replied and error.status is None)
-            if not passes or (give_up is not None and clock() + pause > give_up):
+            is_transient = error.status in (425, 429, 502, 503, 504) or (
+                has_responded and error.status is None
+            )
+            if not is_transient or (deadline is not None and clock() + pause > deadline):
                 raise
             yield Pause(pause)
             continue
-        replied = True
+        has_responded = True
         state = part(status, "status", str)
         if state == "Completed":
             return status
@@ -544,9 +566,11 @@ def wait(
             raise RunFailed(run_id, (status.get("error") or {}).get("code"), status)
         if state == "Interrupted":
             interrupts = part(status, "interrupts", list)
-            first = interrupts[0] if interrupts and isinstance(interrupts[0], Mapping) else {}
-            raise RunInterrupted(run_id, part(first, "approval_key", str), interrupts)
-        if give_up is not None and clock() + every > give_up:
+            first_interrupt: Mapping[str, Any] = {}
+            if interrupts and isinstance(interrupts[0], Mapping):
+                first_interrupt = interrupts[0]
+            raise RunInterrupted(run_id, part(first_interrupt, "approval_key", str), interrupts)
+        if deadline is not None and clock() + every > deadline:
             raise WaitTimedOut(f"Run {run_id} is still {state} after {timeout:g} seconds.", body=status)
         yield Pause(every)
 
@@ -554,7 +578,7 @@ def wait(
 def login(username: str, password: str) -> Operation[str]:
     """Exchange a username and password for an Airflow API token."""
     body = yield from ask(Call("POST", LOGIN, json={"username": username, "password": password}))
-    token = body.get("access_token") if isinstance(body, Mapping) else None
+    token = body.get("access_token")
     if not token:
         raise InvalidUse(
             "/auth/token returned no access_token. Log in with --token-stdin or --token-command instead."

@@ -45,13 +45,13 @@ _FIRST_PAGE = 200
 WRITE_ERRORS = (1, 5)
 
 
-def epilog(examples: str, *never: int) -> str:
+def epilog(examples: str, *omitted_codes: int) -> str:
     """Return a help epilog with examples and exit codes.
 
-    :param never: Exit codes to omit.
+    :param omitted_codes: Exit codes to omit.
     """
     codes = "\n".join(
-        f"  {code:<4}{description}" for code, description in EXIT_CODES.items() if code not in never
+        f"  {code:<4}{description}" for code, description in EXIT_CODES.items() if code not in omitted_codes
     )
     return f"\b\nExamples:\n{examples.rstrip()}\n\n\b\nExit codes:\n{codes}"
 
@@ -76,10 +76,12 @@ def with_connection(command: F) -> F:
 
     @server_options
     @functools.wraps(command)
-    def wrapped(*, url: str | None, token: str | None, profile: str | None, **kwargs: Any) -> Any:
+    def call_with_connection(
+        *, url: str | None, token: str | None, profile: str | None, **kwargs: Any
+    ) -> Any:
         return command(resolve(url, token, profile), **kwargs)
 
-    return wrapped  # type: ignore[return-value]
+    return call_with_connection  # type: ignore[return-value]
 
 
 def client_of(connection: profile.Connection) -> HandoffClient:
@@ -146,8 +148,7 @@ def pending(
     **filters: Any,
 ) -> None:
     """List pending requests, oldest first."""
-    filters = {name: list(value) if isinstance(value, tuple) else value for name, value in filters.items()}
-    filters = {name: value for name, value in filters.items() if value not in (None, [])}
+    filters = _normalize_filters(filters)
     answered = answered or any(name.startswith("responded_by") for name in filters)
     with client_of(connection) as client:
 
@@ -156,65 +157,83 @@ def pending(
                 return request.open_to(user)
             if not mine:
                 return True
-            # Without the plugin, fall back to the user ID in the token.
-            return request.open_to(user_of(connection.token)) if request.mine is None else request.mine
+            if request.mine is None:  # Without the plugin, fall back to the user ID in the token.
+                return request.open_to(user_of(connection.token))
+            return request.mine
 
-        def poll() -> list[Request]:
+        def fetch_requests() -> list[Request]:
             scope = {"dag_id": dag_id, "run_id": run_id}
             if not answered:
                 return client.run(calls.pending(filters, **scope, mine=is_mine))
-            listed = calls.list_requests({"response_received": "true", **filters}, **scope)
-            return [request for request in client.run(listed) if is_mine(request)]
+            operation = calls.list_requests({"response_received": "true", **filters}, **scope)
+            return [request for request in client.run(operation) if is_mine(request)]
 
         if watch:
-            _watch(poll, every, as_json, connection.url)
+            _watch(fetch_requests, every, as_json, connection.url)
         elif as_json:
-            print_result([entry(r, connection.url) for r in poll()], True)
+            print_result([entry(request, connection.url) for request in fetch_requests()], as_json=True)
         elif answered or set(filters) - {"task_id"}:
-            present.table(poll(), "No answered requests." if answered else "No pending requests.")
+            empty_message = "No answered requests." if answered else "No pending requests."
+            present.table(fetch_requests(), empty_message)
         else:
-            _print_pending(client, {**filters, "dag_id": dag_id, "run_id": run_id}, is_mine, poll)
+            _print_pending(client, {**filters, "dag_id": dag_id, "run_id": run_id}, is_mine, fetch_requests)
+
+
+def _normalize_filters(options: Mapping[str, object]) -> dict[str, object]:
+    """Omit the options that are not set, and convert repeated options to lists."""
+    filters = {}
+    for name, value in options.items():
+        if isinstance(value, tuple):
+            value = list(value)
+        if value not in (None, []):
+            filters[name] = value
+    return filters
 
 
 def _print_pending(
     client: HandoffClient,
     filters: Mapping[str, Any],
     is_mine: Callable[[Request], bool],
-    poll: Callable[[], list[Request]],
+    fetch_requests: Callable[[], list[Request]],
 ) -> None:
     """Print the oldest requests before loading the rest, which takes seconds for a long list."""
     try:
-        first, has_more = client.run(calls.oldest(filters, _FIRST_PAGE))
+        oldest_requests, next_cursor = client.run(calls.oldest(filters, _FIRST_PAGE))
+        may_have_more = bool(next_cursor)
     except RequestNotFound:
-        first = []
-        has_more = "unknown"
-    first = list(filter(is_mine, first))
-    if first:
-        present.table(first, "")
-    shown = {request.ref for request in first}
-    rest = [request for request in poll() if request.ref not in shown] if has_more else []
-    if rest or not first:
-        present.table(rest, "No pending requests.", header=not first)
+        oldest_requests = []
+        may_have_more = True
+    oldest_requests = list(filter(is_mine, oldest_requests))
+    if oldest_requests:
+        present.table(oldest_requests, "")
+    printed_refs = {request.ref for request in oldest_requests}
+    remaining_requests = []
+    if may_have_more:
+        remaining_requests = [request for request in fetch_requests() if request.ref not in printed_refs]
+    if remaining_requests or not oldest_requests:
+        present.table(remaining_requests, "No pending requests.", header=not oldest_requests)
 
 
-def _watch(poll: Callable[[], list[Request]], every: float, as_json: bool, url: str) -> None:
-    new = NewRequests()
-    waiting = False
+def _watch(
+    fetch_requests: Callable[[], list[Request]], interval_seconds: float, as_json: bool, url: str
+) -> None:
+    tracker = NewRequests()
+    is_in_outage = False
     try:
         while True:
-            pause = every
+            pause = interval_seconds
             try:
-                fresh = new.among(poll())
+                new_requests = tracker.among(fetch_requests())
             except (ServerUnreachable, NotSettled) as error:
                 # Keep watching through a server restart, and report each outage once.
-                if not waiting:
+                if not is_in_outage:
                     _warn(f"{error} (still watching)")
-                waiting = True
-                fresh = []
-                pause = max(every, error.retry_after or 0)
+                is_in_outage = True
+                new_requests = []
+                pause = max(interval_seconds, error.retry_after or 0)
             else:
-                waiting = False
-            for request in fresh:
+                is_in_outage = False
+            for request in new_requests:
                 if as_json:
                     click.echo(json.dumps(entry(request, url)))
                 else:
@@ -255,7 +274,7 @@ def show(connection: profile.Connection, *, request_name: str, try_number: int |
     with client_of(connection) as client:
         request = client.show(request_name, try_number)
     if as_json:
-        print_result(entry(request, connection.url), True)
+        print_result(entry(request, connection.url), as_json=True)
     else:
         present.detail(request, connection.url)
 
@@ -321,30 +340,31 @@ def answer(
     select an iteration other than the latest.
     """
     ref = RequestRef.parse(request_name)
-    texts = _split(assignments)
+    raw_values = _split(assignments)
     with client_of(connection) as client:
-        values = _typed(texts, _form(client, ref) if texts else {})
+        form = _form(client, ref) if raw_values else {}
+        values = _typed(raw_values, form)
         result = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
     print_result(result, as_json, f"Answered {ref}: {', '.join(options)}")
 
 
 def _split(assignments: Iterable[str]) -> dict[str, str]:
     """Split each pair of ``--set`` at its first ``=``."""
-    texts: dict[str, str] = {}
+    raw_values: dict[str, str] = {}
     for assignment in assignments:
         key, equals, text = assignment.partition("=")
         if not equals or not key:
             raise InvalidUse(f"Expected --set key=value, got {assignment!r}.")
-        if key in texts:
+        if key in raw_values:
             raise InvalidUse(f"--set {key} was given twice.")
-        texts[key] = text
-    return texts
+        raw_values[key] = text
+    return raw_values
 
 
-def _typed(texts: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
+def _typed(raw_values: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
     """Parse ``--set`` values by field type. The server reports unknown fields."""
     values = {}
-    for name, text in texts.items():
+    for name, text in raw_values.items():
         field = form.get(name) or {}
         try:
             values[name] = command_line.read(text, field.get("schema"), field.get("value"))
@@ -362,14 +382,14 @@ def _form(client: HandoffClient, ref: RequestRef) -> Mapping[str, Any]:
 
 def _add_row_options(command: click.Command) -> click.Command:
     """Add the options that correct a table."""
-    keeps = "Can be repeated, and keeps the corrections of earlier approvers."
+    shared_help = "Can be repeated, and keeps the corrections of earlier approvers."
     for name, metavar, description in (
         ("--change", "ROW JSON", "Correct a row. JSON is an object with the new value of each column."),
         ("--exclude", "ROW REASON", "Exclude a row."),
         ("--include", "ROW", "Include an excluded row again."),
     ):
         nargs = len(metavar.split())
-        text = f"{description} {keeps}"
+        text = f"{description} {shared_help}"
         command.params.append(click.Option([name], metavar=metavar, nargs=nargs, multiple=True, help=text))
     return command
 
@@ -390,10 +410,10 @@ def _row_changes(pairs: Iterable[tuple[str, str]]) -> dict[str, dict[str, Any]]:
     return changes
 
 
-def _decision_command(name: str, approved: bool, word: str, example: str) -> click.Command:
+def _decision_command(name: str, approved: bool, verb: str, example: str) -> click.Command:
     @click.command(
         name=name,
-        help=f"{word} a request.\n\nREQUEST is dag/run/task or dag/run/task/map_index, as printed by "
+        help=f"{verb} a request.\n\nREQUEST is dag/run/task or dag/run/task/map_index, as printed by "
         "`pending`. You can also pass a RUN ID and an approval KEY.",
         epilog=epilog(example),
     )
@@ -406,7 +426,7 @@ def _decision_command(name: str, approved: bool, word: str, example: str) -> cli
     @question_options
     @json_option
     @with_connection
-    def command(
+    def send_decision(
         connection: profile.Connection,
         *,
         run_id: str,
@@ -423,31 +443,47 @@ def _decision_command(name: str, approved: bool, word: str, example: str) -> cli
         exclude: tuple[tuple[str, str], ...] = (),
         include: tuple[str, ...] = (),
     ) -> None:
-        texts = _split(assignments)
-        rows: dict[str, Any] = {"changes": _row_changes(change), "exclude": dict(exclude), "include": include}
-        if any(rows.values()) and approval_key is not None:
+        raw_values = _split(assignments)
+        row_options: dict[str, Any] = {
+            "changes": _row_changes(change),
+            "exclude": dict(exclude),
+            "include": include,
+        }
+        if any(row_options.values()) and approval_key is not None:
             raise InvalidUse("--change, --exclude and --include require REQUEST as dag/run/task.")
-        more: dict[str, Any] = {"comment": comment, "try_number": try_number, "digest": digest}
+        answer_options: dict[str, Any] = {"comment": comment, "try_number": try_number, "digest": digest}
         with client_of(connection) as client:
             if approval_key is None:
                 if (dag_id, map_index, iteration) != (None, None, None):
                     raise InvalidUse("--dag-id, --map-index and --iteration can only be used with RUN KEY.")
                 ref = RequestRef.parse(run_id)
-                values = _typed(texts, _form(client, ref) if texts else {})
-                if any(rows.values()):
-                    result = client.run(corrections.approve(ref, data=values, **rows, **more))
+                form = _form(client, ref) if raw_values else {}
+                values = _typed(raw_values, form)
+                if any(row_options.values()):
+                    result = client.run(
+                        corrections.approve(ref, data=values, **row_options, **answer_options)
+                    )
                 else:
-                    result = client.run(calls.decide_one(ref, approved, data=values, **more))
+                    result = client.run(calls.decide_one(ref, approved, data=values, **answer_options))
                 target = str(ref)
             else:
-                where: dict[str, Any] = {"dag_id": dag_id, "map_index": map_index, "iteration": iteration}
-                form = client.run(calls.form_of(run_id, approval_key, **where)) if texts else {}
-                more |= {"data": _typed(texts, form), **where}
-                result = client.run(calls.decide(run_id, approval_key, approved, **more))
+                task_selector: dict[str, Any] = {
+                    "dag_id": dag_id,
+                    "map_index": map_index,
+                    "iteration": iteration,
+                }
+                form = {}
+                if raw_values:
+                    form = client.run(calls.form_of(run_id, approval_key, **task_selector))
+                answer_options |= {"data": _typed(raw_values, form), **task_selector}
+                result = client.run(calls.decide(run_id, approval_key, approved, **answer_options))
                 target = f"{approval_key} in run {run_id}"
-        print_result(result, as_json, f"{'Approved' if approved else 'Rejected'} {target}")
+        outcome = "Approved" if approved else "Rejected"
+        print_result(result, as_json, f"{outcome} {target}")
 
-    return _add_row_options(command) if approved else command
+    if approved:
+        return _add_row_options(send_decision)
+    return send_decision
 
 
 approve = _decision_command(
@@ -471,11 +507,14 @@ def _warn(sentence: str) -> None:
     click.echo(f"handoff: {sentence}", err=True)
 
 
-def print_result(result: Any, as_json: bool, sentence: str = "") -> None:
+def print_result(result: object, as_json: bool, sentence: str = "") -> None:
     """Print a response as JSON, or print a message followed by the voting progress."""
-    progress = result.get("progress") if isinstance(result, Mapping) else None
-    more = f": {progress}" if isinstance(progress, str) else ""
-    click.echo(json.dumps(result, indent=2) if as_json else f"{sentence}{more}")
+    if as_json:
+        click.echo(json.dumps(result, indent=2))
+    elif isinstance(result, Mapping) and isinstance(result.get("progress"), str):
+        click.echo(f"{sentence}: {result['progress']}")
+    else:
+        click.echo(sentence)
 
 
 @click.command(
@@ -530,29 +569,34 @@ def audit(
     Pass REQUEST (dag/run/task or dag/run/task/map_index) to filter by task instance. In a loop, this includes
     all iterations unless you append /iteration=N.
     """
-    chosen: dict[str, Any] = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id}
+    query: dict[str, Any] = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id}
     if request_name is not None:
-        if any(value is not None for value in chosen.values()):
+        if any(value is not None for value in query.values()):
             raise InvalidUse("--dag-id, --run-id and --task-id cannot be combined with REQUEST.")
         ref = RequestRef.parse(request_name)
-        chosen = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
-        chosen |= ref.instance
+        query = {"dag_id": ref.dag_id, "run_id": ref.run_id, "task_id": ref.task_id}
+        query |= ref.instance
     form = "json" if as_json else form
     warnings = list[str]()
     if form == "xlsx" and sys.stdout.isatty():
         raise InvalidUse("Redirect the workbook to a file: handoff audit --format xlsx > decisions.xlsx")
-    chosen |= {**filters, "full": full or form == "xlsx" or None, "rows": form == "xlsx" or None}
+    query |= {**filters, "full": None, "rows": None}  # None omits a parameter.
+    if form == "xlsx":
+        query |= {"full": True, "rows": True}
+    elif full:
+        query["full"] = True
 
-    def warn(text: str) -> None:
+    def record_warning(text: str) -> None:
         warnings.append(text)
         _warn(text)
 
     with client_of(connection) as client:
-        pages = _with_progress(audit_trail.pages(client, **chosen, warn=warn, about=chosen))
+        pages = _with_progress(audit_trail.pages(client, **query, warn=record_warning, about=query))
         if form == "xlsx":
-            audit_trail.write_xlsx(pages, chosen, warnings)
+            audit_trail.write_xlsx(pages, query, warnings)
         elif form == "csv":
-            audit_trail.write_csv(pages, audit_trail.full_columns() if full else audit_trail.COLUMNS, bom=bom)
+            columns = audit_trail.full_columns() if full else audit_trail.COLUMNS
+            audit_trail.write_csv(pages, columns, bom=bom)
         elif form == "json":
             audit_trail.write_json(pages)
         else:
@@ -562,11 +606,11 @@ def audit(
 def _with_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Page]:
     """Show a running count in the terminal while the output is redirected."""
     count = 0
-    visible = sys.stderr.isatty() and not sys.stdout.isatty()
+    is_visible = sys.stderr.isatty() and not sys.stdout.isatty()
     for page in pages:
         yield page
         count += len(page)
-        if visible:
+        if is_visible:
             click.echo(f"\rExported {count:,} rows", err=True, nl=False)
-    if visible:
+    if is_visible:
         click.echo(err=True)

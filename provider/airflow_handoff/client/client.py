@@ -70,8 +70,8 @@ class HandoffClient:
         while True:
             try:
                 step = operation.send(reply)
-            except StopIteration as end:
-                result: T = end.value
+            except StopIteration as stop:
+                result: T = stop.value
                 return result
             reply = self._perform(step)
 
@@ -82,8 +82,11 @@ class HandoffClient:
             time.sleep(step.seconds)
             return None
         reply = self._send(step)
-        denied = isinstance(reply, Reply) and reply.status in (401, 403)
-        if denied and self._refresh_token and (token := self._refresh_token()) and token != self._token:
+        is_denied = isinstance(reply, Reply) and reply.status in (401, 403)
+        if not is_denied or not self._refresh_token:
+            return reply
+        token = self._refresh_token()
+        if token and token != self._token:
             self._token = token
             self._http.headers.update(_headers(token))
             return self._send(step)
@@ -157,8 +160,10 @@ class HandoffClient:
         :raises AnswerRejected: If the answer is invalid.
         :raises NotOpen: If the request is closed or does not match *try_number* or *digest*.
         """
-        what = (_ref(ref), _options(options), params_input, comment)
-        return self.run(calls.answer(*what, try_number=try_number, digest=digest))
+        operation = calls.answer(
+            _ref(ref), _options(options), params_input, comment, try_number=try_number, digest=digest
+        )
+        return self.run(operation)
 
     def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request by its approval key. Requires the plugin.
@@ -226,8 +231,8 @@ class AsyncHandoffClient:
         while True:
             try:
                 step = operation.send(reply)
-            except StopIteration as end:
-                result: T = end.value
+            except StopIteration as stop:
+                result: T = stop.value
                 return result
             reply = await self._perform(step)
 
@@ -278,8 +283,10 @@ class AsyncHandoffClient:
         digest: str | None = None,
     ) -> dict[str, Any]:
         """Answer a request; see :meth:`HandoffClient.answer`."""
-        what = (_ref(ref), _options(options), params_input, comment)
-        return await self.run(calls.answer(*what, try_number=try_number, digest=digest))
+        operation = calls.answer(
+            _ref(ref), _options(options), params_input, comment, try_number=try_number, digest=digest
+        )
+        return await self.run(operation)
 
     async def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request; see :meth:`HandoffClient.approve`."""
@@ -315,7 +322,10 @@ def _base(url: str) -> str:
 def _headers(token: str | None) -> dict[str, str]:
     if token and not (token.isascii() and token.isprintable()):
         raise InvalidUse("The token contains characters that are invalid in an HTTP header. Copy it again.")
-    return {"Accept": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
+    headers = {"Accept": "application/json"}
+    if token:
+        headers["Authorization"] = f"Bearer {token}"
+    return headers
 
 
 @contextlib.contextmanager
@@ -352,12 +362,18 @@ def _request(http: httpx.Client | httpx.AsyncClient, base_url: str, call: Call) 
         raise InvalidUse(f"Cannot encode the request's JSON body or headers: {error}") from None
 
 
-def _reply(response: httpx.Response) -> Reply:
+def _decode_body(response: httpx.Response) -> object:
+    is_file = response.headers.get("content-type") == "application/octet-stream"
+    if is_file and response.is_success:
+        return {"content": response.content}
     try:
-        is_file = response.headers.get("content-type") == "application/octet-stream"
-        body = {"content": response.content} if is_file and response.is_success else response.json()
+        return response.json()
     except ValueError:
-        body = response.text
+        return response.text
+
+
+def _reply(response: httpx.Response) -> Reply:
+    body = _decode_body(response)
     headers = response.headers
     return Reply(response.status_code, body, retry_after(headers.get("retry-after")), headers.get("location"))
 
@@ -369,8 +385,8 @@ def _unreachable(base_url: str, error: Exception, method: str = "GET") -> Server
             f"The certificate of {base_url} was issued by an unknown authority. Set SSL_CERT_FILE "
             "to a PEM file that contains the authority's certificate."
         )
-    what = f"No response from {base_url} ({error or type(error).__name__})."
+    problem = f"No response from {base_url} ({error or type(error).__name__})."
     if method != "GET" and isinstance(error, (httpx.ReadError, httpx.ReadTimeout, httpx.RemoteProtocolError)):
         # The request was sent, and the server can still store a delayed answer.
-        return ServerUnreachable(f"{what} The request may have succeeded. Check with `handoff show`.")
-    return ServerUnreachable(f"{what} Check that the API server is running.")
+        return ServerUnreachable(f"{problem} The request may have succeeded. Check with `handoff show`.")
+    return ServerUnreachable(f"{problem} Check that the API server is running.")

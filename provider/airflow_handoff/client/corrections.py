@@ -33,22 +33,23 @@ def approve(
     :raises NotOpen: If it is closed, or another approver has corrected it in the meantime.
     """
     data = dict(data or {})
-    if replaced := sorted(data.keys() & {_CHANGES, _EXCLUDED}):
+    if conflicts := sorted(data.keys() & {_CHANGES, _EXCLUDED}):
         raise InvalidUse(
-            f"{replaced[0]} would replace the earlier corrections, so it cannot be combined with these."
+            f"{conflicts[0]} would replace the earlier corrections, so it cannot be combined with these."
         )
     # The server reads a request's form before its digest. The second form is therefore not older than the
     # first digest, and the server refuses the answer if it is newer.
-    first = yield from calls.show(ref)
-    second = yield from calls.show(ref)
-    if first.digest is None and first.waiting:
+    first_read = yield from calls.show(ref)
+    second_read = yield from calls.show(ref)
+    if first_read.digest is None and first_read.waiting:
         raise InvalidUse(f"{ref} is not a Handoff request, or the API server does not have the plugin.")
-    if first.digest is not None:
-        data |= _changes(second, changes or {})
-        data |= _exclusions(second, exclude or {}, [include] if isinstance(include, str) else include)
+    if first_read.digest is not None:
+        data |= _changes(second_read, changes or {})
+        included_keys = [include] if isinstance(include, str) else include
+        data |= _exclusions(second_read, exclude or {}, included_keys)
     return (
         yield from calls.decide_one(
-            ref, True, data=data, comment=comment, try_number=try_number, digest=digest or first.digest
+            ref, True, data=data, comment=comment, try_number=try_number, digest=digest or first_read.digest
         )
     )
 
@@ -62,23 +63,23 @@ def _current(request: Request, name: str, action: str) -> dict[str, Any]:
 def _changes(request: Request, changes: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
     if not changes:
         return {}
-    merged = _current(request, _CHANGES, "corrected")
+    all_changes = _current(request, _CHANGES, "corrected")
     for key, cells in changes.items():
         if not isinstance(cells, Mapping):
             raise InvalidUse(f"The change of row {key!r} must map columns to values, got {cells!r}.")
-        merged[str(key)] = {**merged.get(str(key), {}), **to_jsonable_python(dict(cells))}
-    return {_CHANGES: merged}
+        all_changes[str(key)] = {**all_changes.get(str(key), {}), **to_jsonable_python(dict(cells))}
+    return {_CHANGES: all_changes}
 
 
 def _exclusions(request: Request, exclude: Mapping[str, str], include: Iterable[str]) -> dict[str, Any]:
-    included = dict.fromkeys(map(str, include))
-    excluded = {str(key): reason for key, reason in exclude.items()}
-    if not excluded and not included:
+    included_keys = dict.fromkeys(map(str, include))
+    new_exclusions = {str(key): reason for key, reason in exclude.items()}
+    if not new_exclusions and not included_keys:
         return {}
-    merged = _current(request, _EXCLUDED, "excluded")
-    for key in included:
-        if key in excluded:
+    earlier_exclusions = _current(request, _EXCLUDED, "excluded")
+    for key in included_keys:
+        if key in new_exclusions:
             raise InvalidUse(f"Row {key!r} cannot be both excluded and included.")
-        if merged.pop(key, None) is None:
+        if earlier_exclusions.pop(key, None) is None:
             raise InvalidUse(f"Row {key!r} is not excluded, so it cannot be included again.")
-    return {_EXCLUDED: merged | excluded}
+    return {_EXCLUDED: earlier_exclusions | new_exclusions}

@@ -33,19 +33,27 @@ def list_delegations() -> Operation[list[dict[str, Any]]]:
     return [dict(entry) for entry in part(page, "delegations", list) if isinstance(entry, Mapping)]
 
 
+def _build_body(delegator: str | None, receiver: str) -> dict[str, str]:
+    if delegator:
+        return {"from": delegator, "to": receiver}
+    return {"to": receiver}
+
+
 def create_delegation(
     delegator: str | None, receiver: str, until: str, start: str | None = None
 ) -> Operation[dict[str, Any]]:
     """Delegate from *delegator*, who defaults to the caller, to *receiver*."""
-    body = {**({"from": delegator} if delegator else {}), "to": receiver, "until": until}
-    body |= {"start": start} if start else {}
+    body = _build_body(delegator, receiver)
+    body["until"] = until
+    if start:
+        body["start"] = start
     result = yield from ask(Call("POST", PATH, json=body))
     return dict(result)
 
 
 def revoke_delegation(delegator: str | None, receiver: str) -> Operation[dict[str, Any]]:
     """Revoke a delegation."""
-    body = {**({"from": delegator} if delegator else {}), "to": receiver}
+    body = _build_body(delegator, receiver)
     result = yield from ask(Call("POST", f"{PATH}/end", json=body))
     return dict(result)
 
@@ -54,7 +62,9 @@ def reassign_request(
     ref: RequestRef, delegator: str | None, receiver: str, note: str
 ) -> Operation[dict[str, Any]]:
     """Reassign a request from *delegator*, who defaults to the caller, to *receiver*."""
-    body = {**({"from": delegator} if delegator else {}), "to": receiver, **({"note": note} if note else {})}
+    body = _build_body(delegator, receiver)
+    if note:
+        body["note"] = note
     path = f"{run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
     result = yield from ask(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
     return dict(result)
@@ -97,10 +107,12 @@ def delegate(
     """
     with client_of(connection) as client:
         if show:
-            found = client.run(list_delegations())
-            print_result(found, as_json, _table(found))
+            delegations = client.run(list_delegations())
+            print_result(delegations, as_json, _table(delegations))
             return
-        if receiver is None or (until is None) is not end or (end and start):
+        is_creation = until is not None and not end
+        is_revocation = end and until is None and not start
+        if receiver is None or not (is_creation or is_revocation):
             raise InvalidUse("Specify --to USER --until TIME, --to USER --revoke, or --list.")
         if end:
             result = client.run(revoke_delegation(delegator, receiver))
@@ -108,30 +120,32 @@ def delegate(
         else:
             assert until is not None  # noqa: S101 - checked above
             result = client.run(create_delegation(delegator, receiver, until, start))
-            known = result.get("delegation") or {}
-            summary = f"{receiver} can answer for {known.get('from')} {_period(known)}"
+            delegation = result.get("delegation") or {}
+            summary = f"{receiver} can answer for {delegation.get('from')} {_period(delegation)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
     print_result(result, as_json, f"{summary}. Pending requests affected: {result.get('open_requests')}.")
 
 
-def _warn_if_unverified(result: Mapping[str, Any], receiver: str, otherwise: str) -> None:
+def _warn_if_unverified(result: Mapping[str, Any], receiver: str, remedy: str) -> None:
     if result.get("checked") is False:
         text = f"The auth manager cannot verify that user {receiver} exists. If the name is wrong,"
-        click.echo(f"handoff: {text} {otherwise}.", err=True)
+        click.echo(f"handoff: {text} {remedy}.", err=True)
 
 
 def _period(delegation: Mapping[str, Any]) -> str:
-    start = f"from {times.local(delegation['start'])} " if delegation.get("start") else ""
-    return f"{start}until {times.local(delegation.get('until'))}"
+    period = f"until {times.local(delegation.get('until'))}"
+    if delegation.get("start"):
+        return f"from {times.local(delegation['start'])} {period}"
+    return period
 
 
-def _table(found: list[dict[str, Any]]) -> str:
-    if not found:
+def _table(delegations: list[dict[str, Any]]) -> str:
+    if not delegations:
         return "No active delegations."
     lines = []
-    for one in found:
-        who = f"{one.get('to')} for {one.get('from')}"
-        lines.append(f"{who} {_period(one)}, created by {one.get('by')}")
+    for delegation in delegations:
+        parties = f"{delegation.get('to')} for {delegation.get('from')}"
+        lines.append(f"{parties} {_period(delegation)}, created by {delegation.get('by')}")
     return "\n".join(lines)
 
 

@@ -13,6 +13,8 @@ from airflow_handoff.client.cli import WRITE_ERRORS, client_of, epilog, with_con
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 
+_MAX_FILE_NAME_BYTES = 200
+
 
 @click.command(
     epilog=epilog(
@@ -43,34 +45,41 @@ def download(
     Each file is checked against its SHA-256. Existing files are never overwritten.
     """
     ref = RequestRef.parse(request_name)
-    missing = []
+    errors = []
     with client_of(connection) as client:
         files = client.run(calls.files(ref, try_number))
-        known = [file["name"] for file in files]
-        if not files or set(names) - set(known):
-            raise RequestNotFound(present.plain(f"The files of {ref} are: {', '.join(known) or 'none'}."))
-        for file in (file for file in files if not names or file["name"] in names):
+        available_names = [file["name"] for file in files]
+        if not files or set(names) - set(available_names):
+            name_list = ", ".join(available_names) or "none"
+            raise RequestNotFound(present.plain(f"The files of {ref} are: {name_list}."))
+        for file in files:
+            if names and file["name"] not in names:
+                continue
             try:
                 content = client.run(calls.file(ref, file["sha256"]))
             except RequestNotFound as error:
-                missing.append(str(error))
+                errors.append(str(error))
                 continue
             if hashlib.sha256(content).hexdigest() != file["sha256"]:
                 raise ServerUnreachable(f"The download of {file['name']!r} does not match its SHA-256.")
             click.echo(_save(folder, file["name"], content))
-    if missing:
-        raise RequestNotFound(" ".join(missing))
+    if errors:
+        raise RequestNotFound(" ".join(errors))
 
 
 def _save(folder: Path, name: str, content: bytes) -> Path:
     """Write a visible file inside *folder*, whatever the name that the Dag has given it."""
-    path = folder / re.sub(r"\A[.\s]|[^\w. ()+,=@-]", "_", name).encode()[-200:].decode(
-        errors="ignore"
-    ).lstrip(".")
+    safe_name = re.sub(r"\A[.\s]|[^\w. ()+,=@-]", "_", name)
+    short_name = safe_name.encode()[-_MAX_FILE_NAME_BYTES:].decode(errors="ignore")
+    path = folder / short_name.lstrip(".")
     folder.mkdir(parents=True, exist_ok=True)
-    if path.exists() and not (path.is_file() and path.read_bytes() == content):
+    if path.exists() and not _has_content(path, content):
         path = path.with_name(f"{hashlib.sha256(content).hexdigest()[:8]}-{path.name}")
-    if not (path.is_file() and path.read_bytes() == content):
+    if not _has_content(path, content):
         with path.open("xb") as file:
             file.write(content)
     return path
+
+
+def _has_content(path: Path, content: bytes) -> bool:
+    return path.is_file() and path.read_bytes() == content

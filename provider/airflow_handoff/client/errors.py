@@ -103,7 +103,8 @@ class RunFailed(ClientError):
     exit_code = 9
 
     def __init__(self, run_id: str, code: str | None, body: Any = None) -> None:
-        super().__init__(f"Run {run_id} failed" + (f": {code}" if code else "."), body=body)
+        suffix = f": {code}" if code else "."
+        super().__init__(f"Run {run_id} failed{suffix}", body=body)
         self.run_id = run_id
         self.code = code
 

@@ -19,6 +19,8 @@ def user_of(token: str) -> str:
     try:
         payload = token.split(".")[1]
         claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
-        return str(claims["sub" if "sub" in claims else "user_id"])
+        if "sub" in claims:
+            return str(claims["sub"])
+        return str(claims["user_id"])
     except (IndexError, KeyError, TypeError, ValueError, binascii.Error):
         raise InvalidUse("The token contains no user ID. Specify your user with --user.") from None

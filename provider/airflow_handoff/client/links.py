@@ -27,10 +27,9 @@ def revoke(connection: profile.Connection, *, user: str, as_json: bool) -> None:
     """
     with client_of(connection) as client:
         result = client.run(ask(Call("POST", "/handoff/v1/links/end", json={"person": user})))
-    pending = result.get("open_requests")
-    print_result(
-        result, as_json, f"Revoked all links for {user}. Pending requests assigned to {user}: {pending}."
-    )
+    pending_count = result.get("open_requests")
+    summary = f"Revoked all links for {user}. Pending requests assigned to {user}: {pending_count}."
+    print_result(result, as_json, summary)
 
 
 links.add_command(hidden_alias(revoke, "end"))

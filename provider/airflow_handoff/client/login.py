@@ -47,11 +47,12 @@ def login(
     as_json: bool,
 ) -> None:
     """Log in and save the token in a file that only you can read."""
-    if sum(map(bool, (username or password_stdin, token_stdin, token_command))) > 1:
+    login_methods = [method for method in (username or password_stdin, token_stdin, token_command) if method]
+    if len(login_methods) > 1:
         raise InvalidUse("Use only one of a username and password, --token-stdin and --token-command.")
     url, name = profile.login_target(url, name)
     if token_stdin or token_command:
-        token = profile.run_token_command(token_command) if token_command else sys.stdin.readline().strip()
+        token = _read_token(token_command)
         if not token:
             raise InvalidUse("Standard input contains no token.")
         with HandoffClient(url, token) as client:  # Verify it before replacing a working token.
@@ -61,14 +62,22 @@ def login(
         token = _with_password(url, username, password_stdin)
     path = profile.profiles_path()
     profile.write_profile(path, name, profile.Connection(url.rstrip("/"), token, token_command))
-    message = f"Logged in{f' as {username}' if username else ''}. Saved profile {name!r} in {path}."
+    greeting = f"Logged in as {username}" if username else "Logged in"
+    message = f"{greeting}. Saved profile {name!r} in {path}."
     print_result({"profile": name, "file": str(path), "url": url}, as_json, message)
 
 
+def _read_token(token_command: str | None) -> str:
+    if token_command:
+        return profile.run_token_command(token_command)
+    return sys.stdin.readline().strip()
+
+
 def _with_password(url: str, username: str, from_stdin: bool) -> str:
-    password = (
-        sys.stdin.readline().rstrip("\r\n") if from_stdin else click.prompt("Password", hide_input=True)
-    )
+    if from_stdin:
+        password = sys.stdin.readline().rstrip("\r\n")
+    else:
+        password = click.prompt("Password", hide_input=True)
     with HandoffClient(url) as client:
         try:
             return client.run(calls.login(username, password))

@@ -44,17 +44,17 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
         version=__version__,
         log_level="WARNING",
     )
-    reads = ToolAnnotations(readOnlyHint=True)
+    read_only = ToolAnnotations(readOnlyHint=True)
 
     @contextmanager
-    def tool_errors() -> Iterator[None]:
+    def convert_client_errors() -> Iterator[None]:
         # ToolError returns the message to the agent. Other exceptions are logged with a traceback.
         try:
             yield
         except ClientError as error:
             raise ToolError(str(error)) from None
 
-    @server.tool(annotations=reads)
+    @server.tool(annotations=read_only)
     def pending_requests(
         dag_id: str = "~", run_id: str = "~", mine: bool = False, limit: int = 50, cursor: str = ""
     ) -> list[dict[str, Any]]:
@@ -63,13 +63,13 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
         Set ``mine`` to omit requests that are not waiting for you. If there are more results, the last item
         has a ``next_cursor``. Pass it as ``cursor`` to continue.
         """
-        with tool_errors():
+        with convert_client_errors():
             return _page(client, mine, limit, cursor, dag_id=dag_id, run_id=run_id)
 
-    @server.tool(annotations=reads)
+    @server.tool(annotations=read_only)
     def show_request(request: str, try_number: int | None = None) -> dict[str, Any]:
         """Show a request's question, form and answer. Use a request name from pending_requests."""
-        with tool_errors():
+        with convert_client_errors():
             return _entry(client.show(request, try_number), client.base_url)
 
     if allow_answer:
@@ -89,7 +89,7 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
 
             Pass the try_number and digest that you read, so that the call fails if the question has changed.
             """
-            with tool_errors():
+            with convert_client_errors():
                 return client.answer(request, options, fields, comment, try_number=try_number, digest=digest)
 
     return server
@@ -105,26 +105,29 @@ def _page(client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: A
     if not 1 <= limit <= MAX_LIMIT:
         raise InvalidUse(f"limit must be between 1 and {MAX_LIMIT}, got {limit}.")
     try:
-        found, following = client.run(calls.oldest({**scope, "mine": mine, "cursor": cursor}, limit))
+        requests, next_cursor = client.run(calls.oldest({**scope, "mine": mine, "cursor": cursor}, limit))
     except RequestNotFound:
-        found, following = _page_of_all(client, mine, limit, cursor, **scope)
-    if following and not found:  # All of them were answered while the page was loading.
-        return _page(client, mine, limit, following, **scope)
-    items = [_entry(one, client.base_url) for one in found]
-    if following:
-        items[-1]["next_cursor"] = following
-    return items
+        requests, next_cursor = _page_of_all(client, mine, limit, cursor, **scope)
+    if next_cursor and not requests:  # All of them were answered while the page was loading.
+        return _page(client, mine, limit, next_cursor, **scope)
+    entries = [_entry(request, client.base_url) for request in requests]
+    if next_cursor:
+        entries[-1]["next_cursor"] = next_cursor
+    return entries
 
 
 def _page_of_all(
     client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any
 ) -> tuple[list[Request], str | None]:
     """Load the whole list, because the plugin is missing or too old to return it in order."""
-    requests = {f"{times.parsed(one.asked_at)} {one.ref}": one for one in client.pending(**scope)}
-    if mine and any(one.mine is None for one in requests.values()):
+    requests = {
+        f"{times.parsed(request.asked_at)} {request.ref}": request for request in client.pending(**scope)
+    }
+    if mine and any(request.mine is None for request in requests.values()):
         raise InvalidUse("The mine filter requires Handoff on the API server.")
-    keys = sorted(key for key, one in requests.items() if key > cursor and (one.mine or not mine))
-    return [requests[key] for key in keys[:limit]], keys[limit - 1] if len(keys) > limit else None
+    keys = sorted(key for key, request in requests.items() if key > cursor and (request.mine or not mine))
+    next_cursor = keys[limit - 1] if len(keys) > limit else None
+    return [requests[key] for key in keys[:limit]], next_cursor
 
 
 @click.command(
@@ -143,11 +146,11 @@ def mcp(*, allow_answer: bool, list_tools: bool, as_json: bool, **server: Any) -
     # Listing the tools does not contact the server.
     connection = Connection("http://localhost", "") if list_tools else resolve(**server)
     with client_of(connection) as client:
-        tools = build(client, allow_answer=allow_answer)
+        mcp_server = build(client, allow_answer=allow_answer)
         if not list_tools:
-            tools.run("stdio")
+            mcp_server.run("stdio")
             return
-        listed = asyncio.run(tools.list_tools())
+        tools = asyncio.run(mcp_server.list_tools())
         click.echo(
-            json.dumps([{"name": one.name, "description": one.description} for one in listed], indent=2)
+            json.dumps([{"name": tool.name, "description": tool.description} for tool in tools], indent=2)
         )

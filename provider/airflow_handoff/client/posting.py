@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote
 
@@ -33,20 +32,25 @@ def post(
     :param idempotency_key: Repeating a key with the same body returns the original response.
     :param secret: The task's signing secret. If omitted, the client's token is used.
     """
-    body = {"status": status, "payload": payload, **({"message": message} if message else {})}
-    raw = json.dumps(body).encode()
+    body = {"status": status, "payload": payload}
+    if message:
+        body["message"] = message
+    encoded_body = json.dumps(body).encode()
     headers = {"Content-Type": "application/json"}
     if idempotency_key:
         headers["Idempotency-Key"] = idempotency_key
     if secret:
         from airflow_handoff.hitl.delivery.callback import sign
 
-        headers["Handoff-Signature"] = sign(secret, raw, int(time.time()), idempotency_key or "")
-    run = quote(run_id, safe="")
-    key = quote(callback_key, safe="")
-    dag = f"/dags/{quote(dag_id, safe='')}" if dag_id else ""
-    named = {"map_index": map_index if map_index >= 0 else None, "iteration": iteration}
-    params = {name: value for name, value in named.items() if value is not None}
-    path = f"/handoff/v1{dag}/runs/{run}/callbacks/{key}"
-    result = yield from ask(Call("POST", path, params=params, content=raw, headers=headers))
-    return dict(result) if isinstance(result, Mapping) else {}
+        headers["Handoff-Signature"] = sign(secret, encoded_body, int(time.time()), idempotency_key or "")
+    quoted_run_id = quote(run_id, safe="")
+    quoted_key = quote(callback_key, safe="")
+    dag_prefix = f"/dags/{quote(dag_id, safe='')}" if dag_id else ""
+    params = {}
+    if map_index >= 0:
+        params["map_index"] = map_index
+    if iteration is not None:
+        params["iteration"] = iteration
+    path = f"/handoff/v1{dag_prefix}/runs/{quoted_run_id}/callbacks/{quoted_key}"
+    result = yield from ask(Call("POST", path, params=params, content=encoded_body, headers=headers))
+    return dict(result)

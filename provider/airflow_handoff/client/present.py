@@ -22,10 +22,10 @@ from airflow_handoff.hitl.presentation.markdown import as_text
 _MAX_WRAPPED_ROWS = 500
 
 
-def table(requests: Sequence[Request], otherwise: str, header: bool = True) -> None:
-    """Print a table of requests with callbacks last, or *otherwise* if there are none."""
+def table(requests: Sequence[Request], empty_message: str, header: bool = True) -> None:
+    """Print a table of requests with callbacks last, or *empty_message* if there are none."""
     if not requests:
-        click.echo(otherwise)
+        click.echo(empty_message)
         return
     headings = ("request", "subject", "options", "assignees", "created")
     _print_table(headings, map(_cells, sorted(requests, key=is_callback)), header)
@@ -50,16 +50,17 @@ def is_callback(request: Request) -> bool:
     return any(user.get("id") == CALLBACK_ID for user in request.assigned_users)
 
 
+def _format_assignees(request: Request) -> str:
+    return ", ".join(str(user.get("name") or user.get("id")) for user in request.assigned_users) or "anyone"
+
+
 def _cells(request: Request) -> tuple[str, ...]:
-    if is_callback(request):
-        users = "external callback"
-    else:
-        users = ", ".join(str(user.get("name") or user.get("id")) for user in request.assigned_users)
+    assignees = "external callback" if is_callback(request) else _format_assignees(request)
     cells = (
         str(request.ref),
         request.subject,
         " | ".join(request.options),
-        users or "anyone",
+        assignees,
         times.ago(request.asked_at),
     )
     return tuple(map(_on_one_line, cells))
@@ -79,18 +80,18 @@ def detail(request: Request, url: str) -> None:
     status = (request.progress or {}).get("sentence")
     # The body ends with the status, for the Airflow UI.
     body = as_text(request.body, None).removesuffix(status or "").rstrip()
-    rows: list[tuple[str, Any]] = [
+    options = " | ".join(request.options)
+    if request.multiple:
+        options += " (several allowed)"
+    rows: list[tuple[str, object]] = [
         ("request", request.ref),
         ("state", f"{request.state}, try {request.try_number}"),
         ("digest", request.digest),
         ("subject", request.subject),
         ("body", body or None),
-        ("options", " | ".join(request.options) + (" (several allowed)" if request.multiple else "")),
+        ("options", options),
         ("defaults", " | ".join(request.defaults or ()) or None),
-        (
-            "assigned",
-            ", ".join(str(p.get("name") or p.get("id")) for p in request.assigned_users) or "anyone",
-        ),
+        ("assigned", _format_assignees(request)),
         ("created", times.local(request.asked_at)),
         ("status", status),
         *(("vote", vote) for vote in _votes(request)),
@@ -105,22 +106,22 @@ def detail(request: Request, url: str) -> None:
         rows += _answer(request)
     for name, value in rows:
         if value is not None:
-            first, *more = plain(str(value)).split("\n")
-            click.echo(
-                "\n".join([f"{name + ':':<10}{first}", *(f"{'':<10}{line}".rstrip() for line in more)])
-            )
+            first_line, *other_lines = plain(str(value)).split("\n")
+            click.echo(f"{name + ':':<10}{first_line}")
+            for text in other_lines:
+                click.echo(f"{'':<10}{text}".rstrip())
     if not request.response_received:
         _print_fields(request)
 
 
-def _answer(request: Request) -> list[tuple[str, Any]]:
-    who = request.responded_by or {}
+def _answer(request: Request) -> list[tuple[str, object]]:
+    respondent = request.responded_by or {}
     inputs = {
         name: value for name, value in request.params_input.items() if value or name not in PATCH_FIELDS
     }
     return [
         ("answered", " | ".join(request.chosen_options or ())),
-        ("by", who.get("name") or who.get("id") or "default (timed out)"),
+        ("by", respondent.get("name") or respondent.get("id") or "default (timed out)"),
         ("at", times.local(request.responded_at)),
         *(("input", f"{name} = {command_line.shown(value)}") for name, value in inputs.items()),
     ]
@@ -132,11 +133,11 @@ def _print_fields(request: Request) -> None:
         if table and name in PATCH_FIELDS:
             continue
         value = field.get("value")
-        described = field.get("description") or ""
-        now = "" if value in (None, "") else f"  default {command_line.shown(value)}"
-        summary = (
-            f"  --set {name}=<{command_line.describe_input(field.get('schema'), value)}>{now}  {described}"
-        )
+        summary = f"  --set {name}=<{command_line.describe_input(field.get('schema'), value)}>"
+        if value not in (None, ""):
+            summary += f"  default {command_line.shown(value)}"
+        if field.get("description"):
+            summary += f"  {field['description']}"
         click.echo(_on_one_line(summary).rstrip())
     if table:
         _print_table_options(request, table["editable"])
@@ -144,11 +145,11 @@ def _print_fields(request: Request) -> None:
 
 def _print_table_options(request: Request, editable: Sequence[str]) -> None:
     """Print the options that add to a table's corrections, because ``--set`` would replace them."""
-    changes, excluded = PATCH_FIELDS
+    changes_field, exclusions_field = PATCH_FIELDS
     options = []
-    if changes in request.form:
+    if changes_field in request.form:
         options.append(f"""--change ROW '{{"COLUMN": VALUE}}'  Editable columns: {", ".join(editable)}""")
-    if excluded in request.form:
+    if exclusions_field in request.form:
         options.append("--exclude ROW REASON")
     if options:
         click.echo("To correct rows, add to handoff approve:")
@@ -158,23 +159,32 @@ def _print_table_options(request: Request, editable: Sequence[str]) -> None:
 
 def _votes(request: Request) -> Iterable[str]:
     for vote in (request.handoff or {}).get("votes") or ():
-        who = f"{vote.get('by')} for {vote['for_whom']}" if vote.get("for_whom") else vote.get("by")
-        text = f"{who}: {' | '.join(vote.get('options') or ())}, {times.local(vote.get('at'))}"
-        yield f"{text}, {vote['comment']}" if vote.get("comment") else text
+        voter = vote.get("by")
+        if vote.get("for_whom"):
+            voter = f"{voter} for {vote['for_whom']}"
+        options = " | ".join(vote.get("options") or ())
+        text = f"{voter}: {options}, {times.local(vote.get('at'))}"
+        if vote.get("comment"):
+            text += f", {vote['comment']}"
+        yield text
 
 
 def _capital(text: str | None) -> str | None:
-    return f"{text[:1].upper()}{text[1:]}" if text else None
+    if not text:
+        return None
+    return text[0].upper() + text[1:]
 
 
 def _level(request: Request) -> str | None:
-    found = request.progress or {}
-    return f"{found.get('level')} of {found['levels']}" if found.get("levels") else None
+    progress = request.progress or {}
+    if not progress.get("levels"):
+        return None
+    return f"{progress.get('level')} of {progress['levels']}"
 
 
 def _unchecked(request: Request) -> str | None:
-    known = request.handoff
-    if not known or not request.assigned_users or known.get("assigned_checked", True):
+    plugin_details = request.handoff
+    if not plugin_details or not request.assigned_users or plugin_details.get("assigned_checked", True):
         return None
     return "Assignees were not verified because the auth manager cannot list users."
 
@@ -182,38 +192,55 @@ def _unchecked(request: Request) -> str | None:
 def audit(pages: Iterable[Sequence[Mapping[str, Any]]], full: bool = False) -> None:
     """Print a table of answers, page by page. With *full*, they include other decisions and their effects."""
     headings = ("time", "user", "request", "answer", "comment", "channel", "try")
-    more = ("decision", "counted", "outcome") if full else ()
-    for number, page in enumerate(pages):
-        _print_table((*headings, *more), (_audit_cells(entry, more) for entry in page), header=number == 0)
+    extra_columns = ("decision", "counted", "outcome") if full else ()
+    for page_index, page in enumerate(pages):
+        _print_table(
+            (*headings, *extra_columns),
+            (_audit_cells(entry, extra_columns) for entry in page),
+            header=page_index == 0,
+        )
 
 
-def _audit_cells(entry: Mapping[str, Any], more: Sequence[str]) -> list[str]:
+def _audit_cells(entry: Mapping[str, Any], extra_columns: Sequence[str]) -> list[str]:
     entry = {**entry, "channel": channels.label(entry.get("channel") or "")}
     entry["counted"] = {True: "yes", False: "no"}.get(entry.get("counted", ""))
+    respondent = entry.get("who")
+    if entry.get("for_whom"):
+        respondent = f"{respondent} for {entry['for_whom']}"
     cells = (
         times.clock(entry.get("when")),
-        f"{entry.get('who')} for {entry['for_whom']}" if entry.get("for_whom") else entry.get("who"),
+        respondent,
         entry.get("request"),
         " | ".join(entry.get("chosen_options") or ()),
-        *(entry.get(name) for name in ("comment", "channel", "try_number", *more)),
+        *(entry.get(name) for name in ("comment", "channel", "try_number", *extra_columns)),
     )
-    return [_on_one_line(str("" if cell is None else cell)) for cell in cells]
+    return [_format_cell(cell) for cell in cells]
 
 
-def _print_table(headline: Sequence[str], rows: Iterable[Sequence[str]], header: bool = True) -> None:
+def _format_cell(value: object) -> str:
+    if value is None:
+        return ""
+    return _on_one_line(str(value))
+
+
+def _print_table(headings: Sequence[str], rows: Iterable[Sequence[str]], header: bool = True) -> None:
     """Print a table that fits the terminal. In a pipe or a long listing, each row is one line."""
     rows = list(rows)
     console = Console(soft_wrap=True)
     if not console.is_terminal or len(rows) > _MAX_WRAPPED_ROWS:
-        widths = [max(map(cell_len, column)) for column in zip(headline, *rows, strict=True)]
-        for row in [headline, *rows] if header else rows:
+        widths = [max(map(cell_len, column)) for column in zip(headings, *rows, strict=True)]
+        if header:
+            rows.insert(0, headings)
+        for row in rows:
             click.echo("  ".join(map(set_cell_size, row, widths)).rstrip())
         return
-    shown = Table(box=None, show_header=header, header_style="bold", pad_edge=False)
-    for column, name in enumerate(headline):
+    rich_table = Table(box=None, show_header=header, header_style="bold", pad_edge=False)
+    for column, name in enumerate(headings):
         # Never wrap the request name, because users copy it into the next command.
-        full_width = max((cell_len(row[column]) for row in rows), default=0) if name == "request" else None
-        shown.add_column(name, min_width=full_width, overflow="fold")
+        full_width = None
+        if name == "request":
+            full_width = max((cell_len(row[column]) for row in rows), default=0)
+        rich_table.add_column(name, min_width=full_width, overflow="fold")
     for row in rows:
-        shown.add_row(*map(escape, row))
-    console.print(shown)
+        rich_table.add_row(*map(escape, row))
+    console.print(rich_table)

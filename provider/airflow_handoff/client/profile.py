@@ -12,7 +12,6 @@ import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
 
 import yaml
 
@@ -48,7 +47,8 @@ class Connection:
         entry = read_profiles(path).get(name, {})
         if entry.get("url", "").rstrip("/") != self.url:
             return None
-        if not (command := entry.get("token_command")):
+        command = entry.get("token_command")
+        if not command:
             return entry.get("token")
         token = run_token_command(command)
         write_profile(path, name, replace(self, token=token, token_command=command))
@@ -70,7 +70,8 @@ def run_token_command(command: str) -> str:
             [program, *arguments], stdin=subprocess.DEVNULL, text=True, timeout=120
         )
     except (OSError, ValueError, subprocess.SubprocessError) as error:
-        reason = f"exit code {code}" if (code := getattr(error, "returncode", 0)) else type(error).__name__
+        exit_code = getattr(error, "returncode", 0)
+        reason = f"exit code {exit_code}" if exit_code else type(error).__name__
         raise NotAuthenticated(
             f"The token command failed ({reason}). Fix it or run `handoff login`."
         ) from None
@@ -81,10 +82,10 @@ def run_token_command(command: str) -> str:
 
 def profiles_path(environ: Mapping[str, str] = os.environ) -> Path:
     """Return the profile file: ``HANDOFF_PROFILES``, or a file in the user's configuration directory."""
-    if named := environ.get(FILE_VARIABLE):
-        return Path(named)
-    base = environ.get("XDG_CONFIG_HOME")
-    return (Path(base) if base else Path.home() / ".config") / "handoff" / "profiles.yaml"
+    if configured_path := environ.get(FILE_VARIABLE):
+        return Path(configured_path)
+    config_home = environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
+    return Path(config_home, "handoff", "profiles.yaml")
 
 
 def read_profiles(path: Path) -> dict[str, dict[str, str]]:
@@ -119,17 +120,17 @@ def write_profile(path: Path, name: str, connection: Connection) -> None:
 
     :raises InvalidUse: if the file cannot be read or written.
     """
-    profiles: dict[str, Any] = read_profiles(path)
+    profiles = read_profiles(path)
     profiles[name] = {"url": connection.url, "token": connection.token}
     if connection.token_command:
         profiles[name]["token_command"] = connection.token_command
-    fresh = path.with_name(f"{path.name}.{os.getpid()}.new")
+    temporary_path = path.with_name(f"{path.name}.{os.getpid()}.new")
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        descriptor = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        descriptor = os.open(temporary_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
             yaml.safe_dump(profiles, stream)
-        fresh.replace(path)
+        temporary_path.replace(path)
     except OSError as error:
         raise InvalidUse(f"{path} cannot be written: {error.strerror}") from None
 
@@ -146,7 +147,7 @@ def resolve(
     :param profile: The profile name. Defaults to ``HANDOFF_PROFILE``, then ``default``.
     :raises InvalidUse: If the URL or token is missing.
     """
-    named = profile or environ.get(PROFILE_VARIABLE)
+    profile_name = profile or environ.get(PROFILE_VARIABLE)
     if not profile:  # An explicit profile takes precedence over the environment.
         url = url or environ.get(URL_VARIABLE)
         token = token or environ.get(TOKEN_VARIABLE)
@@ -154,14 +155,16 @@ def resolve(
         return Connection(url.rstrip("/"), token)
     path = profiles_path(environ)
     profiles = read_profiles(path)
-    if named and named not in profiles:
-        known = ", ".join(sorted(map(str, profiles))) or "none"
-        raise InvalidUse(f"Profile {named!r} was not found in {path}. Available profiles: {known}.")
-    entry = profiles.get(named or "default", {})
+    if profile_name and profile_name not in profiles:
+        available = ", ".join(sorted(map(str, profiles))) or "none"
+        raise InvalidUse(
+            f"Profile {profile_name!r} was not found in {path}. Available profiles: {available}."
+        )
+    entry = profiles.get(profile_name or "default", {})
     # Never send a stored token to a different server.
     if url and entry.get("url", "").rstrip("/") != url.rstrip("/"):
         entry = {}
-    source = None if token else (path, named or "default")
+    source = None if token else (path, profile_name or "default")
     url = url or entry.get("url")
     token = token or entry.get("token")
     if not url:
@@ -174,14 +177,14 @@ def resolve(
 def login_target(
     url: str | None = None, profile: str | None = None, *, environ: Mapping[str, str] = os.environ
 ) -> tuple[str, str]:
-    """Return the server URL and profile name for a login, with the same precedence as :func:`resolve`.
+    """Return the server URL and profile name for a login, with the same precedence as other commands.
 
     :raises InvalidUse: If no URL is given or stored.
     """
-    named = profile or environ.get(PROFILE_VARIABLE) or "default"
+    profile_name = profile or environ.get(PROFILE_VARIABLE) or "default"
     if not profile:
         url = url or environ.get(URL_VARIABLE)
-    url = url or read_profiles(profiles_path(environ)).get(named, {}).get("url")
+    url = url or read_profiles(profiles_path(environ)).get(profile_name, {}).get("url")
     if not url:
-        raise InvalidUse(f"Profile {named!r} has no server URL. Pass --url.")
-    return url, named
+        raise InvalidUse(f"Profile {profile_name!r} has no server URL. Pass --url.")
+    return url, profile_name

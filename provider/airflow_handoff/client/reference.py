@@ -35,11 +35,11 @@ class RequestRef:
             text.encode()
         except UnicodeEncodeError:
             raise InvalidUse(f"The request name must be valid UTF-8, got {text!r}.") from None
-        plain, looped, number = text.partition("/iteration=")
-        if looped:
-            if not number.isdecimal() or len(number) > 100 or not 0 < int(number) < 2**31:
-                raise InvalidUse(f"The iteration must be a positive integer, got {number!r}.")
-            return replace(cls.parse(plain), iteration=int(number))
+        task_name, separator, iteration = text.partition("/iteration=")
+        if separator:
+            if not iteration.isdecimal() or len(iteration) > 100 or not 0 < int(iteration) < 2**31:
+                raise InvalidUse(f"The iteration must be a positive integer, got {iteration!r}.")
+            return replace(cls.parse(task_name), iteration=int(iteration))
         parts = text.split("/")
         if len(parts) not in (3, 4) or not all(parts):
             raise InvalidUse(
@@ -63,11 +63,18 @@ class RequestRef:
     @property
     def instance(self) -> dict[str, int]:
         """The query parameters that select a mapped or looped task instance in Handoff's API."""
-        named = {"map_index": None if self.map_index < 0 else self.map_index, "iteration": self.iteration}
-        return {name: value for name, value in named.items() if value is not None}
+        params = {}
+        if self.map_index >= 0:
+            params["map_index"] = self.map_index
+        if self.iteration is not None:
+            params["iteration"] = self.iteration
+        return params
 
     def __str__(self) -> str:
         ids = (self.dag_id, self.run_id, self.task_id)
-        plain = "/".join(part.replace("%", "%25").replace("/", "%2F") for part in ids)
-        plain += "" if self.map_index < 0 else f"/{self.map_index}"
-        return plain if self.iteration is None else f"{plain}/iteration={self.iteration}"
+        name = "/".join(part.replace("%", "%25").replace("/", "%2F") for part in ids)
+        if self.map_index >= 0:
+            name += f"/{self.map_index}"
+        if self.iteration is not None:
+            name += f"/iteration={self.iteration}"
+        return name

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from airflow_handoff.client.reference import RequestRef
 
 #: A waiting task is ``awaiting_input`` on Airflow 3.3 and later, and ``deferred`` on earlier versions.
 WAITING_STATES = frozenset({"awaiting_input", "deferred"})
+
+_T = TypeVar("_T")
+
+
+def _convert_unless_none(value: object, convert: Callable[[Any], _T]) -> _T | None:
+    if value is None:
+        return None
+    return convert(value)
 
 
 @dataclass(frozen=True)
@@ -51,8 +59,6 @@ class Request:
     def from_detail(cls, detail: Mapping[str, Any]) -> Request:
         """Read one entry of Airflow's ``hitlDetails``."""
         task = detail["task_instance"]
-        chosen = detail.get("chosen_options")
-        defaults = detail.get("defaults")
         task_key = (task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"])
         return cls(
             ref=RequestRef(*task_key, (task.get("loop_iteration") or {}).get("iteration")),
@@ -62,13 +68,13 @@ class Request:
             subject=detail["subject"],
             body=detail.get("body"),
             options=tuple(detail["options"]),
-            defaults=None if defaults is None else tuple(defaults),
+            defaults=_convert_unless_none(detail.get("defaults"), tuple),
             multiple=bool(detail.get("multiple")),
             form=detail.get("params") or {},
             assigned_users=tuple(detail.get("assigned_users") or ()),
             created_at=detail["created_at"],
             response_received=bool(detail.get("response_received")),
-            chosen_options=None if chosen is None else tuple(chosen),
+            chosen_options=_convert_unless_none(detail.get("chosen_options"), tuple),
             params_input=detail.get("params_input") or {},
             responded_at=detail.get("responded_at"),
             responded_by=detail.get("responded_by_user"),
@@ -121,44 +127,52 @@ class Request:
 
     def page(self, base_url: str) -> str:
         """Return the URL of the request in the Airflow UI."""
-        dag, run, task = (quote(p, safe="") for p in (self.ref.dag_id, self.ref.run_id, self.ref.task_id))
-        mapped = "" if self.ref.map_index < 0 else f"/mapped/{self.ref.map_index}"
-        looped = f"?{urlencode(self.region)}" if self.ref.iteration is not None else ""
-        return f"{base_url}/dags/{dag}/runs/{run}/tasks/{task}{mapped}/required_actions{looped}"
+        dag, run, task = (
+            quote(part, safe="") for part in (self.ref.dag_id, self.ref.run_id, self.ref.task_id)
+        )
+        url = f"{base_url}/dags/{dag}/runs/{run}/tasks/{task}"
+        if self.ref.map_index >= 0:
+            url += f"/mapped/{self.ref.map_index}"
+        url += "/required_actions"
+        if self.ref.iteration is not None:
+            url += f"?{urlencode(self.region)}"
+        return url
 
     def as_json(self) -> dict[str, Any]:
         """Return the representation that ``--json`` output uses."""
-        return {
+        fields: dict[str, Any] = {
             "request": str(self.ref),
             "dag_id": self.ref.dag_id,
             "run_id": self.ref.run_id,
             "task_id": self.ref.task_id,
             "map_index": self.ref.map_index,
-            **({} if self.ref.iteration is None else {"iteration": self.ref.iteration}),
+        }
+        if self.ref.iteration is not None:
+            fields["iteration"] = self.ref.iteration
+        fields |= {
             "state": self.state,
             "try_number": self.try_number,
             "subject": self.subject,
             "body": self.body,
             "options": list(self.options),
-            "defaults": None if self.defaults is None else list(self.defaults),
+            "defaults": _convert_unless_none(self.defaults, list),
             "multiple": self.multiple,
             "form": dict(self.form),
             "assigned_users": [dict(user) for user in self.assigned_users],
             "created_at": self.created_at,
             "asked_at": self.asked_at,
             "response_received": self.response_received,
-            "chosen_options": None if self.chosen_options is None else list(self.chosen_options),
+            "chosen_options": _convert_unless_none(self.chosen_options, list),
             "params_input": dict(self.params_input),
             "responded_at": self.responded_at,
-            "responded_by": None if self.responded_by is None else dict(self.responded_by),
+            "responded_by": _convert_unless_none(self.responded_by, dict),
             "digest": self.digest,
             "warnings": list(self.warnings),
-            "progress": None if self.progress is None else dict(self.progress),
+            "progress": _convert_unless_none(self.progress, dict),
             "votes": list((self.handoff or {}).get("votes") or ()),
             "voted": self.voted,
-            **{
-                name: self.handoff[name]
-                for name in ("files", "table")
-                if self.handoff and self.handoff.get(name)
-            },
         }
+        for name in ("files", "table"):
+            if self.handoff and self.handoff.get(name):
+                fields[name] = self.handoff[name]
+        return fields

@@ -27,7 +27,7 @@ class Relay:
         self.http = http
         self.signer = SignatureVerifier(secret)
 
-    def forward(self, payload: Any) -> Any:
+    def forward(self, payload: object) -> object:
         """Post one payload and return the acknowledgement's content.
 
         :raises click.ClickException: If the API server is unreachable or returns an error.
@@ -49,14 +49,16 @@ class Relay:
 
     def __call__(self, socket: Any, request: Any) -> None:
         """Handle one envelope. After an error it is not acknowledged, so Slack shows the user a warning."""
-        try:
-            content = self.forward(request.payload) if request.type == "interactive" else None
-        except click.ClickException as error:
-            error.show()
-            return
-        socket.send_socket_mode_response(
-            {"envelope_id": request.envelope_id, **({"payload": content} if content else {})}
-        )
+        acknowledgement = {"envelope_id": request.envelope_id}
+        if request.type == "interactive":
+            try:
+                content = self.forward(request.payload)
+            except click.ClickException as error:
+                error.show()
+                return
+            if content:
+                acknowledgement["payload"] = content
+        socket.send_socket_mode_response(acknowledgement)
 
 
 @click.command(
@@ -71,8 +73,8 @@ def slack_relay(url: str, slack_url: str) -> None:
     stopped. Set SLACK_APP_TOKEN to the app-level token, and SLACK_SIGNING_SECRET to the value of the API
     server's [handoff] slack_signing_secret.
     """
-    if missing := [name for name in _SECRETS if not os.environ.get(name)]:
-        raise click.UsageError(f"Set {' and '.join(missing)} in the environment.")
+    if missing_variables := [name for name in _SECRETS if not os.environ.get(name)]:
+        raise click.UsageError(f"Set {' and '.join(missing_variables)} in the environment.")
     try:
         from slack_sdk import WebClient
         from slack_sdk.errors import SlackClientError
@@ -82,16 +84,16 @@ def slack_relay(url: str, slack_url: str) -> None:
     token, secret = (os.environ[name] for name in _SECRETS)
     with httpx.Client(base_url=url, timeout=30) as http:
         relay = Relay(http, secret)
-        stop = threading.Event()
+        stop_requested = threading.Event()
         relay.forward({})  # Fail now if the URL or the secret is wrong.
         socket = SocketModeClient(token, web_client=WebClient(base_url=slack_url))
         socket.socket_mode_request_listeners.append(relay)
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, lambda *_: stop.set())
+        for signal_number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(signal_number, lambda *_: stop_requested.set())
         try:
             socket.connect()
             click.echo(f"Forwarding Slack interactions to {url}. Press Ctrl+C to stop.")
-            stop.wait()
+            stop_requested.wait()
         except (SlackClientError, OSError) as error:
             raise click.ClickException(f"Cannot connect to Slack: {error}") from None
         finally:

@@ -8,6 +8,7 @@ from datetime import datetime, timezone
 
 import click
 
+#: For each unit: the seconds below which it is used, its symbol, and its length in seconds.
 _STEPS = ((60, "s", 1), (3_600, "min", 60), (172_800, "h", 3_600), (float("inf"), "d", 86_400))
 
 
@@ -34,13 +35,15 @@ class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in old
         return self._iso(text).astimezone(timezone.utc)
 
     def _iso(self, text: str) -> datetime:
-        at = datetime.fromisoformat(text.replace("Z", "+00:00"))
+        timestamp = datetime.fromisoformat(text.replace("Z", "+00:00"))
         is_date = len(text) <= len("2026-12-24")
-        return at.replace(hour=23, minute=59, second=59) if self.last and is_date else at
+        if self.last and is_date:
+            return timestamp.replace(hour=23, minute=59, second=59)
+        return timestamp
 
 
 class RangeBound(Timestamp):
-    """The lower bound of a time filter or, with *last*, the upper bound. Also accepts Unix time.
+    """The lower bound of a time filter or, with *end_of_day*, the upper bound. Also accepts Unix time.
 
     Earlier versions disagreed on whether a value without an offset is UTC or local time. Using the wider
     range ensures that scripts written for either version lose no rows.
@@ -49,17 +52,17 @@ class RangeBound(Timestamp):
     def _parse(self, text: str) -> datetime:
         from pydantic import TypeAdapter
 
-        readings = set()
+        candidates = set()
         with contextlib.suppress(ValueError):
             if not re.fullmatch(r"\d{9,}(\.\d*)?", text):  # Some Unix times also parse as compact ISO 8601.
-                at = self._iso(text)
-                readings |= {at, at.replace(tzinfo=at.tzinfo or timezone.utc)}
-        if not readings or text.isdecimal():
-            at = TypeAdapter(datetime).validate_python(text)  # The API server uses the same parser.
-            readings.add(at.replace(tzinfo=at.tzinfo or timezone.utc))
-        readings = {at.astimezone(timezone.utc) for at in readings}
-        widest = max(readings) if self.last else min(readings)
-        if len(readings) > 1:
+                timestamp = self._iso(text)
+                candidates |= {timestamp, _default_to_utc(timestamp)}
+        if not candidates or text.isdecimal():
+            timestamp = TypeAdapter(datetime).validate_python(text)  # The API server uses the same parser.
+            candidates.add(_default_to_utc(timestamp))
+        candidates = {timestamp.astimezone(timezone.utc) for timestamp in candidates}
+        widest = max(candidates) if self.last else min(candidates)
+        if len(candidates) > 1:
             click.echo(
                 f"handoff: {text!r} is ambiguous. Using {widest.isoformat()}, which gives the wider range. "
                 "Specify a time with an offset to avoid this warning.",
@@ -74,31 +77,43 @@ def parsed(text: str | None) -> datetime | None:
         return None
     try:
         # Python 3.10 does not accept the Z suffix.
-        at = datetime.fromisoformat(text.replace("Z", "+00:00"))
+        timestamp = datetime.fromisoformat(text.replace("Z", "+00:00"))
     except ValueError:
         return None
-    return at if at.tzinfo else at.replace(tzinfo=timezone.utc)
+    return _default_to_utc(timestamp)
+
+
+def _default_to_utc(timestamp: datetime) -> datetime:
+    if timestamp.tzinfo is None:
+        return timestamp.replace(tzinfo=timezone.utc)
+    return timestamp
 
 
 def ago(text: str | None, now: datetime | None = None) -> str:
     """Format a timestamp as ``3 min ago`` or ``in 3 min``. Invalid input is returned unchanged."""
-    at = parsed(text)
-    if at is None:
+    timestamp = parsed(text)
+    if timestamp is None:
         return text or ""
-    seconds = ((now or datetime.now(timezone.utc)) - at).total_seconds()
-    size = abs(seconds)
-    unit, step = next((unit, step) for limit, unit, step in _STEPS if size < limit)
-    summary = f"{int(size // step)} {unit}"
+    seconds = ((now or datetime.now(timezone.utc)) - timestamp).total_seconds()
+    distance_seconds = abs(seconds)
+    unit, unit_seconds = next(
+        (unit, unit_seconds) for limit, unit, unit_seconds in _STEPS if distance_seconds < limit
+    )
+    summary = f"{int(distance_seconds // unit_seconds)} {unit}"
     return f"{summary} ago" if seconds >= 0 else f"in {summary}"
 
 
 def clock(text: str | None) -> str:
     """Format a timestamp in local time. Invalid input is returned unchanged."""
-    at = parsed(text)
-    return f"{at.astimezone():%Y-%m-%d %H:%M:%S}" if at else text or ""
+    timestamp = parsed(text)
+    if timestamp is None:
+        return text or ""
+    return f"{timestamp.astimezone():%Y-%m-%d %H:%M:%S}"
 
 
 def local(text: str | None, now: datetime | None = None) -> str:
     """Format a timestamp like :func:`clock`, adding the time zone and the relative time."""
-    at = parsed(text)
-    return f"{clock(text)} {at.astimezone():%Z} ({ago(text, now)})" if at else clock(text)
+    timestamp = parsed(text)
+    if timestamp is None:
+        return text or ""
+    return f"{clock(text)} {timestamp.astimezone():%Z} ({ago(text, now)})"

@@ -18,7 +18,7 @@ class NewRequests:
 
     def among(self, requests: Iterable[Request]) -> list[Request]:
         """Return the requests that were not pending at the previous poll, preserving their order."""
-        listed = {(*request.identity, request.ref): request for request in requests}
-        fresh = [request for key, request in listed.items() if key not in self._open]
-        self._open = frozenset(listed)
-        return fresh
+        requests_by_key = {(*request.identity, request.ref): request for request in requests}
+        new_requests = [request for key, request in requests_by_key.items() if key not in self._open]
+        self._open = frozenset(requests_by_key)
+        return new_requests
