@@ -22,8 +22,8 @@ def described(path: Path) -> dict[str, Any]:
     :raises BundleError: If the file is not a valid bundle.
     """
     bundle: Bundle | None = None
-    for read in (read_node_bundle, read_jar_file, read_executable, read_python_bundle):
-        bundle = read(path)
+    for read_bundle in (read_node_bundle, read_jar_file, read_executable, read_python_bundle):
+        bundle = read_bundle(path)
         if bundle is not None:
             break
     if bundle is None:

@@ -114,11 +114,11 @@ def _fill_store(owner: str, value: Any) -> Definition:
 
 
 def _build_store_cases(owner: str, spec: str) -> Cases:
-    common = {"spec": spec, "proves": f"{owner}-state-store"}
+    common_fields = {"spec": spec, "proves": f"{owner}-state-store"}
     for name, value in _ANY_JSON.items():
         case = {
             "why": "A stored value is read unchanged. A default does not replace 0, false or an empty value.",
-            **common,
+            **common_fields,
             "task": f"{owner}_store_get",
             "has": {"assets": ["report"], **_fill_store(owner, value)},
             "expect": _expect_result(value),
@@ -127,7 +127,7 @@ def _build_store_cases(owner: str, spec: str) -> Cases:
     for name, number in {"zero": 0, "largest": values.LARGEST_INTEGER}.items():
         case = {
             "why": "A value is written to the store unchanged, even if it is 0 or needs more than 32 bits.",
-            **common,
+            **common_fields,
             "task": f"{owner}_store",
             "has": {"assets": ["report"], **_fill_store(owner, number - 1)},
             "expect": _expect_result(number, **_fill_store(owner, number)),
@@ -162,7 +162,7 @@ def _build_error_cases() -> Cases:
     """Use the message of an error, which is the only input that a target's tasks write to the log."""
     # Airflow stores 500 characters of a retry reason.
     message = " ".join(["boundary-values:", *values.PLAIN_STRINGS, *map(str, values.FLOATS)]).ljust(300, "x")
-    common: Definition = {
+    common_fields: Definition = {
         "task": "retry_policy",
         "start": {"should_retry": True, "max_tries": 2},
         "has": {"variables": {"error": message}},
@@ -173,7 +173,7 @@ def _build_error_cases() -> Cases:
         "proves": "task-logging",
         "tier": "MAY",
         "optional": True,
-        **common,
+        **common_fields,
         "expect": {"logs_preserve": message, "exit": "any"},
     }
     yield "logging/boundary-text", case
@@ -181,7 +181,7 @@ def _build_error_cases() -> Cases:
         "why": "The reason for a retry contains the error message unchanged.",
         "spec": "reference/messages.md#retrytask",
         "proves": "retry-policy",
-        **common,
+        **common_fields,
         "expect": {"end": {"type": "RetryTask", "retry_reason": {"$contains": message}}},
     }
     yield "retries/boundary-text", case
@@ -233,11 +233,11 @@ def _build_instance_cases() -> Cases:
 
 
 def _build_native_dag_cases() -> Cases:
-    common = {"spec": "language-sdks/native-dags.md#parsing-protocol", "since": "2026-10-30"}
+    common_fields = {"spec": "language-sdks/native-dags.md#parsing-protocol", "since": "2026-10-30"}
     for name, limit in {"zero": 0, "large": 256}.items():
         case = {
             "why": "A param has the value from the run's conf. Its default does not replace 0.",
-            **common,
+            **common_fields,
             "proves": "dag-params",
             "task": "extract",
             "start": {"dag_id": "conformance_dag", "conf": {"limit": limit}},
@@ -248,11 +248,13 @@ def _build_native_dag_cases() -> Cases:
     for name, results in {"no-result": [], "one-result": [values.LARGEST_INTEGER]}.items():
         case = {
             "why": "The results of a mapped task in this run are a list, even if there is one or none.",
-            **common,
+            **common_fields,
             "proves": "dynamic-task-mapping",
             "task": "total",
             "start": {"dag_id": "conformance_dag", "run_id": values.RUN_ID, "arg_bindings": bindings},
-            "has": {"xcoms": {f"scale[{n}]": {"return_value": value} for n, value in enumerate(results)}},
+            "has": {
+                "xcoms": {f"scale[{index}]": {"return_value": value} for index, value in enumerate(results)}
+            },
             "expect": {
                 **_expect_result(sum(results)),
                 "never": [{"include_prior_dates": True}, {"previous_iteration": True}],

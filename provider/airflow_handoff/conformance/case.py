@@ -170,18 +170,24 @@ class Case(_Strict):
         """Return a copy that names its dimension as a manifest format does."""
         return self.model_copy(update={"proves": dimensions.by_any_name[self.proves].name})
 
-    def with_timeout_factor(self, times: float) -> Case:
-        """Return a copy with all timeouts multiplied by ``times``."""
+    def with_timeout_factor(self, factor: float) -> Case:
+        """Return a copy with all timeouts multiplied by ``factor``."""
 
-        def longer(expected: Expected) -> Expected:
-            within = expected.exits_within
-            return expected.model_copy(update={"exits_within": within and within * times})
+        def scale_exit_timeout(expected: Expected) -> Expected:
+            seconds = expected.exits_within
+            if seconds:
+                seconds *= factor
+            return expected.model_copy(update={"exits_within": seconds})
 
-        changes = {"limit": self.limit * times, "expect": longer(self.expect), "then": longer(self.then)}
+        changes = {
+            "limit": self.limit * factor,
+            "expect": scale_exit_timeout(self.expect),
+            "then": scale_exit_timeout(self.then),
+        }
         return self.model_copy(update=changes)
 
 
-def parse_case(name: str, data: Any) -> Case:
+def parse_case(name: str, data: object) -> Case:
     """Validate one case.
 
     :param name: ``area/name``.
@@ -195,9 +201,9 @@ def parse_case(name: str, data: Any) -> Case:
     try:
         return Case.model_validate({"tier": dimension.tier, **_expanded(data), "name": name})
     except ValidationError as error:
-        first = error.errors()[0]
-        where = ".".join(map(str, first["loc"]))
-        raise ConformanceError(f"{name}: `{where}`: {first['msg']}") from None
+        problem = error.errors()[0]
+        location = ".".join(map(str, problem["loc"]))
+        raise ConformanceError(f"{name}: `{location}`: {problem['msg']}") from None
 
 
 def _expanded(value: Any) -> Any:
@@ -238,11 +244,13 @@ def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
     """
     cases = tuple(cases)
     only = tuple(only)
-    for choice in only:
-        if not any(_is(case, choice) for case in cases):
+    if not only:
+        return cases
+    for selector in only:
+        if not any(_is(case, selector) for case in cases):
             areas = ", ".join(sorted({case.area for case in cases}))
-            raise ConformanceError(f"Unknown case, area or dimension {choice!r}. The areas are: {areas}")
-    return tuple(case for case in cases if not only or any(_is(case, choice) for choice in only))
+            raise ConformanceError(f"Unknown case, area or dimension {selector!r}. The areas are: {areas}")
+    return tuple(case for case in cases if any(_is(case, selector) for selector in only))
 
 
 @lru_cache(maxsize=1)
@@ -250,11 +258,11 @@ def _newest_names() -> dict[str, str]:
     return {name: dimension.name for name, dimension in known_dimensions().newest.by_any_name.items()}
 
 
-def _is(case: Case, choice: str) -> bool:
+def _is(case: Case, selector: str) -> bool:
     names = known_dimensions().by_any_name[case.proves].names
     names += (_newest_names()[case.proves],)
     entries = (name.partition(".")[0] for name in names)  # Without the mode.
-    return choice in (case.name, case.area, case.tier, *names, *entries)
+    return selector in (case.name, case.area, case.tier, *names, *entries)
 
 
 def needed_tasks(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tuple[str, ...]]]:
@@ -262,18 +270,18 @@ def needed_tasks(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tupl
 
     :param schema: a task that needs a later schema is grouped under that schema instead of a tier.
     """
-    found: dict[str, list[Case]] = {}
+    cases_by_task: dict[str, list[Case]] = {}
     for case in cases:
         if case.task in TASKS:
-            found.setdefault(case.task, []).append(case)
+            cases_by_task.setdefault(case.task, []).append(case)
     tiers: dict[str, dict[str, tuple[str, ...]]] = {tier: {} for tier in TIERS}
     for task in TASKS:
-        applicable = [case for case in found[task] if (case.since or "") <= schema]
-        group = (
-            min((case.tier for case in applicable), key=TIERS.index)
-            if applicable
-            else found[task][0].since or ""
-        )
-        shown = dict.fromkeys(case.proves for case in applicable or found[task] if not case.optional)
-        tiers.setdefault(group, {})[task] = tuple(shown)
+        applicable_cases = [case for case in cases_by_task[task] if (case.since or "") <= schema]
+        if applicable_cases:
+            group: str = min((case.tier for case in applicable_cases), key=TIERS.index)
+        else:
+            applicable_cases = cases_by_task[task]
+            group = applicable_cases[0].since or ""
+        dimension_names = dict.fromkeys(case.proves for case in applicable_cases if not case.optional)
+        tiers.setdefault(group, {})[task] = tuple(dimension_names)
     return tiers

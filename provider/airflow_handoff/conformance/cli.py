@@ -5,11 +5,14 @@ from __future__ import annotations
 import json
 import sys
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
 from airflow_handoff.output import json_option
+
+if TYPE_CHECKING:
+    from airflow_handoff.conformance.runner import CaseResult
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
 _EXISTING = click.Path(path_type=Path, dir_okay=False, exists=True)
@@ -109,19 +112,20 @@ def run(
         pass_env=pass_env, schema=schema, jobs=jobs, timeout_factor=timeout_factor, done=progress.done,
     )  # fmt: skip
     progress.finish()
-    for path, text in ((junit, reports.to_junit), (html_file, reports.to_html)):
+    for path, render_report in ((junit, reports.to_junit), (html_file, reports.to_html)):
         if path is not None:
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text(report), encoding="utf-8")
+            path.write_text(render_report(report), encoding="utf-8")
     if as_json:
         click.echo(reports.to_json(report), nl=False)
     else:
-        for line in () if quiet else reports.red_lines(report):
-            click.echo(line)
+        if not quiet:
+            for line in reports.red_lines(report):
+                click.echo(line)
         click.echo("\n".join(reports.summary_lines(report)))
     if write_evidence and manifest is not None:
-        written = session.write_evidence(report, manifest)
-        click.echo(f"Evidence written to {written}.", err=as_json)
+        evidence_path = session.write_evidence(report, manifest)
+        click.echo(f"Evidence written to {evidence_path}.", err=as_json)
     raise SystemExit(report.exit_code)
 
 
@@ -141,14 +145,14 @@ def list_(only: tuple[str, ...], as_json: bool) -> None:
 
     cases = choose(load_cases(), only)
     if as_json:
-        shown = [
+        summaries = [
             {
                 "case": case.name, "proves": case.proves, "tier": case.tier, "negative": case.negative,
                 "task": case.task or None, "why": " ".join(case.why.split()),
             }
             for case in cases
         ]  # fmt: skip
-        click.echo(json.dumps({"cases": shown}, indent=2, ensure_ascii=False))
+        click.echo(json.dumps({"cases": summaries}, indent=2, ensure_ascii=False))
         return
     width = max(len(case.name) for case in cases)
     newest = known_dimensions().newest
@@ -172,20 +176,25 @@ def explain(case: str, as_json: bool) -> None:
     from airflow_handoff.conformance.case import choose, load_cases
     from airflow_handoff.conformance.target import TASKS
 
-    found = choose(load_cases(), (case,))
-    if len(found) != 1:
-        names = ", ".join(one.name for one in found)
+    matches = choose(load_cases(), (case,))
+    if len(matches) != 1:
+        names = ", ".join(match.name for match in matches)
         raise click.UsageError(f"{case!r} matches several cases. Specify one of: {names}")
-    (one,) = found
-    task = TASKS.get(one.task, "")
+    (selected_case,) = matches
+    task_description = TASKS.get(selected_case.task, "")
     if as_json:
-        click.echo(json.dumps({**one.model_dump(mode="json"), "task_does": task or None}, indent=2))
+        click.echo(
+            json.dumps(
+                {**selected_case.model_dump(mode="json"), "task_does": task_description or None}, indent=2
+            )
+        )
         return
-    proves = one.in_format(known_dimensions().newest).proves
-    click.echo(f"{one.name} tests {proves} ({one.tier}). Documentation: {one.spec}\n")
-    if task:
-        click.echo(f"Target task `{one.task}`: {' '.join(task.split())}\n")
-    click.echo(one.text, nl=False)
+    proves = selected_case.in_format(known_dimensions().newest).proves
+    heading = f"{selected_case.name} tests {proves} ({selected_case.tier})."
+    click.echo(f"{heading} Documentation: {selected_case.spec}\n")
+    if task_description:
+        click.echo(f"Target task `{selected_case.task}`: {' '.join(task_description.split())}\n")
+    click.echo(selected_case.text, nl=False)
 
 
 @conformance.command("tasks")
@@ -197,29 +206,33 @@ def tasks(as_json: bool) -> None:
     from airflow_handoff.conformance.session import SCHEMA
     from airflow_handoff.conformance.target import TASKS
 
-    tiers = {name: tier for tier, needed in needed_tasks(load_cases(), SCHEMA).items() for name in needed}
+    tiers = {
+        name: tier for tier, task_names in needed_tasks(load_cases(), SCHEMA).items() for name in task_names
+    }
     if as_json:
-        shown = {"dag": "conformance", "tasks": TASKS, "tiers": {name: tiers[name] for name in TASKS}}
-        click.echo(json.dumps(shown, indent=2, ensure_ascii=False))
+        document = {"dag": "conformance", "tasks": TASKS, "tiers": {name: tiers[name] for name in TASKS}}
+        click.echo(json.dumps(document, indent=2, ensure_ascii=False))
         return
     for name, text in TASKS.items():
-        tier = tiers[name] if tiers[name] in TIERS else f"schema {tiers[name]}"
+        tier = tiers[name]
+        if tier not in TIERS:
+            tier = f"schema {tier}"
         click.echo(f"{name}  ({tier})\n    {' '.join(text.split())}")
 
 
-def pairs(items: tuple[str, ...], option: str) -> dict[str, str]:
+def pairs(assignments: tuple[str, ...], option: str) -> dict[str, str]:
     """
     Parse the NAME=VALUE pairs of a repeatable option.
 
     :raises click.UsageError: If an item has no name or no equals sign.
     """
-    found = {}
-    for item in items:
-        name, sign, value = item.partition("=")
+    values = {}
+    for assignment in assignments:
+        name, sign, value = assignment.partition("=")
         if not sign or not name:
-            raise click.UsageError(f"{option} expects NAME=VALUE, got {item!r}.")
-        found[name] = value
-    return found
+            raise click.UsageError(f"{option} expects NAME=VALUE, got {assignment!r}.")
+        values[name] = value
+    return values
 
 
 class _Progress:
@@ -230,7 +243,7 @@ class _Progress:
         self.count = 0
         self.live = sys.stderr.isatty()
 
-    def done(self, result: Any) -> None:
+    def done(self, result: CaseResult) -> None:
         """Count one case."""
         self.count += 1
         if not self.enabled:

@@ -34,48 +34,50 @@ def _problems(expected: Expected, record: Record) -> Iterator[str]:
     if expected.logs_preserve:
         yield from _check_logged_text(expected.logs_preserve, record)
     for key, value in expected.holdings.items():
-        wrong = mismatch(value, record.holdings.get(key), key)
-        if wrong:
-            yield f"after the run, {wrong}"
+        difference = mismatch(value, record.holdings.get(key), key)
+        if difference:
+            yield f"after the run, {difference}"
     yield from _exit(expected, record)
 
 
 def _messages(expected: Expected, record: Record) -> Iterator[str]:
     requests = record.requests
-    missing = missing_from(expected.messages, requests)
-    if missing:
-        index, reason = missing
+    first_unmet = missing_from(expected.messages, requests)
+    if first_unmet:
+        index, reason = first_unmet
         yield f"message {index + 1}, {short(expected.messages[index])}, was not received: {reason}"
-    for unwanted in expected.never:
-        found = next((body for body in requests if mismatch(unwanted, body) is None), None)
-        if found:
-            yield f"expected no message like {short(unwanted)}, got {short(found)}"
-    counted = Counter(body.get("type") for body in requests if isinstance(body, dict))
-    for name, times in expected.count.items():
-        if counted[name] != times:
-            yield f"expected {times} {name} messages, got {counted[name]}"
+    for pattern in expected.never:
+        forbidden_message = next((body for body in requests if mismatch(pattern, body) is None), None)
+        if forbidden_message:
+            yield f"expected no message like {short(pattern)}, got {short(forbidden_message)}"
+    counts = Counter(body.get("type") for body in requests if isinstance(body, dict))
+    for name, expected_count in expected.count.items():
+        if counts[name] != expected_count:
+            yield f"expected {expected_count} {name} messages, got {counts[name]}"
 
 
 def _end(expected: Expected, record: Record) -> Iterator[str]:
     if expected.end == "any":
         return
-    sent = [body for body in record.requests if isinstance(body, dict) and body.get("type") in _TERMINAL]
+    terminal_messages = [
+        body for body in record.requests if isinstance(body, dict) and body.get("type") in _TERMINAL
+    ]
     if expected.end == "none":
-        if sent:
-            yield f"expected no terminal message, got {short(sent[-1])}"
-    elif not sent:
+        if terminal_messages:
+            yield f"expected no terminal message, got {short(terminal_messages[-1])}"
+    elif not terminal_messages:
         yield f"the task sent no terminal message; expected {short(expected.end)}"
     else:
-        wrong = mismatch(expected.end, sent[-1])
-        if wrong:
-            yield f"wrong terminal message: {wrong}"
+        difference = mismatch(expected.end, terminal_messages[-1])
+        if difference:
+            yield f"wrong terminal message: {difference}"
         else:
-            yield from _check_end_times(expected, sent[-1], record.created)
+            yield from _check_end_times(expected, terminal_messages[-1], record.created)
 
 
-def _check_end_times(expected: Expected, message: dict[str, Any], launched: datetime) -> Iterator[str]:
+def _check_end_times(expected: Expected, message: dict[str, Any], launched_at: datetime) -> Iterator[str]:
     for field, seconds in expected.end_times.items():
-        earliest = launched + timedelta(seconds=seconds) - _CLOCK_TOLERANCE
+        earliest = launched_at + timedelta(seconds=seconds) - _CLOCK_TOLERANCE
         latest = datetime.now(timezone.utc) + timedelta(seconds=seconds) + _CLOCK_TOLERANCE
         value = message.get(field)
         if not isinstance(value, datetime) or not earliest <= value <= latest:
@@ -84,45 +86,45 @@ def _check_end_times(expected: Expected, message: dict[str, Any], launched: date
 
 def _check_logged_text(text: str, record: Record) -> Iterator[str]:
     first_word = text.split()[0]
-    remaining: list[Any] = record.logs("logs")
-    while remaining:
-        value = remaining.pop()
+    pending_values: list[Any] = record.logs("logs")
+    while pending_values:
+        value = pending_values.pop()
         if isinstance(value, dict):
-            remaining.extend(value.values())
+            pending_values.extend(value.values())
         elif isinstance(value, list):
-            remaining.extend(value)
+            pending_values.extend(value)
         elif isinstance(value, str) and first_word in value and text not in value:
             yield f"in the log, {describe_change(text, value[value.index(first_word) :], 'the message')}"
             return
 
 
 def _logs(expected: Expected, record: Record, stream: str) -> Iterator[str]:
-    wanted = [entry for entry in expected.logs if entry.get("stream", "logs") == stream]
-    found = record.logs(stream)
-    missing = missing_from(wanted, found)
-    if missing:
-        index, reason = missing
+    expected_records = [entry for entry in expected.logs if entry.get("stream", "logs") == stream]
+    log_records = record.logs(stream)
+    first_unmet = missing_from(expected_records, log_records)
+    if first_unmet:
+        index, reason = first_unmet
         if stream == "logs" and record.dropped:
             yield f"Airflow would drop a log line: {record.dropped}"
-        yield f"the record {short(wanted[index])} was not received on {stream}: {reason}"
-    for unwanted in expected.never_logs:
-        received = next((entry for entry in found if mismatch(unwanted, entry) is None), None)
-        if received:
-            yield f"expected no record like {short(unwanted)}, got {short(received['event'])}"
+        yield f"the record {short(expected_records[index])} was not received on {stream}: {reason}"
+    for pattern in expected.never_logs:
+        forbidden_record = next((entry for entry in log_records if mismatch(pattern, entry) is None), None)
+        if forbidden_record:
+            yield f"expected no record like {short(pattern)}, got {short(forbidden_record['event'])}"
 
 
 def _exit(expected: Expected, record: Record) -> Iterator[str]:
-    code = record.exit_code
+    exit_code = record.exit_code
     if record.startup_failed:
         return
-    if expected.exit == "zero" and code != 0 and not record.stopped:
-        yield f"expected exit code 0, got {code}"
-    if expected.exit == "nonzero" and code == 0 and not record.stopped:
+    if expected.exit == "zero" and exit_code != 0 and not record.stopped:
+        yield f"expected exit code 0, got {exit_code}"
+    if expected.exit == "nonzero" and exit_code == 0 and not record.stopped:
         yield "expected a non-zero exit code, got 0"
     if record.settled_at is None or record.exited_at is None:
         return
-    lingered = record.exited_at - record.settled_at
-    if expected.exits_within is not None and lingered > expected.exits_within:
-        yield f"the process must exit within {expected.exits_within:g} s, but took {lingered:.1f} s"
+    exit_delay = record.exited_at - record.settled_at
+    if expected.exits_within is not None and exit_delay > expected.exits_within:
+        yield f"the process must exit within {expected.exits_within:g} s, but took {exit_delay:.1f} s"
     if expected.logs_stay_open and (record.logs_ended_at or 0.0) < record.settled_at:
         yield "the log socket was closed before the reply to the last message"

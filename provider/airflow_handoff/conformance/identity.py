@@ -35,12 +35,12 @@ def check_identity(requests: Iterable[Any], task_instance: Mapping[str, Any]) ->
     return list(problems.values())
 
 
-def _list_identity_fields(request: Any) -> dict[str, str]:
+def _list_identity_fields(request: object) -> dict[str, str]:
     """Map the fields of a request to the fields of ``ti`` that they must repeat."""
     if not isinstance(request, dict) or str(request.get("type")) not in REQUESTS:
         return {}  # The session reports invalid requests.
     sources = {"ti_id": "id", "dag_id": "dag_id", "run_id": "run_id"}
     if request["type"] in _OWN_XCOMS:
         sources |= {"task_id": "task_id", "map_index": "map_index"}
-    declared = REQUESTS[request["type"]].__struct_fields__
-    return {field: source for field, source in sources.items() if field in declared}
+    declared_fields = REQUESTS[request["type"]].__struct_fields__
+    return {field: source for field, source in sources.items() if field in declared_fields}

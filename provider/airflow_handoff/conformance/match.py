@@ -16,9 +16,9 @@ _LONGEST = 200
 NOW = timedelta(minutes=14)
 
 
-def mismatch(expected: Any, found: Any, path: str = "") -> str | None:
+def mismatch(expected: Any, actual: Any, path: str = "") -> str | None:
     """
-    Describe the first difference between ``found`` and ``expected``, or return ``None``.
+    Describe the first difference between ``actual`` and ``expected``, or return ``None``.
 
     Maps are compared on the expected keys only, and a missing key equals null. Lists must match completely.
     A map with a single ``$`` key is a matcher: ``$any``, ``$absent``, ``$matches`` (regular expression
@@ -28,91 +28,110 @@ def mismatch(expected: Any, found: Any, path: str = "") -> str | None:
     match 5, because Python does not accept a float as a length.
     """
     if isinstance(expected, Mapping) and "$sent" in expected:
-        return describe_change(expected["$sent"], found, path or "value")
-    if isinstance(expected, list) and isinstance(found, (list, tuple)):
-        return _list_mismatch(expected, found, path)
+        return describe_change(expected["$sent"], actual, path or "value")
+    if isinstance(expected, list) and isinstance(actual, (list, tuple)):
+        return _list_mismatch(expected, actual, path)
     if not isinstance(expected, Mapping):
-        exact = isinstance(expected, int) or isinstance(found, bool)
-        same = expected == found and (type(found) is type(expected) or not exact)
+        needs_same_type = isinstance(expected, int) or isinstance(actual, bool)
+        is_match = expected == actual and (type(actual) is type(expected) or not needs_same_type)
     elif len(expected) == 1 and (name := next(iter(expected))).startswith("$"):
-        same = _MATCHERS[name](expected[name], found)
+        is_match = _MATCHERS[name](expected[name], actual)
     else:
-        return _map_mismatch(expected, found, path)
-    return None if same else f"{path or 'value'}: expected {short(expected)}, got {short(found)}"
+        return _map_mismatch(expected, actual, path)
+    if is_match:
+        return None
+    return f"{path or 'value'}: expected {short(expected)}, got {short(actual)}"
 
 
-def describe_change(sent: Any, received: Any, path: str) -> str | None:
+def describe_change(sent: object, received: object, path: str) -> str | None:
     """Describe the first part of a value that did not come back unchanged, or return ``None``."""
     if isinstance(sent, dict) and isinstance(received, dict) and sent.keys() == received.keys():
         changes = (describe_change(sent[key], received[key], f"{path}.{key}") for key in sent)
         return next(filter(None, changes), None)
     if isinstance(sent, list) and isinstance(received, list) and len(sent) == len(received):
-        changes = (describe_change(item, received[n], f"{path}[{n}]") for n, item in enumerate(sent))
+        changes = (
+            describe_change(item, received[index], f"{path}[{index}]") for index, item in enumerate(sent)
+        )
         return next(filter(None, changes), None)
     if not isinstance(sent, (dict, list)) and mismatch(sent, received) is None:
         return None
     if isinstance(sent, str) and isinstance(received, str):
-        same = len(commonprefix([sent, received]))  # noqa: RUF071  # These are not paths.
-        if not (sent[same : same + 1] + received[same : same + 1]).isascii():  # They may look alike.
-            part = slice(same, same + 10)
-            return f"{path}, after {same} characters: sent {sent[part]!a}, got {received[part]!a}"
-        if same > _LONGEST // 2:  # The difference would be cut off.
-            return f"{path}, after {same} characters: sent {short(sent[same:])}, got {short(received[same:])}"
+        prefix_length = len(commonprefix([sent, received]))  # noqa: RUF071  # These are not paths.
+        sent_tail = sent[prefix_length:]
+        received_tail = received[prefix_length:]
+        location = f"{path}, after {prefix_length} characters"
+        if not (sent_tail[:1] + received_tail[:1]).isascii():  # They may look alike.
+            return f"{location}: sent {sent_tail[:10]!a}, got {received_tail[:10]!a}"
+        if prefix_length > _LONGEST // 2:  # The difference would be cut off.
+            return f"{location}: sent {short(sent_tail)}, got {short(received_tail)}"
     return f"{path}: sent {short(sent)}, got {short(received)}"
 
 
-def _map_mismatch(expected: Mapping[str, Any], found: Any, path: str) -> str | None:
-    if not isinstance(found, Mapping):
-        return f"{path or 'value'}: expected a map, got {short(found)}"
+def _map_mismatch(expected: Mapping[str, Any], actual: Any, path: str) -> str | None:
+    if not isinstance(actual, Mapping):
+        return f"{path or 'value'}: expected a map, got {short(actual)}"
     for key, value in expected.items():
-        if isinstance(value, Mapping) and "$absent" in value and found.get(key) is None:
+        if isinstance(value, Mapping) and "$absent" in value and actual.get(key) is None:
             continue
-        if problem := mismatch(value, found.get(key), f"{path}.{key}" if path else str(key)):
+        key_path = f"{path}.{key}" if path else str(key)
+        if problem := mismatch(value, actual.get(key), key_path):
             return problem
     return None
 
 
-def _list_mismatch(expected: Sequence[Any], found: Sequence[Any], path: str) -> str | None:
-    if len(expected) != len(found):
-        return f"{path or 'value'}: expected {len(expected)} items, got {len(found)}: {short(found)}"
-    for index, (wanted, item) in enumerate(zip(expected, found, strict=True)):
-        if problem := mismatch(wanted, item, f"{path}[{index}]"):
+def _list_mismatch(expected: Sequence[Any], actual: Sequence[Any], path: str) -> str | None:
+    if len(expected) != len(actual):
+        return f"{path or 'value'}: expected {len(expected)} items, got {len(actual)}: {short(actual)}"
+    for index, (expected_item, item) in enumerate(zip(expected, actual, strict=True)):
+        if problem := mismatch(expected_item, item, f"{path}[{index}]"):
             return problem
     return None
 
 
 def missing_from(
-    expected: Sequence[Any], found: Sequence[Any], differs: Callable[[Any, Any], str | None] = mismatch
+    expected: Sequence[Any],
+    actual: Sequence[Any],
+    describe_difference: Callable[[Any, Any], str | None] = mismatch,
 ) -> tuple[int, str] | None:
     """
     Match expectations in order, and return the index and closest mismatch of the first unmet one.
 
-    :param differs: Compares one expectation with one item.
+    :param describe_difference: Compares one expectation with one item.
     """
     position = 0
-    for index, wanted in enumerate(expected):
+    for index, expected_item in enumerate(expected):
         reasons = []
-        for offset, item in enumerate(found[position:]):
-            reason = differs(wanted, item)
+        for offset, item in enumerate(actual[position:]):
+            reason = describe_difference(expected_item, item)
             if reason is None:
                 position += offset + 1
                 break
             reasons.append(reason)
         else:
-            like = [r for r in reasons if not r.startswith(("type:", "event:"))]
-            like.sort(key=lambda text: text.startswith("key:"))  # Prefer a message with the right key.
-            named = [r for r in reasons if r.startswith("event:")]
-            return index, (like or named[-1:] or ["nothing similar was received"])[0]
+            return index, _choose_closest_mismatch(reasons)
     return None
 
 
-def short(value: Any) -> str:
+def _choose_closest_mismatch(reasons: Sequence[str]) -> str:
+    """Prefer an item with the right type or event, and among those one with the right key."""
+    near_misses = [reason for reason in reasons if not reason.startswith(("type:", "event:"))]
+    if near_misses:
+        return min(near_misses, key=lambda reason: reason.startswith("key:"))
+    event_mismatches = [reason for reason in reasons if reason.startswith("event:")]
+    if event_mismatches:
+        return event_mismatches[-1]
+    return "nothing similar was received"
+
+
+def short(value: object) -> str:
     """Format a value as one line of JSON, truncated if it is long."""
     text = json.dumps(value, ensure_ascii=False, default=str).replace('{"$any": 1}', "(anything)")
-    return text if len(text) <= _LONGEST else f"{text[:_LONGEST]}... ({len(text)} characters)"
+    if len(text) <= _LONGEST:
+        return text
+    return f"{text[:_LONGEST]}... ({len(text)} characters)"
 
 
-def _seconds(value: Any) -> float | None:
+def _seconds(value: object) -> float | None:
     if isinstance(value, bool):
         return None
     if isinstance(value, (int, float)):
@@ -123,23 +142,23 @@ def _seconds(value: Any) -> float | None:
         return None
 
 
-def _is_recent(value: Any) -> bool:
+def _is_recent(value: object) -> bool:
     if not isinstance(value, datetime) or value.tzinfo is None:
         return False
     return abs(datetime.now(timezone.utc) - value) < NOW
 
 
 _MATCHERS: Mapping[str, Callable[[Any, Any], bool]] = {
-    "$any": lambda _, found: found is not None,
-    "$absent": lambda _, found: found is None,
-    "$matches": lambda pattern, found: isinstance(found, str) and re.search(pattern, found) is not None,
-    "$contains": lambda text, found: isinstance(found, str) and text in found,
-    "$either": lambda patterns, found: any(mismatch(pattern, found) is None for pattern in patterns),
-    "$keys": lambda keys, found: isinstance(found, dict) and all(key in found for key in keys),
-    "$in": lambda choices, found: found in choices,
-    "$seconds": lambda seconds, found: _seconds(found) == seconds,
-    "$moment": lambda _, found: _is_recent(found),
-    "$has": lambda items, found: isinstance(found, list) and all(item in found for item in items),
-    "$lacks": lambda items, found: isinstance(found, list) and not any(item in found for item in items),
-    "$length": lambda length, found: isinstance(found, (list, str, dict)) and len(found) == length,
+    "$any": lambda _, actual: actual is not None,
+    "$absent": lambda _, actual: actual is None,
+    "$matches": lambda pattern, actual: isinstance(actual, str) and re.search(pattern, actual) is not None,
+    "$contains": lambda text, actual: isinstance(actual, str) and text in actual,
+    "$either": lambda patterns, actual: any(mismatch(pattern, actual) is None for pattern in patterns),
+    "$keys": lambda keys, actual: isinstance(actual, dict) and all(key in actual for key in keys),
+    "$in": lambda choices, actual: actual in choices,
+    "$seconds": lambda seconds, actual: _seconds(actual) == seconds,
+    "$moment": lambda _, actual: _is_recent(actual),
+    "$has": lambda items, actual: isinstance(actual, list) and all(item in actual for item in items),
+    "$lacks": lambda items, actual: isinstance(actual, list) and not any(item in actual for item in items),
+    "$length": lambda length, actual: isinstance(actual, (list, str, dict)) and len(actual) == length,
 }

@@ -33,7 +33,9 @@ class OptionalFeatures:
 
     def excuse(self, result: CaseResult) -> CaseResult:
         """Return the result as ``absent`` if it failed only because of a missing optional feature."""
-        reason = self._reason(result) if result.outcome == "failed" else None
+        if result.outcome != "failed":
+            return result
+        reason = self._reason(result)
         if reason is None:
             return result
         return replace(result, outcome="absent", problems=(reason,), lacks_task=False)
@@ -48,15 +50,19 @@ class OptionalFeatures:
             return None
         if case.area == _NATIVE_AREA:
             return None if self._defines_dags else _NATIVE_REASON
-        return task_reason if lacks_task and case.task not in self._mandatory_tasks else None
+        if lacks_task and case.task not in self._mandatory_tasks:
+            return task_reason
+        return None
 
     def _is_missing_from_bundle(self, task: str) -> bool:
         return task in TASKS and bool(self._bundled_tasks) and task not in self._bundled_tasks
 
     @cached_property
     def _bundled_tasks(self) -> list[str]:
+        if not self._target.bundle:
+            return []
         try:
-            return list(described(self._target.bundle)["tasks"]) if self._target.bundle else []
+            return list(described(self._target.bundle)["tasks"])
         except BundleError:  # The cases that inspect the bundle report this error.
             return []
 

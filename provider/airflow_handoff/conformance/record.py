@@ -79,13 +79,15 @@ class Record:
         """Whether the size limit has been reached."""
         return self.size > MOST
 
-    def add(self, at: float, source: str, text: str, content: Any = None, size: int = 0) -> Entry:
+    def add(
+        self, elapsed_seconds: float, source: str, text: str, content: Any = None, size: int = 0
+    ) -> Entry:
         """
         Create an entry, store it unless the record is full, and return it.
 
         :param size: The size of the content, in bytes.
         """
-        entry = Entry(at, source, text, content)
+        entry = Entry(elapsed_seconds, source, text, content)
         if not self.full:
             self.entries.append(entry)
             self.size += ENTRY + len(text) + size
@@ -109,7 +111,8 @@ class Record:
 
 def decoded_size(data: bytes | bytearray) -> int:
     """Estimate the memory that JSON or MessagePack data uses after decoding, in bytes."""
-    return len(data) + CONTAINER * (len(data) - len(data.translate(None, CONTAINERS)))
+    container_count = len(data) - len(data.translate(None, CONTAINERS))
+    return len(data) + CONTAINER * container_count
 
 
 def frame_text(content: Any, *, third: str = "error") -> str:
@@ -120,16 +123,20 @@ def frame_text(content: Any, *, third: str = "error") -> str:
     """
     if not isinstance(content, list) or len(content) < 2:
         return _shown(content)
-    number, body, *rest = content
+    request_id, body, *extras = content
     if isinstance(body, Mapping):
         name = body.get("type", "(no type)")
         if name == "StartupDetails":
             body = _reorder_startup(body)
-        summary = f"{name} {_shown({key: value for key, value in body.items() if key != 'type'})}"
+        fields = {key: value for key, value in body.items() if key != "type"}
+        summary = f"{name} {_shown(fields)}"
+    elif body is None:
+        summary = "(empty)"
     else:
-        summary = "(empty)" if body is None else _shown(body)
-    extra = f"  {third} {_shown(rest[0])}" if rest and rest[0] else ""
-    return f"#{number} {summary}{extra}"
+        summary = _shown(body)
+    if extras and extras[0]:
+        summary += f"  {third} {_shown(extras[0])}"
+    return f"#{request_id} {summary}"
 
 
 def _reorder_startup(details: Mapping[str, Any]) -> dict[str, Any]:
@@ -137,11 +144,17 @@ def _reorder_startup(details: Mapping[str, Any]) -> dict[str, Any]:
     context = details.get("ti_context")
     if not isinstance(context, Mapping):
         return dict(details)
-    first = ("next_method", "next_kwargs", "should_retry", "xcom_keys_to_clear", "task_reschedule_count")
-    summary = {name: context[name] for name in (*first, "arg_bindings") if context.get(name)}
+    varying_fields = (
+        "next_method",
+        "next_kwargs",
+        "should_retry",
+        "xcom_keys_to_clear",
+        "task_reschedule_count",
+    )
+    summary = {name: context[name] for name in (*varying_fields, "arg_bindings") if context.get(name)}
     return {
         "ti_context": {**summary, "...": "..."},
-        **{k: v for k, v in details.items() if k != "ti_context"},
+        **{key: value for key, value in details.items() if key != "ti_context"},
     }
 
 
@@ -158,22 +171,24 @@ def log_fields(record: LogRecord, stream: str) -> dict[str, Any]:
 
 
 def revived(value: Any) -> Any:
-    """Restore the timestamps and binary data that :func:`plain` converted."""
+    """Restore the timestamps and binary data that ``to_json_value`` converted."""
     if isinstance(value, Mapping):
         if set(value) == {"$ts"}:
             return datetime.fromisoformat(value["$ts"])
         if set(value) == {"$bin"}:
             return bytes.fromhex(value["$bin"])
         return {key: revived(item) for key, item in value.items()}
-    return [revived(item) for item in value] if isinstance(value, list) else value
+    if isinstance(value, list):
+        return [revived(item) for item in value]
+    return value
 
 
-def to_json(value: Any) -> str:
+def to_json(value: object) -> str:
     """Format frame content as one line of JSON."""
     return json.dumps(plain(value), ensure_ascii=False, default=str)
 
 
-def _shown(value: Any) -> str:
+def _shown(value: object) -> str:
     """Format the start of a value as JSON, without encoding the rest."""
     text = ""
     try:
@@ -183,12 +198,16 @@ def _shown(value: Any) -> str:
                 break
     except TypeError:  # A key is not a string.
         text = to_json(value)
-    return text if len(text) <= SHOWN else f"{text[:SHOWN]}..."
+    if len(text) <= SHOWN:
+        return text
+    return f"{text[:SHOWN]}..."
 
 
-def _encodable(value: Any) -> Any:
-    found = plain(value)
-    return str(value) if found is value else found
+def _encodable(value: object) -> object:
+    json_value = plain(value)
+    if json_value is value:  # It has no JSON form.
+        return str(value)
+    return json_value
 
 
 _encoder = json.JSONEncoder(ensure_ascii=False, default=_encodable)

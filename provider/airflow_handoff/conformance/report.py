@@ -20,26 +20,27 @@ TRACE_LINES = 40
 _NO_XML = re.compile(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
-def case_lines(result: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
+def case_lines(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
     """
     Yield the verdict and reasons for a case as text.
 
     :param trace: Include the protocol trace if the case failed.
     """
-    case = result.result.case
-    details = f"({case.proves}, {case.tier}, {result.result.seconds:.2f} s)"
-    yield f"{result.verdict.value.upper()}  {case.name}  {details}"
-    for reason in result.reasons:
+    case = case_verdict.result.case
+    details = f"({case.proves}, {case.tier}, {case_verdict.result.seconds:.2f} s)"
+    yield f"{case_verdict.verdict.value.upper()}  {case.name}  {details}"
+    for reason in case_verdict.reasons:
         yield from (f"    {line}" for line in reason.splitlines())
-    if result.verdict not in RED or not trace or result.verdict is Verdict.STALE:
+    if case_verdict.verdict not in RED or not trace or case_verdict.verdict is Verdict.STALE:
         return
     yield f"    why: {' '.join(case.why.split())}"
     yield f"    more: handoff conformance explain {case.name}"
-    for number, record in enumerate(result.result.records):
+    for process_index, record in enumerate(case_verdict.result.records):
         lines = list(record.lines())
         if not lines:  # The case only inspects the bundle.
             continue
-        yield f"    trace{', second process' if number else ''}:"
+        label = "trace, second process" if process_index else "trace"
+        yield f"    {label}:"
         for line in lines[:TRACE_LINES]:
             yield f"      {line}"
         if len(lines) > TRACE_LINES:
@@ -48,65 +49,86 @@ def case_lines(result: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
 
 def red_lines(report: Report) -> Iterator[str]:
     """Yield the failures grouped by cause, most frequent first, and then the missing tasks."""
-    lacking: dict[str, int] = {}
-    causes: dict[Any, list[CaseVerdict]] = {}
-    for one in report.verdicts:
-        if one.result.lacks_task and one.verdict is Verdict.FAIL:
-            lacking[one.result.case.task] = lacking.get(one.result.case.task, 0) + 1
-        elif one.verdict in RED or one.verdict is Verdict.KNOWN:
+    missing_task_counts: Counter[str] = Counter()
+    failures_by_cause: dict[tuple[Verdict, str], list[CaseVerdict]] = {}
+    for case_verdict in report.verdicts:
+        if case_verdict.result.lacks_task and case_verdict.verdict is Verdict.FAIL:
+            missing_task_counts[case_verdict.result.case.task] += 1
+        elif case_verdict.verdict in RED or case_verdict.verdict is Verdict.KNOWN:
             # Drop the prefix that identifies the message or value.
-            cause = "".join(one.reasons[:1]).rpartition(": ")[2]
-            causes.setdefault((one.verdict, cause), []).append(one)
-    for same in sorted(causes.values(), key=len, reverse=True):
-        simplest = min(same, key=_length)
+            cause = "".join(case_verdict.reasons[:1]).rpartition(": ")[2]
+            failures_by_cause.setdefault((case_verdict.verdict, cause), []).append(case_verdict)
+    for failures in sorted(failures_by_cause.values(), key=len, reverse=True):
+        simplest = min(failures, key=_length)
         yield from case_lines(simplest)
-        others = [one.result.case.name for one in same if one is not simplest]
-        if others:
-            yield f"    and {len(others)} more for this reason: {', '.join(others)}"
-    for task, count in lacking.items():
-        cases = f"{count} case{'s' if count != 1 else ''}"
-        yield f"FAIL  {cases}: the target does not have the task `{task}`. {TASKS[task]}"
+        other_names = [
+            case_verdict.result.case.name for case_verdict in failures if case_verdict is not simplest
+        ]
+        if other_names:
+            yield f"    and {len(other_names)} more for this reason: {', '.join(other_names)}"
+    for task, count in missing_task_counts.items():
+        yield f"FAIL  {_format_case_count(count)}: the target does not have the task `{task}`. {TASKS[task]}"
 
 
-def _length(one: CaseVerdict) -> tuple[bool, int]:
+def _format_case_count(count: int) -> str:
+    return "1 case" if count == 1 else f"{count} cases"
+
+
+def _length(case_verdict: CaseVerdict) -> tuple[bool, int]:
     """Sort the simplest cases first, starting with the handshake that all others depend on."""
-    return one.result.case.area != "handshake", sum(len(record.entries) for record in one.result.records)
+    result = case_verdict.result
+    entry_count = sum(len(record.entries) for record in result.records)
+    return result.case.area != "handshake", entry_count
 
 
 def summary_lines(report: Report) -> Iterator[str]:
     """Yield the results per tier, the unproven claims and the overall result."""
-    shown = [verdict.value for verdict in Verdict if any(t[verdict.value] for t in report.tiers.values())]
-    widths = [max(len(name), 5) for name in shown]
-    yield "tier    " + "  ".join(name.rjust(w) for name, w in zip(shown, widths, strict=True))
+    columns = [
+        verdict.value for verdict in Verdict if any(counts[verdict.value] for counts in report.tiers.values())
+    ]
+    widths = [max(len(name), 5) for name in columns]
+    yield "tier    " + "  ".join(name.rjust(width) for name, width in zip(columns, widths, strict=True))
     for tier in TIERS:
-        cells = (str(report.tiers[tier][name]).rjust(w) for name, w in zip(shown, widths, strict=True))
+        cells = (
+            str(report.tiers[tier][name]).rjust(width) for name, width in zip(columns, widths, strict=True)
+        )
         yield f"{tier:8}" + "  ".join(cells)
     yield from _not_applicable_lines(report)
     for name in report.unproven:
         yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.why_unproven(name)}"
-    passed = sum(one.verdict is Verdict.PASS for one in report.verdicts)
-    outcome = {
-        0: "the SDK conforms" if report.claims is not None else f"{passed} passed",
-        1: "the SDK does not conform to its manifest"
-        if report.claims is not None
-        else f"{passed} passed, {len(report.red)} failed",
-        3: "no result because of an internal error in the test suite",
-    }
-    named = "" if report.claims is not None else " No manifest was given, so no claims were checked."
     name = " ".join(part for part in (report.sdk, report.sdk_version) if part)
-    count = len(report.verdicts)
-    yield (
-        f"{name} (schema {report.schema}): {count} case{'s' if count != 1 else ''} in "
-        f"{report.seconds:.1f} s; {outcome[report.exit_code]}.{named}"
+    conclusion = (
+        f"{name} (schema {report.schema}): {_format_case_count(len(report.verdicts))} in "
+        f"{report.seconds:.1f} s; {_describe_outcome(report)}."
     )
+    if report.claims is None:
+        conclusion += " No manifest was given, so no claims were checked."
+    yield conclusion
+
+
+def _describe_outcome(report: Report) -> str:
+    if report.exit_code == 3:
+        return "no result because of an internal error in the test suite"
+    if report.claims is not None:
+        if report.exit_code == 0:
+            return "the SDK conforms"
+        return "the SDK does not conform to its manifest"
+    passed_count = _count_verdicts(report, {Verdict.PASS})
+    if report.exit_code == 0:
+        return f"{passed_count} passed"
+    return f"{passed_count} passed, {len(report.red)} failed"
+
+
+def _count_verdicts(report: Report, verdicts: set[Verdict]) -> int:
+    return sum(case_verdict.verdict in verdicts for case_verdict in report.verdicts)
 
 
 def _not_applicable_lines(report: Report) -> Iterator[str]:
     """Explain why MUST cases did not apply, so that they are not mistaken for passes."""
     reasons = Counter(
-        "; ".join(one.reasons)
-        for one in report.verdicts
-        if one.verdict is Verdict.SILENT and one.result.case.tier == "MUST"
+        "; ".join(case_verdict.reasons)
+        for case_verdict in report.verdicts
+        if case_verdict.verdict is Verdict.SILENT and case_verdict.result.case.tier == "MUST"
     )
     for reason, count in reasons.items():
         yield f"not applicable ({count} MUST): {reason}"
@@ -130,19 +152,23 @@ def to_data(report: Report, *, traces: bool = False) -> dict[str, Any]:
             name: {"passed": list(proof.passed), "failed": list(proof.failed)}
             for name, proof in sorted(report.dimensions.items())
         },
-        "cases": [
-            {
-                "case": one.result.case.name,
-                "proves": one.result.case.proves,
-                "tier": one.result.case.tier,
-                "verdict": one.verdict.value,
-                "reasons": list(one.reasons),
-                "seconds": round(one.result.seconds, 3),
-                **({"trace": _trace(one)} if traces and one.verdict in RED else {}),
-            }
-            for one in report.verdicts
-        ],
+        "cases": [_dump_case(case_verdict, with_trace=traces) for case_verdict in report.verdicts],
     }
+
+
+def _dump_case(case_verdict: CaseVerdict, *, with_trace: bool) -> dict[str, object]:
+    case = case_verdict.result.case
+    fields: dict[str, object] = {
+        "case": case.name,
+        "proves": case.proves,
+        "tier": case.tier,
+        "verdict": case_verdict.verdict.value,
+        "reasons": list(case_verdict.reasons),
+        "seconds": round(case_verdict.result.seconds, 3),
+    }
+    if with_trace and case_verdict.verdict in RED:
+        fields["trace"] = _trace(case_verdict)
+    return fields
 
 
 def to_json(report: Report) -> str:
@@ -157,44 +183,54 @@ def to_junit(report: Report) -> str:
     suite = ElementTree.Element("testsuite", {
         "name": f"conformance of {report.sdk}",
         "tests": str(len(report.verdicts) + len(report.unproven)),
-        "failures": str(sum(one.verdict in failing for one in report.verdicts) + len(report.unproven)),
-        "errors": str(sum(one.verdict is Verdict.FAULT for one in report.verdicts)),
-        "skipped": str(sum(one.verdict in skipped for one in report.verdicts)),
+        "failures": str(_count_verdicts(report, failing) + len(report.unproven)),
+        "errors": str(_count_verdicts(report, {Verdict.FAULT})),
+        "skipped": str(_count_verdicts(report, skipped)),
         "time": f"{report.seconds:.3f}",
     })  # fmt: skip
-    for one in report.verdicts:
-        case = one.result.case
+    for case_verdict in report.verdicts:
+        case = case_verdict.result.case
         element = ElementTree.SubElement(
             suite,
             "testcase",
-            {"classname": case.area, "name": case.name, "time": f"{one.result.seconds:.3f}"},
+            {"classname": case.area, "name": case.name, "time": f"{case_verdict.result.seconds:.3f}"},
         )
-        message = "; ".join(one.reasons)
-        if one.verdict in failing or one.verdict is Verdict.FAULT:
-            kind = "error" if one.verdict is Verdict.FAULT else "failure"
-            child = ElementTree.SubElement(element, kind, {"type": one.verdict.value, "message": message})
-            child.text = "\n".join(case_lines(one))
-        elif one.verdict in skipped:
-            ElementTree.SubElement(element, "skipped", {"message": f"{one.verdict.value}: {message}"})
+        message = "; ".join(case_verdict.reasons)
+        if case_verdict.verdict in failing or case_verdict.verdict is Verdict.FAULT:
+            tag = "error" if case_verdict.verdict is Verdict.FAULT else "failure"
+            child = ElementTree.SubElement(
+                element, tag, {"type": case_verdict.verdict.value, "message": message}
+            )
+            child.text = "\n".join(case_lines(case_verdict))
+        elif case_verdict.verdict in skipped:
+            ElementTree.SubElement(
+                element, "skipped", {"message": f"{case_verdict.verdict.value}: {message}"}
+            )
     for name in report.unproven:
         element = ElementTree.SubElement(suite, "testcase", {"classname": "unproven", "name": name})
         ElementTree.SubElement(element, "failure", {"type": "unproven", "message": "claimed but not tested"})
     ElementTree.indent(suite)
     text = ElementTree.tostring(suite, encoding="unicode", xml_declaration=True)
-    return _NO_XML.sub(lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
+    return _NO_XML.sub(lambda match: f"\\u{ord(match[0]):04x}", text) + "\n"
 
 
 def to_html(report: Report) -> str:
     """Return the report as a self-contained HTML page."""
     rows = []
-    for one in report.verdicts:
-        case = one.result.case
-        details = html.escape("\n".join(case_lines(one)))
-        kind = "red" if one.verdict in RED else "ok" if one.verdict is Verdict.PASS else "still"
+    for case_verdict in report.verdicts:
+        case = case_verdict.result.case
+        details = html.escape("\n".join(case_lines(case_verdict)))
+        if case_verdict.verdict in RED:
+            css_class = "red"
+        elif case_verdict.verdict is Verdict.PASS:
+            css_class = "ok"
+        else:
+            css_class = "still"
         body = f"<details><summary>{html.escape(case.name)}</summary><pre>{details}</pre></details>"
         rows.append(
-            f'<tr class="{kind}"><td>{html.escape(one.verdict.value)}</td><td>{body}</td>'
-            f"<td>{html.escape(case.proves)}</td><td>{case.tier}</td><td>{one.result.seconds:.2f} s</td></tr>"
+            f'<tr class="{css_class}"><td>{html.escape(case_verdict.verdict.value)}</td><td>{body}</td>'
+            f"<td>{html.escape(case.proves)}</td><td>{case.tier}</td>"
+            f"<td>{case_verdict.result.seconds:.2f} s</td></tr>"
         )
     summary = html.escape("\n".join(summary_lines(report)))
     title = html.escape(f"Conformance of {report.sdk} {report.sdk_version}")
@@ -216,5 +252,5 @@ _STYLE = (
 )
 
 
-def _trace(one: CaseVerdict) -> list[str]:
-    return [line for record in one.result.records for line in record.lines()]
+def _trace(case_verdict: CaseVerdict) -> list[str]:
+    return [line for record in case_verdict.result.records for line in record.lines()]

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from airflow_handoff.conformance.cli import pairs
 from airflow_handoff.output import json_option
+
+if TYPE_CHECKING:
+    from airflow_handoff.conformance.record import Entry
+    from airflow_handoff.conformance.trial import Trial
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
 
@@ -88,11 +92,11 @@ def run(
     if (task is None) == (replay is None):
         raise click.UsageError("Specify either --task DAG.TASK or --replay TRACE.")
     target = make_target(command, env=pairs(env, "--env"), pass_env=pass_env)
-    watch = _silent if as_json else _show
+    on_entry = _silent if as_json else _show
     if replay is not None:
-        done = trial.replay(target, replay, limit=limit, watch=watch)
+        result = trial.replay(target, replay, limit=limit, watch=on_entry)
     else:
-        has = Holdings(
+        holdings = Holdings(
             xcoms=_xcoms(xcom),
             variables=pairs(variable, "--variable"),
             connections={
@@ -101,73 +105,75 @@ def run(
             },
             assets=list(asset),
         )
-        changes = {key: _json_or_text(value, "--start") for key, value in pairs(start, "--start").items()}
-        for key in changes:
-            if wrong := trial.misspelt(key):
-                raise click.UsageError(f"--start: {wrong}")
+        overrides = {key: _json_or_text(value, "--start") for key, value in pairs(start, "--start").items()}
+        for key in overrides:
+            if typo := trial.misspelt(key):
+                raise click.UsageError(f"--start: {typo}")
         if conf is not None:
-            changes["conf"] = _json(conf, "--conf")
-        done = trial.try_task(target, task or "", has=has, changes=changes, limit=limit, watch=watch)
+            overrides["conf"] = _json(conf, "--conf")
+        result = trial.try_task(
+            target, task or "", has=holdings, changes=overrides, limit=limit, watch=on_entry
+        )
     if trace is not None:
-        trial.write_trace(done.record, trace)
+        trial.write_trace(result.record, trace)
     if as_json:
-        click.echo(json.dumps(_data(done), indent=2, ensure_ascii=False, default=str))
+        click.echo(json.dumps(_data(result), indent=2, ensure_ascii=False, default=str))
     else:
-        _print_result(done)
-        if done.removed:
+        _print_result(result)
+        if result.removed:
             click.echo(f"Error: {trial.why_removed(target, task or 'the recorded task')}", err=True)
-    raise SystemExit(0 if done.sound else 1)
+    raise SystemExit(0 if result.sound else 1)
 
 
-def _xcoms(given: tuple[str, ...]) -> dict[str, dict[str, Any]]:
+def _xcoms(assignments: tuple[str, ...]) -> dict[str, dict[str, Any]]:
     xcoms: dict[str, dict[str, Any]] = {}
-    for name, value in pairs(given, "--xcom").items():
+    for name, value in pairs(assignments, "--xcom").items():
         parts = name.split(".")
         # The ID of a task in a group contains dots, so provide the value under every reading.
-        for at in range(1, len(parts) + 1):
-            task_id = ".".join(parts[:at])
-            key = ".".join(parts[at:]) or "return_value"
+        for split_index in range(1, len(parts) + 1):
+            task_id = ".".join(parts[:split_index])
+            key = ".".join(parts[split_index:]) or "return_value"
             xcoms.setdefault(task_id, {})[key] = _json_or_text(value, "--xcom")
     return xcoms
 
 
-def _print_result(done: Any) -> None:
-    for problem in (*done.record.broken, *done.differences):
+def _print_result(result: Trial) -> None:
+    for problem in (*result.record.broken, *result.differences):
         click.echo(f"ERROR  {problem}")
-    for key, value in (done.record.holdings.get("xcoms") or {}).items():
+    for key, value in (result.record.holdings.get("xcoms") or {}).items():
         click.echo(f"XCom {key}: {json.dumps(value, ensure_ascii=False)}")
-    click.echo(f"The task ended: {done.ended}.")
+    click.echo(f"The task ended: {result.ended}.")
 
 
-def _data(done: Any) -> dict[str, Any]:
+def _data(result: Trial) -> dict[str, Any]:
     from airflow_handoff.wire.readable import plain
 
     return {
-        "ended": done.ended,
-        "report": plain(done.record.report),
-        "exit_code": done.record.exit_code,
-        "wrong": [*done.record.broken, *done.differences],
-        "holdings": plain(done.record.holdings),
-        "trace": list(done.record.lines()),
+        "ended": result.ended,
+        "report": plain(result.record.report),
+        "exit_code": result.record.exit_code,
+        "wrong": [*result.record.broken, *result.differences],
+        "holdings": plain(result.record.holdings),
+        "trace": list(result.record.lines()),
     }
 
 
-def _show(entry: Any) -> None:
+def _show(entry: Entry) -> None:
     click.echo(f"{entry.at * 1000:8.1f} ms  {entry.source:>10}  {entry.text}")
 
 
-def _silent(entry: Any) -> None:
+def _silent(entry: Entry) -> None:
     pass
 
 
 def _json(text: str, option: str) -> dict[str, Any]:
-    found = _json_or_text(text, option)
-    if not isinstance(found, dict):
+    value = _json_or_text(text, option)
+    if not isinstance(value, dict):
         raise click.UsageError(f"{option} expects a JSON object, got {text!r}.")
-    return found
+    return value
 
 
-def _json_or_text(text: str, option: str) -> Any:
+def _json_or_text(text: str, option: str) -> object:
     """Parse JSON, falling back to a plain string unless the text starts like JSON."""
     try:
         return json.loads(text)

@@ -91,14 +91,16 @@ def make_target(
     """
     if not command:
         raise ConformanceError("Specify the command after `--`, for example `-- ./target`")
-    values = allowed_environment(os.environ, pass_env=pass_env, env=env).values
-    base = Path(directory) if directory else Path.cwd()
-    program = shutil.which(command[0], path=values.get("PATH")) or shutil.which(str(base / command[0]))
+    environment = allowed_environment(os.environ, pass_env=pass_env, env=env).values
+    working_directory = Path(directory) if directory else Path.cwd()
+    program = shutil.which(command[0], path=environment.get("PATH")) or shutil.which(
+        str(working_directory / command[0])
+    )
     if program is None:
         raise ConformanceError(f"{command[0]!r} was not found or is not executable; build the target first")
     if bundle is not None and not bundle.is_file():
         raise ConformanceError(f"{bundle}: bundle not found; pack the target first")
-    return Target((os.path.abspath(program), *command[1:]), bundle, dict(values), directory, schema)
+    return Target((os.path.abspath(program), *command[1:]), bundle, dict(environment), directory, schema)
 
 
 def run_cases(
@@ -117,18 +119,17 @@ def run_cases(
     :param done: Called with each result as it becomes available, never concurrently.
     :raises ConformanceError: If a case must move the bundle, but the command does not include it.
     """
-    ordered = list(cases)
-    if target.bundle is not None and any(case.kind == "moved" for case in ordered):
+    all_cases = list(cases)
+    if target.bundle is not None and any(case.kind == "moved" for case in all_cases):
         _find_bundle_in_command(target, target.bundle)
     lock = threading.Lock()
     startup_failure: CaseResult | None = None
 
-    def one(case: Case) -> CaseResult:
-        result = (
-            replace(startup_failure, case=case)
-            if startup_failure and case.kind == "run"
-            else run_case(case, target)
-        )
+    def run_and_report(case: Case) -> CaseResult:
+        if startup_failure and case.kind == "run":
+            result = replace(startup_failure, case=case)
+        else:
+            result = run_case(case, target)
         with lock:
             done(result)
         for record in result.records:
@@ -136,55 +137,65 @@ def run_cases(
         return result
 
     # Start slow cases first to shorten the total run time.
-    by_cost = sorted(ordered, key=lambda case: -_cost(case))
+    slowest_first = sorted(all_cases, key=lambda case: -_cost(case))
     results = {}
-    plain = [case for case in by_cost if case.kind == "run" and case.since is None]
-    if plain:
-        by_cost.remove(plain[-1])
-        first = results[plain[-1].name] = one(plain[-1])
-        startup_failure = first if any(record.startup_failed for record in first.records) else None
+    basic_cases = [case for case in slowest_first if case.kind == "run" and case.since is None]
+    if basic_cases:
+        probe_case = basic_cases[-1]
+        slowest_first.remove(probe_case)
+        probe_result = run_and_report(probe_case)
+        results[probe_case.name] = probe_result
+        if any(record.startup_failed for record in probe_result.records):
+            startup_failure = probe_result
     with ThreadPoolExecutor(jobs or 2 * (os.cpu_count() or 1), "case") as pool:
-        results.update((result.case.name, result) for result in pool.map(one, by_cost))
-    return [results[case.name] for case in ordered]
+        results.update((result.case.name, result) for result in pool.map(run_and_report, slowest_first))
+    return [results[case.name] for case in all_cases]
 
 
 def _cost(case: Case) -> float:
-    return sum(rule.seconds for rule in case.misbehave if rule.do == "slow") + 2.0 * (case.resume is not None)
+    seconds = sum(rule.seconds for rule in case.misbehave if rule.do == "slow")
+    if case.resume is not None:
+        seconds += 2.0
+    return seconds
 
 
 def run_case(case: Case, target: Target) -> CaseResult:
     """Run one case. An internal error is returned as a ``fault`` result."""
-    began = time.monotonic()
+    started_at = time.monotonic()
 
-    def result(outcome: Outcome, found: Iterable[str] = (), records: Iterable[Record] = ()) -> CaseResult:
-        return CaseResult(case, outcome, tuple(found), tuple(records), time.monotonic() - began)
+    def build_result(
+        outcome: Outcome, messages: Iterable[str] = (), records: Iterable[Record] = ()
+    ) -> CaseResult:
+        return CaseResult(case, outcome, tuple(messages), tuple(records), time.monotonic() - started_at)
 
     if case.since is not None and target.schema < case.since:
-        return result(
+        return build_result(
             "out of schema", [f"requires schema {case.since}, but the target supports {target.schema}"]
         )
     try:
         if case.kind == "desk" and find_spec("airflow") is None:
-            return result("absent", ["running a Dag requires Airflow: install the `airflow` extra"])
+            return build_result("absent", ["running a Dag requires Airflow: install the `airflow` extra"])
         if case.kind in ("desk", "bundle", "moved") and target.bundle is None:
-            return result("absent", ["requires a bundle: pass --bundle FILE"])
+            return build_result("absent", ["requires a bundle: pass --bundle FILE"])
         record = _execute(case, target)
-        found = problems(case.expect, record)
+        messages = problems(case.expect, record)
         records = [record]
         if any(_is_removed(body) for body in record.requests):
-            lacks = f"the target does not have the task {case.task!r}"
+            missing_task_message = f"the target does not have the task {case.task!r}"
             if case.optional:
-                return result("absent", [lacks], records)
-            if found and case.task in TASKS and case.proves != "removed":
-                failure = result("failed", [f"{lacks}: implement it, or do not claim `{case.proves}`"])
+                return build_result("absent", [missing_task_message], records)
+            if messages and case.task in TASKS and case.proves != "removed":
+                advice = f"implement it, or do not claim `{case.proves}`"
+                failure = build_result("failed", [f"{missing_task_message}: {advice}"])
                 return replace(failure, lacks_task=True)
-        if case.resume is not None and not found:
-            second = _resume(case, target, record)
-            records.append(second)
-            found = [f"after resuming: {problem}" for problem in problems(case.then, second)]
-        return result("failed" if found else "passed", found, records)
+        if case.resume is not None and not messages:
+            resumed_record = _resume(case, target, record)
+            records.append(resumed_record)
+            messages = [f"after resuming: {problem}" for problem in problems(case.then, resumed_record)]
+        outcome: Outcome = "failed" if messages else "passed"
+        return build_result(outcome, messages, records)
     except Exception:
-        return result("fault", [traceback.format_exc()])
+        return build_result("fault", [traceback.format_exc()])
 
 
 def _execute(case: Case, target: Target) -> Record:
@@ -202,7 +213,9 @@ def _execute(case: Case, target: Target) -> Record:
 def _run(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> Record:
     stores = Stores(case.has, case.task)
     changes = {**case.start, **(start or {})}
-    details: dict[str, Any] = PARSE_REQUEST if case.kind == "dags" else startup_details(case.task, changes)
+    details: dict[str, Any] = PARSE_REQUEST
+    if case.kind != "dags":
+        details = startup_details(case.task, changes)
     # No target task sends much more data than it receives.
     max_frame = 2**20 + len(f"{case.has} {case.start}".encode())
     supervisor = FakeSupervisor(details, stores, case.misbehave, max_frame=max_frame)
@@ -214,16 +227,18 @@ def _run(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> 
     return record
 
 
-def _resume(case: Case, target: Target, first: Record) -> Record:
+def _resume(case: Case, target: Target, first_record: Record) -> Record:
     resume = case.resume or Resume()
-    report = first.report or {}
+    report = first_record.report or {}
     kwargs = dict(report.get("next_kwargs") or {})
     method = resume.method or report.get("next_method")
     if resume.error is not None:
         method = "__fail__"
         kwargs = {**kwargs, "error": resume.error}
+    elif resume.event == "$moment":
+        kwargs["event"] = MOMENT.isoformat()
     else:
-        kwargs["event"] = MOMENT.isoformat() if resume.event == "$moment" else resume.event
+        kwargs["event"] = resume.event
     return _run(case, target, {"next_method": method, "next_kwargs": kwargs})
 
 
@@ -237,41 +252,41 @@ def _inspect_bundle(bundle: Path) -> Record:
     return record
 
 
-def _test_dag_locally(bundle: Path, limit: float) -> Record:
+def _test_dag_locally(bundle: Path, timeout_seconds: float) -> Record:
     record = Record()
     command = ["test", str(bundle), "--dag-id", "conformance_dag", "--quiet", "--json"]
     program = "from airflow_handoff.cli import main; main()"
     try:
-        done = subprocess.run(  # noqa: S603  # this package's own command
+        process = subprocess.run(  # noqa: S603  # this package's own command
             [sys.executable, "-c", program, *command],
             capture_output=True,
             text=True,
-            timeout=limit,
+            timeout=timeout_seconds,
             check=False,
         )
     except subprocess.TimeoutExpired:
-        record.broken.append(f"the Dag did not finish within {limit:g} s")
+        record.broken.append(f"the Dag did not finish within {timeout_seconds:g} s")
         return record
-    record.exit_code = done.returncode
-    if done.stdout.startswith("{"):
-        record.holdings = {"desk": json.loads(done.stdout)}
+    record.exit_code = process.returncode
+    if process.stdout.startswith("{"):
+        record.holdings = {"desk": json.loads(process.stdout)}
     else:
-        record.broken.append(done.stderr[-2000:])
+        record.broken.append(process.stderr[-2000:])
     return record
 
 
 def _moved(target: Target, bundle: Path, folder: Path) -> Target:
-    copy = folder / bundle.name
-    shutil.copy2(bundle, copy)
+    bundle_copy = folder / bundle.name
+    shutil.copy2(bundle, bundle_copy)
     names = _find_bundle_in_command(target, bundle)
-    command = tuple(str(copy) if part in names else part for part in target.command)
-    return Target(command, copy, target.environment, str(folder), target.schema)
+    command = tuple(str(bundle_copy) if part in names else part for part in target.command)
+    return Target(command, bundle_copy, target.environment, str(folder), target.schema)
 
 
 def _find_bundle_in_command(target: Target, bundle: Path) -> list[str]:
     """Return the parts of the command that name the bundle, or raise if there are none."""
-    base = Path(target.directory) if target.directory else Path.cwd()
-    names = [part for part in target.command if (base / part).resolve() == bundle.resolve()]
+    working_directory = Path(target.directory) if target.directory else Path.cwd()
+    names = [part for part in target.command if (working_directory / part).resolve() == bundle.resolve()]
     if not names:
         raise ConformanceError(
             f"The command does not include the bundle {bundle}. Run the bundle itself, as in "
@@ -280,5 +295,5 @@ def _find_bundle_in_command(target: Target, bundle: Path) -> list[str]:
     return names
 
 
-def _is_removed(body: Any) -> bool:
+def _is_removed(body: object) -> bool:
     return isinstance(body, dict) and all(body.get(key) == value for key, value in _REMOVED.items())

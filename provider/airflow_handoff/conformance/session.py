@@ -101,43 +101,55 @@ def conform(
     """
     cases = load_cases()
     only = tuple(only)
-    chosen = choose(cases, only)
-    claimed = read_manifest(manifest) if manifest else None
-    if claimed:  # The report and the evidence use the manifest's names.
-        chosen = tuple(case.in_format(claimed.dimensions) for case in chosen)
-    listed: tuple[Known, ...] = ()
-    where = known or find_known(manifest)
-    if where is not None:
-        if not where.is_file():
-            raise ConformanceError(f"{where}: list of known failures not found")
-        listed = read_known(where, cases)
-    schema_version = schema or (claimed.schema if claimed else SCHEMA)
+    selected_cases = choose(cases, only)
+    summary = read_manifest(manifest) if manifest else None
+    if summary:  # The report and the evidence use the manifest's names.
+        selected_cases = tuple(case.in_format(summary.dimensions) for case in selected_cases)
+    known_failures: tuple[Known, ...] = ()
+    known_failures_path = known or find_known(manifest)
+    if known_failures_path is not None:
+        if not known_failures_path.is_file():
+            raise ConformanceError(f"{known_failures_path}: list of known failures not found")
+        known_failures = read_known(known_failures_path, cases)
+    default_schema = summary.schema if summary else SCHEMA
+    schema_version = schema or default_schema
     target: Target = make_target(
         command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=schema_version
     )
-    began = time.monotonic()
+    started_at = time.monotonic()
     results = run_cases(
-        [case.with_timeout_factor(timeout_factor) for case in chosen], target, jobs=jobs, done=done
+        [case.with_timeout_factor(timeout_factor) for case in selected_cases], target, jobs=jobs, done=done
     )
-    named = [choice for choice in only if choice not in TIERS]
-    selected_by_name = choose(cases, named) if named else ()
-    optional = OptionalFeatures(target, chosen if claimed else selected_by_name, timeout_factor)
+    if summary:
+        required_cases = selected_cases
+        claims = summary.claims
+        sdk = summary.sdk
+        sdk_version = summary.version or _packed_version(bundle)
+    else:
+        name_selectors = [selector for selector in only if selector not in TIERS]
+        required_cases = choose(cases, name_selectors) if name_selectors else ()
+        claims = None
+        sdk = "target"
+        sdk_version = ""
+    optional_features = OptionalFeatures(target, required_cases, timeout_factor)
     return build_report(
-        [optional.excuse(result) for result in results],
-        claims=claimed.claims if claimed else None,
-        known=listed,
-        sdk=claimed.sdk if claimed else "target",
-        sdk_version=claimed.version or _packed_version(bundle) if claimed else "",
+        [optional_features.excuse(result) for result in results],
+        claims=claims,
+        known=known_failures,
+        sdk=sdk,
+        sdk_version=sdk_version,
         schema=schema_version,
-        complete=len(chosen) == len(cases),
-        seconds=time.monotonic() - began,
+        complete=len(selected_cases) == len(cases),
+        seconds=time.monotonic() - started_at,
     )
 
 
 def _packed_version(bundle: Path | None) -> str:
     """Return the SDK version from the bundle, for SDKs whose build files do not specify one."""
+    if bundle is None:
+        return ""
     try:
-        return (bundle and described(bundle)["version"]) or ""
+        return described(bundle)["version"] or ""
     except BundleError:  # A conformance case reports this error.
         return ""
 
@@ -148,10 +160,9 @@ def write_evidence(report: Report, manifest: Path) -> Path:
 
     :raises ConformanceError: If the run was partial or had an internal error.
     """
-    if not report.complete or report.exit_code == 3:
-        what = (
-            "only some cases ran; omit --only" if not report.complete else "the suite had an internal error"
-        )
-        raise ConformanceError(f"Cannot write evidence: {what}")
+    if not report.complete:
+        raise ConformanceError("Cannot write evidence: only some cases ran; omit --only")
+    if report.exit_code == 3:
+        raise ConformanceError("Cannot write evidence: the suite had an internal error")
     today = datetime.now(timezone.utc).date().isoformat()
     return write_evidence_beside(manifest, report.evidence(SUPERVISOR, today))

@@ -46,8 +46,12 @@ def startup_details(
         "should_retry": False, "start_date": MOMENT,
     }  # fmt: skip
     for key, value in (changes or {}).items():
-        owner = next((owner for owner in (ti, context, dag_run) if key in owner), context)
-        owner[key] = value
+        if key in ti:
+            ti[key] = value
+        elif key in dag_run and key not in context:
+            dag_run[key] = value
+        else:
+            context[key] = value
     dag_run.update(dag_id=ti["dag_id"], run_id=ti["run_id"])
     return {
         "ti": ti, "dag_rel_path": "conformance.py", "bundle_info": {"name": "dags-folder", "version": None},

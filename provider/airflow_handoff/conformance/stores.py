@@ -21,26 +21,34 @@ class Stores:
     """
     The XComs, variables, connections, state stores, assets and HITL request of one run.
 
-    :param has: The initial data.
+    Each request type is handled by the method with its name, such as ``_GetXCom``.
+
+    :param holdings: The initial data.
     :param task_id: The ID of the running task.
     """
 
-    def __init__(self, has: Holdings, task_id: str) -> None:
-        self.variables = dict(has.variables)
-        self.connections = dict(has.connections)
-        self.task_store = copy.deepcopy(has.task_store)
-        self.asset_store = copy.deepcopy(has.asset_store)
-        self.assets = [*has.assets, *(name for name in has.asset_events if name not in has.assets)]
-        self.asset_events = copy.deepcopy(has.asset_events)
+    def __init__(self, holdings: Holdings, task_id: str) -> None:
+        self.variables = dict(holdings.variables)
+        self.connections = dict(holdings.connections)
+        self.task_store = copy.deepcopy(holdings.task_store)
+        self.asset_store = copy.deepcopy(holdings.asset_store)
+        self.assets = [
+            *holdings.assets,
+            *(name for name in holdings.asset_events if name not in holdings.assets),
+        ]
+        self.asset_events = copy.deepcopy(holdings.asset_events)
         self.question: Body | None = None
         self.secrets: list[Any] = []
         self.task_id = task_id
         self._xcoms: dict[tuple[str, int, str], Any] = {}
-        for task, values in has.xcoms.items():
-            instance = _INSTANCE.match(task)
-            name, index = (instance[1], int(instance[2])) if instance else (task, -1)
+        for task, values in holdings.xcoms.items():
+            name = task
+            map_index = -1
+            if match := _INSTANCE.match(task):
+                name = match[1]
+                map_index = int(match[2])
             for key, value in values.items():
-                self._xcoms[name, index, key] = value
+                self._xcoms[name, map_index, key] = value
 
     def answer(self, body: Mapping[str, Any]) -> Body | None:
         """
@@ -56,7 +64,7 @@ class Stores:
         """The current data. ``xcoms`` contains only the running task's XComs, by key."""
         return {
             "variables": self.variables,
-            "xcoms": {k: v for (task, _, k), v in self._xcoms.items() if task == self.task_id},
+            "xcoms": {key: value for (task, _, key), value in self._xcoms.items() if task == self.task_id},
             "task_store": self.task_store,
             "asset_store": self.asset_store,
             "question": self.question,
@@ -72,12 +80,12 @@ class Stores:
         return {"key": key, "value": self.variables[key], "type": "VariableResult"}
 
     def _GetVariableKeys(self, body: Mapping[str, Any]) -> Body:
-        found = sorted(key for key in self.variables if key.startswith(body.get("prefix") or ""))
+        keys = sorted(key for key in self.variables if key.startswith(body.get("prefix") or ""))
         offset = body.get("offset") or 0
         limit = body.get("limit") or 1000
         return {
-            "keys": found[offset : offset + limit],
-            "total_entries": len(found),
+            "keys": keys[offset : offset + limit],
+            "total_entries": len(keys),
             "type": "VariableKeysResult",
         }
 
@@ -89,11 +97,11 @@ class Stores:
         return {"ok": True, "type": "OKResponse"}
 
     def _GetConnection(self, body: Mapping[str, Any]) -> Body:
-        found = self.connections.get(body["conn_id"])
-        if found is None:
+        connection = self.connections.get(body["conn_id"])
+        if connection is None:
             return _missing("CONNECTION_NOT_FOUND", conn_id=body["conn_id"])
-        nothing = dict.fromkeys(("host", "schema", "login", "password", "port", "extra"))
-        return {"conn_id": body["conn_id"], **nothing, **found, "type": "ConnectionResult"}
+        empty_fields = dict.fromkeys(("host", "schema", "login", "password", "port", "extra"))
+        return {"conn_id": body["conn_id"], **empty_fields, **connection, "type": "ConnectionResult"}
 
     def _MaskSecret(self, body: Mapping[str, Any]) -> None:
         self.secrets.append(body["value"])
@@ -101,23 +109,22 @@ class Stores:
     # -- XComs
 
     def _GetXCom(self, body: Mapping[str, Any]) -> Body:
-        index = body.get("map_index")
-        value = self._xcoms.get((body["task_id"], -1 if index is None else index, body["key"]))
+        value = self._xcoms.get(_build_xcom_key(body))
         return {"key": body["key"], "value": value, "type": "XComResult"}
 
     def _SetXCom(self, body: Mapping[str, Any]) -> None:
-        index = body.get("map_index")
-        self._xcoms[body["task_id"], -1 if index is None else index, body["key"]] = body["value"]
+        self._xcoms[_build_xcom_key(body)] = body["value"]
 
     def _DeleteXCom(self, body: Mapping[str, Any]) -> None:
-        index = body.get("map_index")
-        self._xcoms.pop((body["task_id"], -1 if index is None else index, body["key"]), None)
+        self._xcoms.pop(_build_xcom_key(body), None)
 
     def _instances(self, body: Mapping[str, Any]) -> list[Any]:
-        found = {
-            i: v for (task, i, key), v in self._xcoms.items() if (task, key) == (body["task_id"], body["key"])
+        values_by_index = {
+            map_index: value
+            for (task, map_index, key), value in self._xcoms.items()
+            if (task, key) == (body["task_id"], body["key"])
         }
-        return [found[index] for index in sorted(found)]
+        return [values_by_index[index] for index in sorted(values_by_index)]
 
     def _GetXComCount(self, body: Mapping[str, Any]) -> Body:
         return {"len": len(self._instances(body)), "type": "XComCountResponse"}
@@ -129,8 +136,8 @@ class Stores:
             return _missing("XCOM_NOT_FOUND", task_id=body["task_id"], key=body["key"], offset=body["offset"])
 
     def _GetXComSequenceSlice(self, body: Mapping[str, Any]) -> Body:
-        cut = slice(body.get("start"), body.get("stop"), body.get("step"))
-        return {"root": self._instances(body)[cut], "type": "XComSequenceSliceResult"}
+        requested_slice = slice(body.get("start"), body.get("stop"), body.get("step"))
+        return {"root": self._instances(body)[requested_slice], "type": "XComSequenceSliceResult"}
 
     # -- state stores
 
@@ -242,11 +249,18 @@ class Stores:
     def _CreateHITLDetailPayload(self, body: Mapping[str, Any]) -> Body:
         self.question = dict(body)
         fields = ("ti_id", "options", "subject", "body", "defaults", "params", "assigned_users")
-        retained = {key: body[key] for key in fields if body.get(key) is not None}
-        return {**retained, "type": "HITLDetailRequestResult"}
+        echoed_fields = {key: body[key] for key in fields if body.get(key) is not None}
+        return {**echoed_fields, "type": "HITLDetailRequestResult"}
 
 
 _OK: Body = {"ok": True, "type": "OKResponse"}
+
+
+def _build_xcom_key(body: Mapping[str, Any]) -> tuple[str, int, str]:
+    map_index = body.get("map_index")
+    if map_index is None:
+        map_index = -1
+    return body["task_id"], map_index, body["key"]
 
 
 def _missing(error: str, **detail: Any) -> Body:

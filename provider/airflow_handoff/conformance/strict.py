@@ -13,12 +13,12 @@ from typing import Any
 import msgspec
 
 from airflow_handoff.wire.lines import Line
-from airflow_handoff.wire.logs import LogRecord
+from airflow_handoff.wire.logs import LevelName, LogRecord
 from airflow_handoff.wire.messages import InvalidMessage, parse_request
 from airflow_handoff.wire.values import Request
 
 #: The structlog level names, except ``notset``, which Airflow drops.
-_LEVELS: Mapping[str, Any] = {
+_LEVELS: Mapping[str, LevelName] = {
     "debug": "debug", "info": "info", "warn": "warning", "warning": "warning", "error": "error",
     "exception": "error", "critical": "critical",
 }  # fmt: skip
@@ -58,28 +58,31 @@ def taken_line(line: Line) -> LogRecord:
         raise DroppedLine("the key `level` is missing", fatal=True)
     level = fields.pop("level")
     if not isinstance(level, str) or level not in _LEVELS:
-        known = ", ".join(_LEVELS)
+        level_names = ", ".join(_LEVELS)
         fatal = isinstance(level, (list, dict))
-        raise DroppedLine(f"`level` must be one of {known}, got {level!r}", fatal=fatal)
-    clash = _FATAL & fields.keys()
-    if clash:
+        raise DroppedLine(f"`level` must be one of {level_names}, got {level!r}", fatal=fatal)
+    reserved_names = _FATAL & fields.keys()
+    if reserved_names:
         raise DroppedLine(
-            f"the field name {min(clash)!r} is reserved; put the message in `event`", fatal=True
+            f"the field name {min(reserved_names)!r} is reserved; put the message in `event`", fatal=True
         )
-    timestamp = fields.pop("timestamp", None)
-    if timestamp:
-        try:
-            timestamp = msgspec.convert(timestamp, datetime)
-        except msgspec.ValidationError:
-            reason = f"`timestamp` must be a string such as 2026-11-30T10:00:00Z, got {timestamp!r}"
-            raise DroppedLine(reason, fatal=True) from None
+    timestamp = _parse_timestamp(fields.pop("timestamp", None))
     event = fields.pop("event", None) or ""
     logger = fields.pop("logger", None)
-    return LogRecord(event, _LEVELS[level], logger, _aware(timestamp) if timestamp else None, fields)
+    return LogRecord(event, _LEVELS[level], logger, timestamp, fields)
 
 
-def _aware(timestamp: datetime) -> datetime:
-    return timestamp if timestamp.tzinfo else timestamp.replace(tzinfo=timezone.utc)
+def _parse_timestamp(value: object) -> datetime | None:
+    if not value:
+        return None
+    try:
+        timestamp = msgspec.convert(value, datetime)
+    except msgspec.ValidationError:
+        reason = f"`timestamp` must be a string such as 2026-11-30T10:00:00Z, got {value!r}"
+        raise DroppedLine(reason, fatal=True) from None
+    if timestamp.tzinfo is None:
+        return timestamp.replace(tzinfo=timezone.utc)
+    return timestamp
 
 
 class DagFileParsingResult(Request, frozen=True, kw_only=True):
@@ -109,12 +112,13 @@ def parse(body: Any) -> Request:
 
     :raises InvalidMessage: If Airflow would drop the request without replying.
     """
-    late = {
-        key: value / 1000
-        for key, value in (body.items() if isinstance(body, dict) else ())
-        if str(key).endswith("_date") and type(value) in (int, float) and abs(value) > _SECONDS
-    }
-    return parse_request({**body, **late} if late else body)
+    if not isinstance(body, dict):
+        return parse_request(body)
+    body_in_seconds = dict(body)
+    for key, value in body.items():
+        if str(key).endswith("_date") and type(value) in (int, float) and abs(value) > _SECONDS:
+            body_in_seconds[key] = value / 1000
+    return parse_request(body_in_seconds)
 
 
 def taken_body(body: Any) -> Any:
@@ -123,5 +127,5 @@ def taken_body(body: Any) -> Any:
         message = parse(body)
     except InvalidMessage:
         return body
-    typed = msgspec.to_builtins(message, builtin_types=(datetime, timedelta))
-    return {key: typed.get(key, value) for key, value in body.items()}
+    coerced_fields = msgspec.to_builtins(message, builtin_types=(datetime, timedelta))
+    return {key: coerced_fields.get(key, value) for key, value in body.items()}

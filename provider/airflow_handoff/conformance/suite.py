@@ -29,7 +29,7 @@ class ConformanceSuite:
     only: ClassVar[Sequence[str]] = ()
     env: ClassVar[Mapping[str, str]] = {}
     patience: ClassVar[float] = 1.0
-    _done: ClassVar[Report]
+    _cached_report: ClassVar[Report]
 
     def pytest_generate_tests(self, metafunc: Any) -> None:
         """Generate one test for each case."""
@@ -49,13 +49,16 @@ class ConformanceSuite:
             raise AssertionError(f"No case ran for these claimed capabilities: {', '.join(unproven)}")
 
     def _verdict(self, name: str) -> CaseVerdict | None:
-        return next((one for one in self._report().verdicts if one.result.case.name == name), None)
+        for case_verdict in self._report().verdicts:
+            if case_verdict.result.case.name == name:
+                return case_verdict
+        return None
 
     def _report(self) -> Report:
         suite = type(self)
-        if "_done" not in vars(suite):
-            suite._done = _run(suite)
-        return suite._done
+        if "_cached_report" not in vars(suite):
+            suite._cached_report = _run(suite)
+        return suite._cached_report
 
 
 def _run(suite: type[ConformanceSuite]) -> Report:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import signal
 import time
@@ -112,7 +113,7 @@ class FakeSupervisor:
             self._run = run
             self._began = time.monotonic()
             run.launch(settings, prepared)
-            ended = run.serve(self, lambda: self._startup, float("inf"), float("inf"))
+            result = run.serve(self, lambda: self._startup, float("inf"), float("inf"))
         record = self.record
         host = run.host
         record.exit_code = host.exit_code
@@ -120,7 +121,7 @@ class FakeSupervisor:
             record.exited_at = host.exited_at - self._began
         if host.failure is not None:
             record.startup_failed = str(host.failure)
-        record.report = ended.report.to_body() if ended.report else None
+        record.report = result.report.to_body() if result.report else None
         self._note("kit", f"the process exited with code {host.exit_code}")
         return record
 
@@ -128,8 +129,8 @@ class FakeSupervisor:
         self._add_problem(f"the program did not exit within {self._limit:g} s")
         self._terminate(f"timed out after {self._limit:g} s; terminating the process")
 
-    def _terminate(self, why: str) -> None:
-        self._note("kit", why)
+    def _terminate(self, reason: str) -> None:
+        self._note("kit", reason)
         self.record.stopped = True
         self._run.stop(None)
 
@@ -143,64 +144,76 @@ class FakeSupervisor:
 
     def received(self, channel: Channel, data: bytes) -> None:
         """Record incoming frames, log lines and closed channels."""
-        if not data and channel in ("comm", "logs"):
-            self._note("kit", f"the task closed the {'comm' if channel == 'comm' else 'log'} channel")
-            if channel == "logs":
-                self.record.logs_ended_at = self._now()
         if channel == "logs":
-            for line in self._lines.feed(data) if data else self._lines.end():
-                self._take(line)
-        if channel == "comm":
-            with contextlib.suppress(FrameViolation):  # The session reports the violation.
-                for frame in self._frames.feed(data):
-                    content = decode_payload(frame)
-                    self._note(
-                        "task", frame_text(content, third="carrier"), content, decoded_size(frame.payload)
-                    )
-                    if not self.record.full:
-                        self.record.requests.append(taken_body(content[1]))
+            self._observe_logs(data)
+        elif channel == "comm":
+            self._observe_comm(data)
         if self.record.full and self._max_frame and not self.record.stopped:
             self._add_problem(f"the program exceeded the output limit of {MOST >> 20} MiB")
             self._terminate("too much output; terminating the process")
 
+    def _observe_logs(self, data: bytes) -> None:
+        if data:
+            lines = self._lines.feed(data)
+        else:
+            self._note("kit", "the task closed the log channel")
+            self.record.logs_ended_at = self._now()
+            lines = self._lines.end()
+        for line in lines:
+            self._take(line)
+
+    def _observe_comm(self, data: bytes) -> None:
+        if not data:
+            self._note("kit", "the task closed the comm channel")
+        with contextlib.suppress(FrameViolation):  # The session reports the violation.
+            for frame in self._frames.feed(data):
+                content = decode_payload(frame)
+                self._note("task", frame_text(content, third="carrier"), content, decoded_size(frame.payload))
+                if not self.record.full:
+                    self.record.requests.append(taken_body(content[1]))
+
     def _take(self, line: Line) -> None:
         try:
             self._log("logs", [taken_line(line)], decoded_size(line.data))
-        except DroppedLine as dropped:
-            reason = str(dropped)[:SHOWN]
+        except DroppedLine as error:
+            reason = str(error)[:SHOWN]
             self._note("logs", f"(Airflow would drop this line: {reason})")
             self.record.dropped = self.record.dropped or reason
-            if dropped.fatal and not self._fatal:
+            if error.fatal and not self._fatal:
                 self._fatal = True
                 self._add_problem(f"a log line would crash Airflow's supervisor: {reason}")
 
     def parse(self, body: Any) -> Request:
         """Parse a message as either a task supervisor or a Dag processor would."""
-        return (parse if self._startup["type"] == "StartupDetails" else parse_dags)(body)
+        if self._startup["type"] == "StartupDetails":
+            return parse(body)
+        return parse_dags(body)
 
     def answer(self, request: RequestReceived) -> tuple[Mapping[str, Any] | None, Mapping[str, Any] | None]:
         """Return the reply that the case specifies."""
         rule = self._rule(type(request.message).__name__)
         self._due[request.id] = rule, request.terminal
-        do = rule.do if rule else "now"
-        if do in ("signal", "abort") and self._run.host.runtime_pid:
+        fault = rule.do if rule else None
+        if fault in ("signal", "abort") and self._run.host.runtime_pid:
             self._note("kit", "sent SIGTERM to the runtime")
             os.kill(self._run.host.runtime_pid, signal.SIGTERM)
             self.record.settled_at = self._now()
         body = self._answers.answer(request.body)
         if rule is None:
             return body, None
-        if do == "error":
+        if fault == "error":
             return None, {
                 **error_response("simulated supervisor error", rule.status_code),
                 "error": rule.error,
             }
-        if do == "error_body":
+        if fault == "error_body":
             detail = {"status_code": rule.status_code}
             return {"error": rule.error, "detail": detail, "type": "ErrorResponse"}, None
-        if do == "replace":
+        if fault == "replace":
             return rule.body, None
-        return ({**(body or {}), **rule.body} if do == "extend" else body), None
+        if fault == "extend":
+            return {**(body or {}), **rule.body}, None
+        return body, None
 
     def on_invalid(self, event: RequestRefused | Violation) -> None:
         """Record an invalid request or a protocol violation."""
@@ -233,8 +246,8 @@ class FakeSupervisor:
 
     def _rule(self, name: str) -> Misbehaviour | None:
         self._seen[name] += 1
-        fits = (rule for rule in self._misbehaviours if rule.on in (name, "*"))
-        return next((rule for rule in fits if rule.nth in (None, self._seen[name])), None)
+        matching_rules = (rule for rule in self._misbehaviours if rule.on in (name, "*"))
+        return next((rule for rule in matching_rules if rule.nth in (None, self._seen[name])), None)
 
     # -- sending
 
@@ -242,74 +255,76 @@ class FakeSupervisor:
         """Send a frame, injecting any fault that the case specifies."""
         data = bytes(frame)
         content = decode_payload(next(FrameDecoder().feed(data)))
-        rule, settles = self._due.pop(content[0], (None, False))
+        rule, is_final = self._due.pop(content[0], (None, False))
         if rule is None or rule.do != "reverse":
-            self._deliver(rule, content, data, settles)
+            self._deliver(rule, content, data, is_final)
             return
-        self._delayed.append((content, data, settles))
+        self._delayed.append((content, data, is_final))
         if len(self._delayed) >= rule.count:
-            delayed = self._delayed[::-1]
+            replies = self._delayed[::-1]
             self._delayed = []
-            for each in delayed:
-                self._deliver(None, *each)
+            for reply in replies:
+                self._deliver(None, *reply)
 
-    def _deliver(self, rule: Misbehaviour | None, content: list[Any], frame: bytes, settles: bool) -> None:
-        do = rule.do if rule else "now"
-        if do in ("silence", "abort"):
+    def _deliver(self, rule: Misbehaviour | None, content: list[Any], frame: bytes, is_final: bool) -> None:
+        fault = rule.do if rule else None
+        if fault in ("silence", "abort"):
             self._note("kit", f"no reply is sent to #{content[0]}")
             return
-        if do == "close":
+        if fault == "close":
             self._queue(self._hang_up)
             return
-        if do == "garbage":
+        if fault == "garbage":
             self._queue(lambda: self._write(GARBAGE, "four bytes of invalid MessagePack"))
             return
-        if do == "slow" and rule:
+        if fault == "slow" and rule:
             self._free_at = max(self._free_at, self._now()) + rule.seconds
-        if do == "stray":
-            stray = [STRAY_ID, {"key": "stray", "value": "stray", "type": "VariableResult"}, None]
-            self._queue(lambda: self._write(bytes(encode_frame(stray)), frame_text(stray)))
-        if do == "split":
+        if fault == "stray":
+            stray_reply = [STRAY_ID, {"key": "stray", "value": "stray", "type": "VariableResult"}, None]
+            self._queue(lambda: self._write(bytes(encode_frame(stray_reply)), frame_text(stray_reply)))
+        if fault == "split":
             for index in range(min(len(frame), SPLIT_BYTES)):
-                self._queue(lambda one=frame[index : index + 1]: self._write(one, ""), alone=True)  # type: ignore[misc]
-            rest = frame[SPLIT_BYTES:]
+                send_byte = functools.partial(self._write, frame[index : index + 1], "")
+                self._queue(send_byte, wait_for_read=True)
+            remainder = frame[SPLIT_BYTES:]
             summary = frame_text(content) + "  (byte by byte)"
-            self._queue(lambda: self._write(rest, summary, content, settles), alone=True)
+            self._queue(lambda: self._write(remainder, summary, content, is_final), wait_for_read=True)
             return
-        for _ in range(2 if do == "twice" else 1):
-            self._queue(lambda: self._write(frame, frame_text(content), content, settles))
+        copies = 2 if fault == "twice" else 1
+        for _ in range(copies):
+            self._queue(lambda: self._write(frame, frame_text(content), content, is_final))
 
-    def _queue(self, act: Callable[[], None], *, alone: bool = False) -> None:
-        self._outbox.append((self._free_at, act, alone))
+    def _queue(self, action: Callable[[], None], *, wait_for_read: bool = False) -> None:
+        self._outbox.append((self._free_at, action, wait_for_read))
         self._send_due()
 
     def _is_read(self) -> bool:
         """Return whether the runtime has read all sent data, or the wait has timed out."""
-        waited = self._now() - self._sent_at
-        left = self._run.host.unread()
-        if left is None:  # The kernel does not report unread bytes.
-            return waited >= SPLIT_PAUSE
-        return left == 0 or waited >= SPLIT_TIMEOUT
+        waited_seconds = self._now() - self._sent_at
+        unread_bytes = self._run.host.unread()
+        if unread_bytes is None:  # The kernel does not report unread bytes.
+            return waited_seconds >= SPLIT_PAUSE
+        return unread_bytes == 0 or waited_seconds >= SPLIT_TIMEOUT
 
     def _send_due(self) -> None:
         """Run the actions that are due and schedule the next one."""
         while self._outbox and self._run.started is not None:
-            due, act, alone = self._outbox[0]
-            if alone and due <= self._now() and not self._is_read():
-                due = self._now() + SPLIT_POLL
-            if due > self._now():
-                self._run.at(self._began + due, self._send_due)
+            due_time, action, wait_for_read = self._outbox[0]
+            if wait_for_read and due_time <= self._now() and not self._is_read():
+                due_time = self._now() + SPLIT_POLL
+            if due_time > self._now():
+                self._run.at(self._began + due_time, self._send_due)
                 return
             self._outbox.popleft()
-            act()
+            action()
 
-    def _write(self, data: bytes, text: str, content: Any = None, settles: bool = False) -> None:
+    def _write(self, data: bytes, text: str, content: Any = None, is_final: bool = False) -> None:
         if data:
             self._run.host.send(data)
             self._sent_at = self._now()
         if text:
             self._note("supervisor", text, content)
-        if settles:
+        if is_final:
             self.record.settled_at = self._now()
 
     def _hang_up(self) -> None:

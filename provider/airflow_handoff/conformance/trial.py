@@ -53,8 +53,8 @@ class Trial:
     @property
     def sound(self) -> bool:
         """Whether the task exists, reported a state and sent only valid, expected messages."""
-        received = self.record.report is not None and not self.removed
-        return received and not self.record.broken and not self.differences
+        has_result = self.record.report is not None and not self.removed
+        return has_result and not self.record.broken and not self.differences
 
     @property
     def removed(self) -> bool:
@@ -77,7 +77,7 @@ def split_task(name: str) -> tuple[str, str]:
 def _declared_tasks(target: Target) -> dict[str, tuple[str, str]] | None:
     """Map each ``DAG.TASK`` of a program to its IDs, if the program supports ``--airflow-metadata``."""
     try:
-        received = subprocess.run(  # noqa: S603  # the user's own program
+        manifest = subprocess.run(  # noqa: S603  # the user's own program
             [*target.command, "--airflow-metadata"],
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -86,7 +86,7 @@ def _declared_tasks(target: Target) -> dict[str, tuple[str, str]] | None:
             timeout=5,
             check=True,
         ).stdout
-        dags = parse_manifest(received).dags
+        dags = parse_manifest(manifest).dags
     except (OSError, ValueError, subprocess.SubprocessError):
         return None
     return {f"{dag_id}.{name}": (dag_id, name) for dag_id, dag in dags.items() for name in dag.tasks}
@@ -97,9 +97,10 @@ def why_removed(target: Target, task: str) -> str:
     names = _declared_tasks(target)
     if names is None:
         return f"the program does not have {task}"
-    near = closest(task, names)
-    hint = f"did you mean {near}?" if near else f"available tasks: {', '.join(names)}"
-    return f"the program does not have {task}; {hint}"
+    similar_name = closest(task, names)
+    if similar_name:
+        return f"the program does not have {task}; did you mean {similar_name}?"
+    return f"the program does not have {task}; available tasks: {', '.join(names)}"
 
 
 def misspelt(key: str) -> str | None:
@@ -109,8 +110,10 @@ def misspelt(key: str) -> str | None:
     Other keys may be from newer schemas.
     """
     names = [name for part in (TaskInstance, TIRunContext, DagRun) for name in part.__struct_fields__]
-    near = closest(key, names)
-    return f"unknown field {key!r}; did you mean {near!r}?" if near and key not in names else None
+    similar_name = closest(key, names)
+    if similar_name and key not in names:
+        return f"unknown field {key!r}; did you mean {similar_name!r}?"
+    return None
 
 
 def try_task(
@@ -149,14 +152,14 @@ def write_trace(record: Record, path: Path) -> None:
     """Write a record as JSON Lines, including the hex-encoded bytes of each frame."""
     lines = []
     for entry in record.entries:
-        frame = entry.source in ("task", "supervisor") and isinstance(entry.content, list)
+        is_frame = entry.source in ("task", "supervisor") and isinstance(entry.content, list)
         data = {"at": round(entry.at, 6), "source": entry.source, "text": entry.text}
-        if frame:
+        if is_frame:
             data["hex"] = bytes(encode_frame(entry.content)).hex()
         if entry.content is not None:
             data["content"] = plain(entry.content)
         line = json.dumps(data, ensure_ascii=False, default=str)
-        lines.append(_LINE_ENDS.sub(lambda found: f"\\u{ord(found[0]):04x}", line))
+        lines.append(_LINE_ENDS.sub(lambda match: f"\\u{ord(match[0]):04x}", line))
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(lines) + "\n", encoding="utf-8")
 
@@ -174,18 +177,17 @@ class _Recorded(Answers):
         if self.position >= len(self.exchanges):
             self.differences.append(f"the trace has no request {self.position + 1}: {body.get('type')}")
             return None
-        sent, received, error = self.exchanges[self.position]
+        recorded_request, recorded_reply, error = self.exchanges[self.position]
         self.position += 1
-        if _comparable(sent) != _comparable(body):
-            self.differences.append(
-                f"request {self.position}: expected {json.dumps(plain(sent), ensure_ascii=False)}, got "
-                f"{json.dumps(plain(dict(body)), ensure_ascii=False)}"
-            )
-        found: dict[str, Any] | None = received if error is None else error
-        return found
+        if _comparable(recorded_request) != _comparable(body):
+            expected = json.dumps(plain(recorded_request), ensure_ascii=False)
+            actual = json.dumps(plain(dict(body)), ensure_ascii=False)
+            self.differences.append(f"request {self.position}: expected {expected}, got {actual}")
+        reply: dict[str, Any] | None = recorded_reply if error is None else error
+        return reply
 
 
-def _comparable(body: Any) -> Any:
+def _comparable(body: object) -> object:
     if not isinstance(body, Mapping):
         return body
     return {key: value for key, value in body.items() if key not in _TIMESTAMP_KEYS and value is not None}
@@ -198,37 +200,41 @@ def replay(target: Target, trace: Path, *, limit: float = 300.0, watch: Watch = 
     :raises ConformanceError: If the file is not a valid trace.
     """
     startup, exchanges = _read_trace(trace)
-    answers = _Recorded(exchanges)
-    record = FakeSupervisor(startup, answers, watch=watch).run(
+    recorded_replies = _Recorded(exchanges)
+    record = FakeSupervisor(startup, recorded_replies, watch=watch).run(
         list(target.command), dict(target.environment), target.directory, limit
     )
-    differences = list(answers.differences)
-    if answers.position < len(exchanges):
-        left = exchanges[answers.position][0]
-        differences.append(f"request {answers.position + 1} of the trace was not sent: {left.get('type')}")
+    differences = list(recorded_replies.differences)
+    if recorded_replies.position < len(exchanges):
+        unsent_request = exchanges[recorded_replies.position][0]
+        number = recorded_replies.position + 1
+        differences.append(f"request {number} of the trace was not sent: {unsent_request.get('type')}")
     return Trial(record, tuple(differences))
 
 
 def _read_trace(path: Path) -> tuple[dict[str, Any], list[tuple[Any, Any, Any]]]:
     startup: dict[str, Any] | None = None
-    sent: list[tuple[int, Any]] = []
-    received: dict[int, list[tuple[Any, Any]]] = {}
+    requests: list[tuple[int, Any]] = []
+    replies_by_id: dict[int, list[tuple[Any, Any]]] = {}
     try:
         for line in path.read_text(encoding="utf-8").strip().split("\n"):
             entry = json.loads(line)
             content = revived(entry.get("content"))
             if entry["source"] == "task":
-                sent.append((content[0], content[1]))
+                requests.append((content[0], content[1]))
             elif entry["source"] == "supervisor" and startup is None:
                 startup = content[1]
             elif entry["source"] == "supervisor":
-                received.setdefault(content[0], []).append((content[1], content[2]))
+                replies_by_id.setdefault(content[0], []).append((content[1], content[2]))
     except (ValueError, KeyError, TypeError, IndexError, OSError) as error:
         raise ConformanceError(f"{path} is not a trace from `handoff run --trace`: {error}") from None
     if startup is None:
         raise ConformanceError(f"The trace {path} has no startup details: nothing was sent to the program")
     exchanges = []
-    for number, body in sent:
-        answers = received.get(number) or [(None, None)]
-        exchanges.append((body, *(answers.pop(0) if len(answers) > 1 else answers[0])))
+    for request_id, body in requests:
+        replies = replies_by_id.get(request_id) or [(None, None)]
+        reply, reply_error = replies[0]
+        if len(replies) > 1:  # The last reply also answers any later request with this ID.
+            replies.pop(0)
+        exchanges.append((body, reply, reply_error))
     return startup, exchanges

@@ -57,16 +57,18 @@ def read_known(path: Path, cases: Sequence[Case]) -> tuple[Known, ...]:
 
     :raises ConformanceError: if a line matches no case.
     """
-    found = []
-    for number, line in enumerate(read_written(path).splitlines(), 1):
+    known_failures = []
+    for line_number, line in enumerate(read_written(path).splitlines(), 1):
         pattern, _, reason = line.partition("#")
         if not pattern.strip():
             continue
-        known = Known(pattern.strip(), reason.strip())
-        if not any(known.fits(case.name) for case in cases):
-            raise ConformanceError(f"{path}:{number}: no case matches {known.pattern!r}; remove the line")
-        found.append(known)
-    return tuple(found)
+        failure = Known(pattern.strip(), reason.strip())
+        if not any(failure.fits(case.name) for case in cases):
+            raise ConformanceError(
+                f"{path}:{line_number}: no case matches {failure.pattern!r}; remove the line"
+            )
+        known_failures.append(failure)
+    return tuple(known_failures)
 
 
 @dataclass(frozen=True)
@@ -102,25 +104,32 @@ class Report:
         """The claimed dimensions for which no case ran."""
         if not self.complete or self.claims is None:
             return ()
-        shown = {
-            one.result.case.proves for one in self.verdicts if one.result.outcome in ("passed", "failed")
+        tested_dimensions = {
+            case_verdict.result.case.proves
+            for case_verdict in self.verdicts
+            if case_verdict.result.outcome in ("passed", "failed")
         }
-        return tuple(name for name, claimed in self.claims.items() if claimed and name not in shown)
+        return tuple(
+            name for name, is_claimed in self.claims.items() if is_claimed and name not in tested_dimensions
+        )
 
     def why_unproven(self, name: str) -> str:
         """Explain why no case ran for a claimed dimension."""
-        reasons = {text for one in self.verdicts if one.result.case.proves == name for text in one.reasons}
+        reasons: set[str] = set()
+        for case_verdict in self.verdicts:
+            if case_verdict.result.case.proves == name:
+                reasons.update(case_verdict.reasons)
         return "; ".join(sorted(reasons)) or "no case covers it, so leave it unclaimed in this manifest"
 
     @property
     def red(self) -> tuple[CaseVerdict, ...]:
         """The verdicts that fail the run."""
-        return tuple(one for one in self.verdicts if one.verdict in RED)
+        return tuple(case_verdict for case_verdict in self.verdicts if case_verdict.verdict in RED)
 
     @property
     def exit_code(self) -> int:
         """0 for success, 1 if the target or its manifest is wrong, 3 for an error in the suite itself."""
-        if any(one.verdict is Verdict.FAULT for one in self.verdicts):
+        if any(case_verdict.verdict is Verdict.FAULT for case_verdict in self.verdicts):
             return 3
         return 1 if self.red or self.unproven else 0
 
@@ -128,14 +137,14 @@ class Report:
     def tiers(self) -> dict[str, dict[str, int]]:
         """The number of cases by tier and verdict."""
         table = {tier: dict.fromkeys((verdict.value for verdict in Verdict), 0) for tier in TIERS}
-        for one in self.verdicts:
-            table[one.result.case.tier][one.verdict.value] += 1
+        for case_verdict in self.verdicts:
+            table[case_verdict.result.case.tier][case_verdict.verdict.value] += 1
         return table
 
     @cached_property
     def dimensions(self) -> dict[str, Proof]:
         """The cases that passed and failed, by dimension."""
-        return proofs(one.result for one in self.verdicts)
+        return proofs(case_verdict.result for case_verdict in self.verdicts)
 
     def evidence(self, supervisor: str, date: str) -> Evidence:
         """Return the evidence that is stored next to the manifest.
@@ -148,12 +157,18 @@ class Report:
 
 def proofs(results: Iterable[CaseResult]) -> dict[str, Proof]:
     """Return the cases that passed and failed, by dimension."""
-    found: dict[str, tuple[list[str], list[str]]] = {}
+    case_names: dict[str, tuple[list[str], list[str]]] = {}
     for result in results:
         if result.outcome in ("passed", "failed"):
-            passed, failed = found.setdefault(result.case.proves, ([], []))
-            (passed if result.outcome == "passed" else failed).append(result.case.name)
-    return {name: Proof(tuple(sorted(p)), tuple(sorted(f))) for name, (p, f) in found.items()}
+            passed, failed = case_names.setdefault(result.case.proves, ([], []))
+            if result.outcome == "passed":
+                passed.append(result.case.name)
+            else:
+                failed.append(result.case.name)
+    return {
+        name: Proof(tuple(sorted(passed)), tuple(sorted(failed)))
+        for name, (passed, failed) in case_names.items()
+    }
 
 
 def build_report(
@@ -173,42 +188,50 @@ def build_report(
     :param known: the known failures, each of which must still fail.
     :param complete: whether all cases ran.
     """
-    stale = _stale(results, claims) if complete and claims is not None else frozenset()
-    verdicts = tuple(_case_verdict(result, claims, known, stale) for result in results)
+    stale_claims: frozenset[str] = frozenset()
+    if complete and claims is not None:
+        stale_claims = _stale(results, claims)
+    verdicts = tuple(_case_verdict(result, claims, known, stale_claims) for result in results)
     return Report(sdk, sdk_version, schema, claims, verdicts, complete, seconds)
 
 
 def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
     """Return what passes but is not claimed. A manifest does not have to mention opt-in dimensions."""
-    shown = proofs(results)
+    proofs_by_dimension = proofs(results)
     dimensions = known_dimensions().by_any_name
-    positive = {r.case.proves for r in results if r.outcome == "passed" and not r.case.negative}
+    passing_dimensions = {
+        result.case.proves for result in results if result.outcome == "passed" and not result.case.negative
+    }
     return frozenset(
         name
-        for name, proof in shown.items()
-        if name in positive and not proof.failed and not claims.get(name, dimensions[name].opt_in)
+        for name, proof in proofs_by_dimension.items()
+        if name in passing_dimensions and not proof.failed and not claims.get(name, dimensions[name].opt_in)
     )
 
 
 def _case_verdict(
-    result: CaseResult, claims: Mapping[str, bool] | None, known: Sequence[Known], stale: frozenset[str]
+    result: CaseResult,
+    claims: Mapping[str, bool] | None,
+    known_failures: Sequence[Known],
+    stale_claims: frozenset[str],
 ) -> CaseVerdict:
-    listed = next((line for line in known if line.fits(result.case.name)), None)
+    known_failure = next((failure for failure in known_failures if failure.fits(result.case.name)), None)
     name = result.case.proves
     if result.outcome == "fault":
         return CaseVerdict(result, Verdict.FAULT, result.problems)
     if result.outcome in ("absent", "out of schema"):
         return CaseVerdict(result, Verdict.SILENT, result.problems)
-    if listed is not None:
+    if known_failure is not None:
         if result.outcome == "failed":
-            return CaseVerdict(result, Verdict.KNOWN, (listed.reason or "listed", *result.problems))
+            return CaseVerdict(result, Verdict.KNOWN, (known_failure.reason or "listed", *result.problems))
         return CaseVerdict(
-            result, Verdict.FAIL, (f"this known failure now passes: remove {listed.pattern!r}",)
+            result, Verdict.FAIL, (f"this known failure now passes: remove {known_failure.pattern!r}",)
         )
     if result.outcome == "failed":
-        claimed = claims is None or claims.get(name, False)
-        return CaseVerdict(result, Verdict.FAIL if claimed else Verdict.UNCLAIMED, result.problems)
-    if name in stale:
+        if claims is None or claims.get(name, False):
+            return CaseVerdict(result, Verdict.FAIL, result.problems)
+        return CaseVerdict(result, Verdict.UNCLAIMED, result.problems)
+    if name in stale_claims:
         dimension = known_dimensions().by_any_name[name]
         reason = (
             f"`{name}` is not claimed, but all its cases pass: set `supported: true` in {dimension.section}"
