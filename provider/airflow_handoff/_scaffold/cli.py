@@ -38,24 +38,29 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
     checkout = language.find_checkout(Path.cwd())
     root = checkout or Path.cwd()
     layout = language if checkout else standalone
-    written = [] if only_check else layout.write_language(root, name, title)
-    lacking = layout.missing(root, name)
-    left = layout.unimplemented(root, name)
+    written_paths = [] if only_check else layout.write_language(root, name, title)
+    missing_files = layout.missing(root, name)
+    remaining_steps = layout.unimplemented(root, name)
     if as_json:
-        click.echo(json.dumps({"written": written, "missing": lacking, "unwritten": left}, indent=2))
+        click.echo(
+            json.dumps(
+                {"written": written_paths, "missing": missing_files, "unwritten": remaining_steps}, indent=2
+            )
+        )
     else:
-        for path in written:
+        for path in written_paths:
             click.echo(f"wrote    {path}")
-        for line in lacking:
+        for line in missing_files:
             click.echo(f"missing  {line}")
         if only_check or not checkout:
-            for line in left:
+            for line in remaining_steps:
                 click.echo(f"to write {line}")
-        if checkout and not lacking and not only_check:
+        if checkout and not missing_files and not only_check:
             click.echo("Next, implement the SDK. See docs/language-sdks/new-language.md.")
-        elif not lacking and not left:
+        elif not missing_files and not remaining_steps:
             click.echo(f"All files for {name} are complete.")
-    raise SystemExit(1 if lacking or (left and only_check) else 0)
+    is_incomplete = missing_files or (remaining_steps and only_check)
+    raise SystemExit(1 if is_incomplete else 0)
 
 
 @click.command("init")
@@ -75,10 +80,10 @@ def init(language: str, folder: Path, sdk: str | None, native_dag: bool, as_json
     """
     from airflow_handoff._scaffold.starter import write_starter
 
-    written = [str(path) for path in write_starter(language, folder, sdk=sdk, native_dag=native_dag)]
+    written_paths = [str(path) for path in write_starter(language, folder, sdk=sdk, native_dag=native_dag)]
     if as_json:
-        click.echo(json.dumps({"written": written}, indent=2))
+        click.echo(json.dumps({"written": written_paths}, indent=2))
         return
-    for path in written:
+    for path in written_paths:
         click.echo(f"wrote  {path}")
     click.echo(f"See {folder / 'README.md'} for the next steps.")

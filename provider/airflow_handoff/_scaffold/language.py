@@ -63,43 +63,47 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
     :param title: The display name of the language.
     :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
-    written = []
-    for piece in pieces(name, title):
-        path = root / piece.path
+    written_paths = []
+    for scaffold_file in pieces(name, title):
+        path = root / scaffold_file.path
         if path.exists():
             continue
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(piece.text, encoding="utf-8")
-        written.append(piece.path)
-    config = root / CONFIG
+        path.write_text(scaffold_file.text, encoding="utf-8")
+        written_paths.append(scaffold_file.path)
+    config_path = root / CONFIG
     if not _is_listed(root, name):
-        listed = (
-            config.read_text(encoding="utf-8").rstrip("\n")
-            + "\n"
-            + config_entry(f"sdks/{name}/capabilities.yaml")
-        )
-        config.write_text(listed, encoding="utf-8")
-        written.append(CONFIG)
-    read = read_config(config)
-    tables = Project(read.sdks, read.features, read.style).render(read.targets)
-    return written + [str(path.relative_to(root)) for path in tables]
+        existing_text = config_path.read_text(encoding="utf-8").rstrip("\n")
+        entry = config_entry(f"sdks/{name}/capabilities.yaml")
+        config_path.write_text(f"{existing_text}\n{entry}", encoding="utf-8")
+        written_paths.append(CONFIG)
+    config = read_config(config_path)
+    matrix_paths = Project(config.sdks, config.features, config.style).render(config.targets)
+    return written_paths + [str(path.relative_to(root)) for path in matrix_paths]
 
 
 def missing(root: Path, name: str) -> list[str]:
     """Return a message for each missing file or configuration entry."""
-    found = [f"{piece.path}: {piece.what}" for piece in pieces(name) if not (root / piece.path).is_file()]
-    return found if _is_listed(root, name) else [*found, f"{CONFIG}: its manifest"]
+    messages = [
+        f"{scaffold_file.path}: {scaffold_file.what}"
+        for scaffold_file in pieces(name)
+        if not (root / scaffold_file.path).is_file()
+    ]
+    if not _is_listed(root, name):
+        messages.append(f"{CONFIG}: its manifest")
+    return messages
 
 
 def unimplemented(root: Path, name: str) -> list[str]:
     """Return a message for each file that still contains a placeholder."""
-    return [
-        f"{piece.path}: {piece.left}"
-        for piece in pieces(name)
-        if piece.start
-        and (root / piece.path).is_file()
-        and piece.start in (root / piece.path).read_text(encoding="utf-8")
-    ]
+    steps = []
+    for scaffold_file in pieces(name):
+        path = root / scaffold_file.path
+        if not scaffold_file.start or not path.is_file():
+            continue
+        if scaffold_file.start in path.read_text(encoding="utf-8"):
+            steps.append(f"{scaffold_file.path}: {scaffold_file.left}")
+    return steps
 
 
 def _is_listed(root: Path, name: str) -> bool:
@@ -113,23 +117,34 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
 
     :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
-    shown = display_name(name, title)
-    texts = render_folder("new-language", {"name": name, "title": shown})
+    display_title = display_name(name, title)
+    texts = render_folder("new-language", {"name": name, "title": display_title})
     return (
         ScaffoldFile(
-            f"sdks/{name}/capabilities.yaml", "the manifest", manifest_text(name),
-            start="  success: {supported: false}\n", left="the SDK's capabilities, starting with `success`",
-        ),
-        ScaffoldFile(f"sdks/{name}/conformance/TARGET.md", "the conformance target", target_text(shown)),
-        ScaffoldFile(
-            f"docs/language-sdks/sdk-{name}.md", "the user guide", texts["guide.md"],
-            start="*To be written: ", left="how to write and build a task",
+            f"sdks/{name}/capabilities.yaml",
+            "the manifest",
+            manifest_text(name),
+            start="  success: {supported: false}\n",
+            left="the SDK's capabilities, starting with `success`",
         ),
         ScaffoldFile(
-            f"tests/system/test_sdk_{name}.py", "the system test", texts["system_test.py"],
-            start='\nBUILD = ""\n', left="BUILD, the command that builds the `double` task",
+            f"sdks/{name}/conformance/TARGET.md", "the conformance target", target_text(display_title)
         ),
-    )  # fmt: skip
+        ScaffoldFile(
+            f"docs/language-sdks/sdk-{name}.md",
+            "the user guide",
+            texts["guide.md"],
+            start="*To be written: ",
+            left="how to write and build a task",
+        ),
+        ScaffoldFile(
+            f"tests/system/test_sdk_{name}.py",
+            "the system test",
+            texts["system_test.py"],
+            start='\nBUILD = ""\n',
+            left="BUILD, the command that builds the `double` task",
+        ),
+    )
 
 
 def display_name(name: str, title: str | None) -> str:
@@ -148,8 +163,10 @@ def display_name(name: str, title: str | None) -> str:
 
 def manifest_text(name: str, schema: str = SCHEMA) -> str:
     """Return a capability manifest that claims nothing."""
+    needs_quotes = yaml.safe_load(name) != name  # For example, YAML reads "no" as a boolean.
+    yaml_name = repr(name) if needs_quotes else name
     lines = [
-        f"sdk: {name if yaml.safe_load(name) == name else repr(name)}",
+        f"sdk: {yaml_name}",
         "min_airflow_version: '3.3'",
         f"supervisor_schema_version: '{schema}'",
     ]
@@ -176,22 +193,28 @@ def target_text(title: str, schema: str = SCHEMA) -> str:
         "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
     newest = known_dimensions().newest
-    for tier, needed in needed_tasks((case.in_format(newest) for case in load_cases()), schema).items():
+    for tier, tasks in needed_tasks((case.in_format(newest) for case in load_cases()), schema).items():
         heading = _TIERS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
-        for task, dimensions in needed.items():
-            shown = "" if tier == "MUST" else "".join(f" (`{name}`)" for name in dimensions)
-            parts.append(f"- [ ] `{task}`: {TASKS[task]}{shown}\n")
+        for task, dimensions in tasks.items():
+            line = f"- [ ] `{task}`: {TASKS[task]}"
+            if tier != "MUST":
+                line += "".join(f" (`{name}`)" for name in dimensions)
+            parts.append(f"{line}\n")
     parts.append(f"\n## Native Dags (`{newest.gate.name}`)\n\n{DAGS}")
     return "".join(parts)
 
 
 def config_entry(manifest: str) -> str:
     """Return the entry of ``handoff.toml`` for a manifest that claims nothing."""
-    known = known_dimensions().newest.dimensions
-    musts = "".join(f'  "{one.name}",\n' for one in known if one.tier == "MUST" and not one.conditional)
+    dimensions = known_dimensions().newest.dimensions
+    unmet_lines = "".join(
+        f'  "{dimension.name}",\n'
+        for dimension in dimensions
+        if dimension.tier == "MUST" and not dimension.conditional
+    )
     return (
         f'\n[[sdks]]\nmanifest = "{manifest}"\n'
         "# Requirements not met yet. `handoff capabilities check --fix` removes entries once they are met.\n"
-        f"unmet = [\n{musts}]\n"
+        f"unmet = [\n{unmet_lines}]\n"
     )

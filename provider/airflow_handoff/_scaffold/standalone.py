@@ -56,33 +56,39 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
     files = pieces(name, title)
     _check_same_sdk(root, name)
     has_config = _own_config(root) is not None
-    written = []
-    for piece in files:
-        path = root / piece.path
-        if path.exists() or (piece.path == CONFIG and has_config):
+    written_paths = []
+    for scaffold_file in files:
+        path = root / scaffold_file.path
+        if path.exists() or (scaffold_file.path == CONFIG and has_config):
             continue
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(piece.text, encoding="utf-8")
-        written.append(piece.path)
+        path.write_text(scaffold_file.text, encoding="utf-8")
+        written_paths.append(scaffold_file.path)
     if _MARKER not in read_text(root / README):
         _append(root / README, _templates(name, title)["matrix.md"])
-        written.append(README)
+        written_paths.append(README)
     if not any(line.strip("/ ") == "build" for line in _text_of(root / GITIGNORE).splitlines()):
         (root / GITIGNORE).touch()
         _append(root / GITIGNORE, "/build/\n")
-        written.append(GITIGNORE)
+        written_paths.append(GITIGNORE)
     config = _own_config(root)
     if config is not None and _source(root, config) is not None:
-        tables = Project(config.sdks, config.features, config.style).render(config.targets)
-        written += [str(path) for path in tables]
-    return list(dict.fromkeys(written))
+        matrix_paths = Project(config.sdks, config.features, config.style).render(config.targets)
+        written_paths += [str(path) for path in matrix_paths]
+    return list(dict.fromkeys(written_paths))
 
 
 def missing(root: Path, name: str) -> list[str]:
     """Return a message for each missing file."""
-    absent = [piece for piece in pieces(name) if not (root / piece.path).is_file()]
+    missing_files = [
+        scaffold_file for scaffold_file in pieces(name) if not (root / scaffold_file.path).is_file()
+    ]
     has_config = _own_config(root) is not None
-    return [f"{piece.path}: {piece.what}" for piece in absent if piece.path != CONFIG or not has_config]
+    return [
+        f"{scaffold_file.path}: {scaffold_file.what}"
+        for scaffold_file in missing_files
+        if scaffold_file.path != CONFIG or not has_config
+    ]
 
 
 def unimplemented(root: Path, name: str) -> list[str]:
@@ -93,9 +99,9 @@ def unimplemented(root: Path, name: str) -> list[str]:
     """
     _check_same_sdk(root, name)
     steps = [
-        f"{piece.path}: {piece.left}"
-        for piece in pieces(name)
-        if piece.start and piece.start in _text_of(root / piece.path)
+        f"{scaffold_file.path}: {scaffold_file.left}"
+        for scaffold_file in pieces(name)
+        if scaffold_file.start and scaffold_file.start in _text_of(root / scaffold_file.path)
     ]
     if (root / README).is_file() and _MARKER not in _text_of(root / README):
         steps.append(f"{README}: the matrix markers, which `handoff new-language {name}` adds")
@@ -141,13 +147,13 @@ def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
 
 
 def _templates(name: str, title: str | None) -> dict[str, str]:
-    required = needed_tasks(load_cases(), SCHEMA_VERSION)["MUST"]
+    required_tasks = needed_tasks(load_cases(), SCHEMA_VERSION)["MUST"]
     values = {
         "name": name,
         "title": display_name(name, title),
         "oldest": SCHEMA,
         "newest": SCHEMA_VERSION,
-        "tasks": "\n".join(f"      - {task}" for task in TASKS if task in required),
+        "tasks": "\n".join(f"      - {task}" for task in TASKS if task in required_tasks),
         "requirement": shlex.quote(_installed_from()),
     }
     return render_folder("standalone", values)
@@ -191,10 +197,10 @@ def _manifest_steps(root: Path, config: Config) -> list[str]:
 def _check_same_sdk(root: Path, name: str) -> None:
     if not (root / MANIFEST).is_file():
         return
-    declared = read_subject(SdkSource(root / MANIFEST)).text("sdk")
-    if declared != name:
+    declared_sdk = read_subject(SdkSource(root / MANIFEST)).text("sdk")
+    if declared_sdk != name:
         raise ConformanceError(
-            f"{MANIFEST} in this directory is for the SDK {declared!r}, not {name!r}. "
+            f"{MANIFEST} in this directory is for the SDK {declared_sdk!r}, not {name!r}. "
             "Run the command in another directory."
         )
 
@@ -202,7 +208,9 @@ def _check_same_sdk(root: Path, name: str) -> None:
 def _own_config(root: Path) -> Config | None:
     """Return the configuration in this directory, ignoring one in a parent."""
     config = find_config(root)
-    return config if config is not None and config.path.resolve().parent == root.resolve() else None
+    if config is None or config.path.resolve().parent != root.resolve():
+        return None
+    return config
 
 
 def _source(root: Path, config: Config) -> SdkSource | None:
@@ -220,11 +228,11 @@ def _text_of(path: Path) -> str:
 
 def _append(path: Path, text: str) -> None:
     """Append to a file, with its own line endings."""
-    current = path.read_bytes()
-    if b"\0" in current:
+    content = path.read_bytes()
+    if b"\0" in content:
         raise ConformanceError(f"{path.name} is not UTF-8. Save it as UTF-8 and run the command again.")
-    newline = "\r\n" if b"\r\n" in current else "\n"
+    newline = "\r\n" if b"\r\n" in content else "\n"
     with path.open("a", encoding="utf-8", newline=newline) as file:
-        if current and not current.endswith(b"\n"):
+        if content and not content.endswith(b"\n"):
             file.write("\n")
         file.write(text)

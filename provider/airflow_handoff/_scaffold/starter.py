@@ -62,31 +62,31 @@ def write_starter(
     files: dict[str, str] = {}
     for layer in (f"{language}/{kind}", f"{language}/common", f"common/{kind}"):
         files |= render_folder(layer, values)
-    written = []
+    written_paths = []
     for name, text in files.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8")
-        written.append(path)
+        written_paths.append(path)
     if language == "go":
-        written += write_go_module(folder, project, values["sdk"])
+        written_paths += write_go_module(folder, project, values["sdk"])
     if sdk is None and _LANGUAGES[language]["copy_sdk"]:
-        written += _copy_sdk(sdk_sources(language), folder / _OWN_SDK)
-    return written
+        written_paths += _copy_sdk(sdk_sources(language), folder / _OWN_SDK)
+    return written_paths
 
 
 def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
     """Write a ``go.mod`` and ``go.sum`` that use the SDK in the folder ``sdk``, and return their paths."""
     sources = sdk_sources("go")
     dependencies = re.findall(r"(\S+ v\d\S+)", (sources / "go.mod").read_text(encoding="utf-8"))
-    indirect = "".join(f"\t{dependency} // indirect\n" for dependency in sorted(dependencies))
+    indirect_requirements = "".join(f"\t{dependency} // indirect\n" for dependency in sorted(dependencies))
     location = str(sdk)
     if not re.fullmatch(r"[\w./-]+", location):  # Go requires quotes around spaces and brackets.
         location = json.dumps(location, ensure_ascii=False)
     # The module path has a prefix because Go reserves some names, such as "go".
     (folder / "go.mod").write_text(
         f"module tasks/{project}\n\ngo 1.22\n\nrequire airflowhandoff v0.2.0\n\n"
-        f"require (\n{indirect})\n\nreplace airflowhandoff => {location}\n",
+        f"require (\n{indirect_requirements})\n\nreplace airflowhandoff => {location}\n",
         encoding="utf-8",
     )
     return [folder / "go.mod", shutil.copyfile(sources / "go.sum", folder / "go.sum")]

@@ -19,7 +19,8 @@ def fill(text: str, values: Mapping[str, str]) -> str:
 def render_folder(folder: str, values: Mapping[str, str]) -> dict[str, str]:
     """Return the content of each template below a folder of ``templates/``, by relative file name."""
     root = TEMPLATES / folder
-    return {
-        path.relative_to(root).as_posix().removesuffix(SUFFIX): fill(path.read_text(encoding="utf-8"), values)
-        for path in sorted(root.rglob(f"*{SUFFIX}"))
-    }
+    contents = {}
+    for path in sorted(root.rglob(f"*{SUFFIX}")):
+        file_name = path.relative_to(root).as_posix().removesuffix(SUFFIX)
+        contents[file_name] = fill(path.read_text(encoding="utf-8"), values)
+    return contents
