@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
@@ -88,19 +89,21 @@ def join_claims(
     :param version: The current SDK version. If set, evidence for older versions is ignored.
     """
     schema = str(data["supervisor_schema_version"])
-    fits = (
+    is_evidence_current = (
         evidence is not None
         and evidence.sdk == data["sdk"]
         and evidence.supervisor_schema_version == schema
         and not (version and is_older(evidence.sdk_version, version))
     )
     entries = {**data["states"], **data["capabilities"]}
-    gate_open = entries.get(dimensions.gate.name, {}).get("supported", False)
+    supports_native_dags = entries.get(dimensions.gate.name, {}).get("supported", False)
     claims = []
     for dimension in dimensions.dimensions:
-        proof = evidence.proof(*dimension.names, *dimension.replaces) if evidence and fits else NO_PROOF
-        claims.append(_claim(dimension, entries.get(dimension.name), proof, gate_open))
-    outdated = evidence is not None and not fits
+        proof = NO_PROOF
+        if evidence and is_evidence_current:
+            proof = evidence.proof(*dimension.names, *dimension.replaces)
+        claims.append(_claim(dimension, entries.get(dimension.name), proof, supports_native_dags))
+    outdated = evidence is not None and not is_evidence_current
     return Claims(
         data["sdk"],
         data["min_airflow_version"],
@@ -112,32 +115,44 @@ def join_claims(
     )
 
 
-def align(sdks: Sequence[Claims], known: DimensionList) -> tuple[tuple[Claims, ...], DimensionList]:
+def align(sdks: Sequence[Claims], all_dimensions: DimensionList) -> tuple[tuple[Claims, ...], DimensionList]:
     """
     Give all SDKs the same dimensions, named as in the newest of their formats, and return both.
 
     An opt-in or unknown dimension is included only if an SDK declares it.
     """
-    revision = max((sdk.revision for sdk in sdks), key=known.revisions.index, default=known.revision)
-    listed = known.in_format(revision)
-    declared = {c.dimension.key: c.dimension for sdk in sdks for c in sdk.claims if c.declared}
-    shown = [one for one in listed.dimensions if one.key in declared or not one.opt_in]
-    shown += [one for one in declared.values() if one.group == UNKNOWN]
-    aligned = []
+    revision = max(
+        (sdk.revision for sdk in sdks), key=all_dimensions.revisions.index, default=all_dimensions.revision
+    )
+    newest_format = all_dimensions.in_format(revision)
+    declared_dimensions = {
+        claim.dimension.key: claim.dimension for sdk in sdks for claim in sdk.claims if claim.declared
+    }
+    row_dimensions = [
+        dimension
+        for dimension in newest_format.dimensions
+        if dimension.key in declared_dimensions or not dimension.opt_in
+    ]
+    row_dimensions += [dimension for dimension in declared_dimensions.values() if dimension.group == UNKNOWN]
+    aligned_sdks = []
     for sdk in sdks:
-        own = {claim.dimension.key: claim for claim in sdk.claims}
+        claims_by_key = {claim.dimension.key: claim for claim in sdk.claims}
         claims = []
-        for one in shown:
-            claim = own.get(one.key) or Claim(one, Status.UNDECLARED, declared=False)
-            conditional = claim.dimension.conditional if sdk.revision == revision else one.conditional
-            claims.append(replace(claim, dimension=replace(one, conditional=conditional)))
-        aligned.append(replace(sdk, claims=tuple(claims)))
-    groups = {**listed.groups, UNKNOWN: "Unknown to this version of Handoff"}
-    return tuple(aligned), replace(listed, dimensions=tuple(shown), groups=groups)
+        for dimension in row_dimensions:
+            claim = claims_by_key.get(dimension.key) or Claim(dimension, Status.UNDECLARED, declared=False)
+            conditional = dimension.conditional
+            if sdk.revision == revision:
+                conditional = claim.dimension.conditional
+            claims.append(replace(claim, dimension=replace(dimension, conditional=conditional)))
+        aligned_sdks.append(replace(sdk, claims=tuple(claims)))
+    groups = {**newest_format.groups, UNKNOWN: "Unknown to this version of Handoff"}
+    return tuple(aligned_sdks), replace(newest_format, dimensions=tuple(row_dimensions), groups=groups)
 
 
-def _claim(dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, gate_open: bool) -> Claim:
-    if dimension.conditional and not gate_open:
+def _claim(
+    dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, supports_native_dags: bool
+) -> Claim:
+    if dimension.conditional and not supports_native_dags:
         status = Status.NOT_APPLICABLE
     elif entry is None:
         status = Status.UNDECLARED
@@ -145,8 +160,10 @@ def _claim(dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, 
         status = Status.UNSUPPORTED
     elif proof.failed:
         status = Status.FAILING
+    elif proof.passed:
+        status = Status.PROVEN
     else:
-        status = Status.PROVEN if proof.passed else Status.UNPROVEN
+        status = Status.UNPROVEN
     fields = entry or {}
     return Claim(
         dimension,
@@ -159,22 +176,25 @@ def _claim(dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, 
     )
 
 
-def current_version(data: Any, build_file: BuildFile | None) -> str | None:
+def current_version(data: object, build_file: BuildFile | None) -> str | None:
     """
     Return the SDK version from the build file, or else the newest one in the manifest, if any.
 
     :param data: The manifest data, which does not have to be valid.
     """
-    try:
-        located = locate_sdk_version(build_file.release or build_file.path) if build_file else None
-    except LocatorError:
-        located = None
-    if located is not None:
-        return located.value
-    found = []
+    if build_file:
+        with contextlib.suppress(LocatorError):
+            build_value = locate_sdk_version(build_file.release or build_file.path)
+            if build_value is not None:
+                return build_value.value
+    if not isinstance(data, dict):
+        return None
+    versions = []
     for section in ("states", "capabilities"):
-        entries = data.get(section) if isinstance(data, dict) else None
-        for fields in entries.values() if isinstance(entries, dict) else ():
+        entries = data.get(section)
+        if not isinstance(entries, dict):
+            continue
+        for fields in entries.values():
             if isinstance(fields, dict) and isinstance(fields.get("sdk_version"), str):
-                found.append(fields["sdk_version"])
-    return newest(found)
+                versions.append(fields["sdk_version"])
+    return newest(versions)

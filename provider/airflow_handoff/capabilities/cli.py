@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
 from airflow_handoff.output import Commands, json_option
+
+if TYPE_CHECKING:
+    from airflow_handoff.capabilities.checks import Finding
+    from airflow_handoff.capabilities.config import Config, Target
+    from airflow_handoff.capabilities.project import Project
 
 # Commands import their dependencies lazily so that pre-commit hooks start quickly.
 
@@ -24,10 +29,12 @@ _config = click.option(
 )
 
 
-def _read_config(path: Path | None) -> Any:
+def _read_config(path: Path | None) -> Config | None:
     from airflow_handoff.capabilities.config import find_config, read_config
 
-    return read_config(path) if path else find_config(Path.cwd())
+    if path:
+        return read_config(path)
+    return find_config(Path.cwd())
 
 
 @click.group("capabilities", cls=Commands)
@@ -99,13 +106,13 @@ def check(
 
     config = _read_config(config_path)
     if changed and files:
-        concerned = manifests_of_changes(files, config)
-        if concerned == ():
+        affected_manifests = manifests_of_changes(files, config)
+        if affected_manifests == ():
             return
-        files = concerned or ()
+        files = affected_manifests or ()  # None means that all SDKs are affected.
     if fix and config:
-        config, gone = close_gaps(config, files)
-        for line in gone:
+        config, removal_messages = close_gaps(config, files)
+        for line in removal_messages:
             click.echo(line, err=as_json)
     sources = sources_of(files, config)
     if not sources:  # A missing configuration must not make CI pass.
@@ -120,28 +127,40 @@ def check(
         finding for source in sources for finding in check_sdk(source, require_evidence=require_evidence)
     ]
     _print_findings(findings, len(sources), as_json)
-    raise SystemExit(0 if all(finding.warning for finding in findings) else 1)
+    has_errors = any(not finding.warning for finding in findings)
+    raise SystemExit(1 if has_errors else 0)
 
 
-def _print_findings(findings: list[Any], manifests: int, as_json: bool) -> None:
+def _print_findings(findings: list[Finding], manifest_count: int, as_json: bool) -> None:
     errors = [finding for finding in findings if not finding.warning]
     warnings = [finding for finding in findings if finding.warning]
     if as_json:
-        keys = ("path", "line", "rule", "message", "write")
-        shown = {
-            name: [{key: getattr(finding, key) for key in keys} for finding in found]
-            for name, found in (("findings", errors), ("warnings", warnings))
+        document = {
+            "findings": [_dump_finding(error) for error in errors],
+            "warnings": [_dump_finding(warning) for warning in warnings],
         }
-        click.echo(json.dumps(shown, indent=2))
+        click.echo(json.dumps(document, indent=2))
         return
     for finding in findings:
         click.echo(str(finding))
-    also = f", {_count(len(warnings), 'warning')}" if warnings else ""
-    click.echo(f"{_count(manifests, 'manifest')} checked: {_count(len(errors), 'error')}{also}.")
+    summary = f"{_count(manifest_count, 'manifest')} checked: {_count(len(errors), 'error')}"
+    if warnings:
+        summary += f", {_count(len(warnings), 'warning')}"
+    click.echo(f"{summary}.")
 
 
-def _count(number: int, thing: str) -> str:
-    return f"{number} {thing}{'' if number == 1 else 's'}"
+def _dump_finding(finding: Finding) -> dict[str, object]:
+    return {
+        "path": finding.path,
+        "line": finding.line,
+        "rule": finding.rule,
+        "message": finding.message,
+        "write": finding.write,
+    }
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 @capabilities.command("matrix")
@@ -196,22 +215,31 @@ def matrix(
     from airflow_handoff.capabilities.project import Project, sources_of
 
     config = _read_config(config_path)
-    features, default_style = (config.features, config.style) if config else (None, DEFAULT_STYLE)
+    features = None
+    default_style = DEFAULT_STYLE
+    if config:
+        features = config.features
+        default_style = config.style
     project = Project(sources_of(files, config), features, style or default_style)
-    chosen = tuple(target(path, form) for path in targets)
-    if not chosen and not files and config and not form:
-        chosen = config.targets
-    if not chosen:
+    selected_targets = tuple(target(path, form) for path in targets)
+    if not selected_targets and not files and config and not form:
+        selected_targets = config.targets
+    if not selected_targets:
         if not project.sources:
             raise click.UsageError(
                 "There is nothing to render: specify a FILE, or list `sdks` in handoff.toml."
             )
-        _print(project, Target(Path("-"), "json" if as_json else form or "md"))
+        if as_json:
+            form = "json"
+        _print(project, Target(Path("-"), form or "md"))
         return
-    changed = project.render(chosen, write=not only_check)
-    options = [f"--target {path}" for path in targets] + ([f"--style {style}"] if style else [])
-    _report(changed, len(chosen), only_check, as_json, (*files, *options))
-    raise SystemExit(1 if changed and (only_check or fail_on_change) else 0)
+    changed_paths = project.render(selected_targets, write=not only_check)
+    options = [f"--target {path}" for path in targets]
+    if style:
+        options.append(f"--style {style}")
+    _report(changed_paths, len(selected_targets), only_check, as_json, (*files, *options))
+    should_fail = changed_paths and (only_check or fail_on_change)
+    raise SystemExit(1 if should_fail else 0)
 
 
 @capabilities.command("diff", short_help="Compare two capability manifests.")
@@ -232,13 +260,13 @@ def diff(old: Path, new: Path, as_json: bool) -> None:
     from airflow_handoff.capabilities.difference import difference, release_notes
     from airflow_handoff.capabilities.project import read_claims
 
-    before = read_claims(SdkSource(old))
-    after = read_claims(SdkSource(new))
+    old_claims = read_claims(SdkSource(old))
+    new_claims = read_claims(SdkSource(new))
     if as_json:
-        changes = [asdict(change) for change in difference(before, after)]
-        click.echo(json.dumps({"sdk": after.sdk, "changes": changes}, indent=2, ensure_ascii=False))
+        changes = [asdict(change) for change in difference(old_claims, new_claims)]
+        click.echo(json.dumps({"sdk": new_claims.sdk, "changes": changes}, indent=2, ensure_ascii=False))
     else:
-        click.echo(release_notes(before, after), nl=False)
+        click.echo(release_notes(old_claims, new_claims), nl=False)
 
 
 @capabilities.command("schema", short_help="Print the JSON Schema for capability manifests.")
@@ -259,24 +287,36 @@ def schema(output: Path | None, as_json: bool) -> None:
         return
     output.parent.mkdir(parents=True, exist_ok=True)
     output.write_text(text, encoding="utf-8")
-    click.echo(json.dumps({"written": str(output)}) if as_json else f"Wrote {output}.")
+    if as_json:
+        click.echo(json.dumps({"written": str(output)}))
+    else:
+        click.echo(f"Wrote {output}.")
 
 
-def _print(project: Any, printed: Any) -> None:
-    render_file = project.file_renderer(printed)
-    click.echo(render_file() if render_file else project.section(printed)("matrix") + "\n", nl=False)
+def _print(project: Project, stdout_target: Target) -> None:
+    render_file = project.file_renderer(stdout_target)
+    if render_file:
+        click.echo(render_file(), nl=False)
+    else:
+        render_region = project.section(stdout_target)
+        click.echo(render_region("matrix"))
 
 
 def _report(
-    changed: list[Path], count: int, only_check: bool, as_json: bool, arguments: tuple[object, ...]
+    changed_paths: list[Path],
+    target_count: int,
+    only_check: bool,
+    as_json: bool,
+    arguments: tuple[object, ...],
 ) -> None:
     if as_json:
-        click.echo(json.dumps({"targets": count, "changed": [str(path) for path in changed]}))
+        click.echo(json.dumps({"targets": target_count, "changed": [str(path) for path in changed_paths]}))
         return
-    for path in changed:
-        click.echo(f"{path}: {'is out of date' if only_check else 'rewritten'}")
-    if changed:
+    status = "is out of date" if only_check else "rewritten"
+    for path in changed_paths:
+        click.echo(f"{path}: {status}")
+    if changed_paths:
         command = " ".join(map(str, ("handoff capabilities matrix", *arguments)))
         click.echo(f"Run `{command}` and commit the result.")
     else:
-        click.echo(f"{_count(count, 'target')} up to date.")
+        click.echo(f"{_count(target_count, 'target')} up to date.")

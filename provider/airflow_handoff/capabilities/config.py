@@ -78,14 +78,16 @@ def find_config(start: Path) -> Config | None:
 
     :raises CapabilitiesError: If the configuration is invalid.
     """
-    for above in (start, *start.parents):
-        folder = Path(os.path.relpath(above))  # Findings show relative paths.
-        own = folder / "handoff.toml"
-        project = folder / "pyproject.toml"
-        if own.is_file():
-            return read_config(own)
-        if project.is_file() and "handoff" in _toml(project, read_text(project)).get("tool", {}):
-            return read_config(project)
+    for ancestor in (start, *start.parents):
+        folder = Path(os.path.relpath(ancestor))  # Findings show relative paths.
+        handoff_toml = folder / "handoff.toml"
+        pyproject_toml = folder / "pyproject.toml"
+        if handoff_toml.is_file():
+            return read_config(handoff_toml)
+        if pyproject_toml.is_file() and "handoff" in _toml(pyproject_toml, read_text(pyproject_toml)).get(
+            "tool", {}
+        ):
+            return read_config(pyproject_toml)
     return None
 
 
@@ -106,21 +108,20 @@ def remove_unmet(config: Config, manifest: Path, name: str) -> Config:
     To preserve formatting and comments, each occurrence of the name is tried until removing it gives the
     expected configuration. If none does, for example in an entry for several SDKs, the file is unchanged.
     """
-    wanted = replace(
-        config,
-        sdks=tuple(
-            replace(sdk, unmet=tuple(one for one in sdk.unmet if one != name or sdk.manifest != manifest))
-            for sdk in config.sdks
-        ),
-    )
+    expected_sdks = []
+    for sdk in config.sdks:
+        if sdk.manifest == manifest:
+            sdk = replace(sdk, unmet=tuple(dimension for dimension in sdk.unmet if dimension != name))
+        expected_sdks.append(sdk)
+    expected_config = replace(config, sdks=tuple(expected_sdks))
     text = read_text(config.path)
     quoted = f"[\"']{re.escape(name)}[\"']"
     for match in re.finditer(rf",\s*{quoted}|^[ \t]*{quoted},?[ \t]*\n|{quoted},?[ \t]*", text, re.MULTILINE):
-        shorter = text[: match.start()] + text[match.end() :]
+        edited_text = text[: match.start()] + text[match.end() :]
         with contextlib.suppress(CapabilitiesError):
-            if _parse(config.path, shorter) == wanted:
-                config.path.write_text(shorter, encoding="utf-8")
-                return wanted
+            if _parse(config.path, edited_text) == expected_config:
+                config.path.write_text(edited_text, encoding="utf-8")
+                return expected_config
     return config
 
 
@@ -130,33 +131,40 @@ def _parse(path: Path, text: str) -> Config:
         data = data.get("tool", {}).get("handoff", {})
     _known(path, "the configuration", data, ("sdks", "targets", "features", "style"))
     folder = path.parent
-    sdks = [sdk for item in _list(path, data, "sdks") for sdk in _sdks(path, folder, item)]
-    targets = [one for item in _list(path, data, "targets") for one in _targets(path, folder, item)]
-    features = folder / _string(path, "features", data["features"]) if data.get("features") else None
+    sdks: list[SdkSource] = []
+    for entry in _list(path, data, "sdks"):
+        sdks += _sdks(path, folder, entry)
+    targets = []
+    for entry in _list(path, data, "targets"):
+        targets += _targets(path, folder, entry)
+    features = None
+    if data.get("features"):
+        features = folder / _string(path, "features", data["features"])
     style = data.get("style", DEFAULT_STYLE)
     if style not in STYLE_NAMES:
         raise CapabilitiesError(str(path), f"expected {' or '.join(STYLE_NAMES)} for `style`, got {style!r}")
     return Config(path, tuple(sdks), tuple(targets), features, style)
 
 
-def target(path: Path, form: str | None = None) -> Target:
+def target(path: Path, output_format: str | None = None) -> Target:
     """
     Create a target, inferring its format from the file extension by default.
 
-    :param form: ``md``, ``rst``, ``html`` or ``json``.
+    :param output_format: ``md``, ``rst``, ``html`` or ``json``.
     :raises CapabilitiesError: If the format is unknown.
     """
-    named = {"markdown": "md", "htm": "html"}.get(path.suffix[1:], path.suffix[1:])
-    found = form or named
-    if found not in FORMATS:
+    if not output_format:
+        extension = path.suffix.removeprefix(".")
+        output_format = {"markdown": "md", "htm": "html"}.get(extension, extension)
+    if output_format not in FORMATS:
         raise CapabilitiesError(
             str(path), f"cannot determine the format; specify one of {', '.join(FORMATS)}"
         )
-    return Target(path, found)
+    return Target(path, output_format)
 
 
-def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
-    table = {"manifest": item} if isinstance(item, str) else item
+def _sdks(path: Path, folder: Path, entry: Any) -> Iterator[SdkSource]:
+    table = {"manifest": entry} if isinstance(entry, str) else entry
     keys = (
         "manifest",
         "build_file",
@@ -168,41 +176,47 @@ def _sdks(path: Path, folder: Path, item: Any) -> Iterator[SdkSource]:
         "new_dimensions",
     )
     _known(path, "an item of `sdks`", table, keys)
-    name = _string(path, "manifest", table.get("manifest"))
-    build = table.get("build_file")
-    build_file = None
-    if build is not None:
-        key = table.get("key")
-        release = table.get("release_file")
-        build_file = BuildFile(
-            folder / _string(path, "build_file", build),
-            None if key is None else _string(path, "key", key),
-            None if release is None else folder / _string(path, "release_file", release),
-        )
+    manifest_pattern = _string(path, "manifest", table.get("manifest"))
+    build_file = _parse_build_file(path, folder, table)
     unmet = tuple(_string(path, "unmet", dimension) for dimension in _list(path, table, "unmet"))
-    new = tuple(_string(path, "new_dimensions", one) for one in _list(path, table, "new_dimensions"))
-    shown = _string(path, "name", table["name"]) if "name" in table else None
+    new_dimensions = tuple(
+        _string(path, "new_dimensions", dimension) for dimension in _list(path, table, "new_dimensions")
+    )
+    display_name = _string(path, "name", table["name"]) if "name" in table else None
     require_evidence = table.get("require_evidence", True)
     if not isinstance(require_evidence, bool):
         raise CapabilitiesError(
             str(path), f"expected true or false for `require_evidence`, got {require_evidence!r}"
         )
-    for manifest in _matching(path, folder, name):
-        yield SdkSource(manifest, build_file, unmet, shown, require_evidence, new)
+    for manifest in _matching(path, folder, manifest_pattern):
+        yield SdkSource(manifest, build_file, unmet, display_name, require_evidence, new_dimensions)
+
+
+def _parse_build_file(path: Path, folder: Path, table: Mapping[str, object]) -> BuildFile | None:
+    if "build_file" not in table:
+        return None
+    build_path = folder / _string(path, "build_file", table["build_file"])
+    key = None
+    if "key" in table:
+        key = _string(path, "key", table["key"])
+    release_path = None
+    if "release_file" in table:
+        release_path = folder / _string(path, "release_file", table["release_file"])
+    return BuildFile(build_path, key, release_path)
 
 
 def _matching(path: Path, folder: Path, name: str) -> list[Path]:
     """Expand a file name or glob pattern. A pattern must match at least one file."""
     if "*" not in name:
         return [folder / name]
-    found = sorted(folder.glob(name))
-    if not found:
+    paths = sorted(folder.glob(name))
+    if not paths:
         raise CapabilitiesError(str(path), f"`{name}` matches no file")
-    return found
+    return paths
 
 
-def _targets(path: Path, folder: Path, item: Any) -> list[Target]:
-    table = {"path": item} if isinstance(item, str) else item
+def _targets(path: Path, folder: Path, entry: Any) -> list[Target]:
+    table = {"path": entry} if isinstance(entry, str) else entry
     _known(path, "an item of `targets`", table, ("path", "format"))
     name = _string(path, "path", table.get("path"))
     try:
@@ -218,24 +232,24 @@ def _toml(path: Path, text: str) -> dict[str, Any]:
         raise CapabilitiesError(str(path), f"expected TOML: {error}") from None
 
 
-def _known(path: Path, what: str, table: Any, keys: tuple[str, ...]) -> None:
+def _known(path: Path, description: str, table: object, keys: tuple[str, ...]) -> None:
     if not isinstance(table, Mapping):
-        raise CapabilitiesError(str(path), f"expected {what} to be a table or a path, got {table!r}")
-    unknown = [key for key in table if key not in keys]
-    if unknown:
+        raise CapabilitiesError(str(path), f"expected {description} to be a table or a path, got {table!r}")
+    unknown_keys = [key for key in table if key not in keys]
+    if unknown_keys:
         raise CapabilitiesError(
-            str(path), f"`{unknown[0]}` is not a key of {what}; the keys are {', '.join(keys)}"
+            str(path), f"`{unknown_keys[0]}` is not a key of {description}; the keys are {', '.join(keys)}"
         )
 
 
 def _list(path: Path, table: Mapping[str, Any], key: str) -> list[Any]:
-    found = table.get(key, [])
-    if not isinstance(found, list):
-        raise CapabilitiesError(str(path), f"expected a list for `{key}`, got {found!r}")
-    return found
+    value = table.get(key, [])
+    if not isinstance(value, list):
+        raise CapabilitiesError(str(path), f"expected a list for `{key}`, got {value!r}")
+    return value
 
 
-def _string(path: Path, key: str, value: Any) -> str:
+def _string(path: Path, key: str, value: object) -> str:
     if not isinstance(value, str) or not value:
         raise CapabilitiesError(str(path), f"expected a string for `{key}`, got {value!r}")
     return value

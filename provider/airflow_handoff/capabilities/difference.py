@@ -28,14 +28,16 @@ class Change:
 def difference(old: Claims, new: Claims) -> tuple[Change, ...]:
     """Return the changes from ``old`` to ``new``, with new capabilities first."""
     (old, new), _ = align((old, new), known_dimensions())
-    changes = [change for pair in zip(old.claims, new.claims, strict=True) for change in _claim(*pair)]
-    facts = (
+    changes = []
+    for old_claim, new_claim in zip(old.claims, new.claims, strict=True):
+        changes += _claim(old_claim, new_claim)
+    requirements = (
         ("oldest Airflow", old.min_airflow_version, new.min_airflow_version),
         ("supervisor schema", old.supervisor_schema_version, new.supervisor_schema_version),
     )
     changes += [
-        Change("requires", fact, f"{fact}: {before} → {after}")
-        for fact, before, after in facts
+        Change("requires", label, f"{label}: {before} → {after}")
+        for label, before, after in requirements
         if before != after
     ]
     order = ("gained", "lost", "requires", "changed", "declared")
@@ -56,9 +58,9 @@ def release_notes(old: Claims, new: Claims) -> str:
     }
     lines: list[str] = []
     for kind, title in titles.items():
-        found = [change for change in changes if change.kind == kind]
-        if found:
-            lines += [f"### {title}", "", *(f"- {change.text}" for change in found), ""]
+        section_changes = [change for change in changes if change.kind == kind]
+        if section_changes:
+            lines += [f"### {title}", "", *(f"- {change.text}" for change in section_changes), ""]
     return "\n".join(lines)
 
 
@@ -66,13 +68,16 @@ def _claim(old: Claim, new: Claim) -> list[Change]:
     name = new.dimension.name
     if new.dimension.replaced_by and not new.declared:
         return []
-    was = old.status in _CLAIMED
-    is_now = new.status in _CLAIMED
-    if is_now and not was:
-        since = f" (since Airflow {new.since})" if new.since else ""
-        unproven = "" if new.status is Status.PROVEN else f", {new.status.value}"
-        return [Change("gained", name, f"`{name}`{since}{unproven}")]
-    if was and not is_now:
+    was_claimed = old.status in _CLAIMED
+    is_claimed = new.status in _CLAIMED
+    if is_claimed and not was_claimed:
+        text = f"`{name}`"
+        if new.since:
+            text += f" (since Airflow {new.since})"
+        if new.status is not Status.PROVEN:
+            text += f", {new.status.value}"
+        return [Change("gained", name, text)]
+    if was_claimed and not is_claimed:
         return [Change("lost", name, f"`{name}` is {new.status.value}")]
     if old.status is Status.UNDECLARED and new.status is not Status.UNDECLARED:
         return [Change("declared", name, f"`{name}` is {new.status.value}")]

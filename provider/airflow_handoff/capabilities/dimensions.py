@@ -92,7 +92,11 @@ class DimensionList:
     @cached_property
     def by_any_name(self) -> dict[str, Dimension]:
         """The dimensions by their names in every format, and by those of the dimensions that they replace."""
-        return {name: one for one in self.dimensions for name in (*one.names, *one.replaces)}
+        return {
+            name: dimension
+            for dimension in self.dimensions
+            for name in (*dimension.names, *dimension.replaces)
+        }
 
     @property
     def gate(self) -> Dimension:
@@ -106,42 +110,48 @@ class DimensionList:
 
     def in_format(self, revision: str) -> DimensionList:
         """Return the list of this or a later format."""
-        return next(listed for listed in (self, *self.later) if listed.revision == revision)
+        return next(
+            manifest_format for manifest_format in (self, *self.later) if manifest_format.revision == revision
+        )
 
     def includes(self, dimension: Dimension) -> bool:
         """Return whether a dimension already existed when this format was introduced."""
-        known = self.revisions[: self.revisions.index(self.revision) + 1]
-        return dimension.since in known and not dimension.replaced_by
+        earlier_revisions = self.revisions[: self.revisions.index(self.revision) + 1]
+        return dimension.since in earlier_revisions and not dimension.replaced_by
 
-    def for_manifest(self, declared: Collection[str]) -> DimensionList:
+    def for_manifest(self, declared_names: Collection[str]) -> DimensionList:
         """Return the list in a manifest's format, with the names that the manifest uses."""
-        chosen = before = self
-        for listed in self.later:
-            if any(name in declared for name in listed.by_name.keys() - before.by_name.keys()):
-                chosen = listed
-            before = listed
-        revisions = {one.since for one in chosen.dimensions if one.name in declared}
-        adapted = (
-            replace(
-                one,
-                name=next((name for name in (one.name, *one.names) if name in declared), one.name),
-                conditional=one.conditional and one.unconditional_since not in revisions,
-            )
-            for one in chosen.dimensions
-        )
-        return replace(chosen, dimensions=tuple(adapted)).without_replaced(keep=declared)
+        matching_format = previous_format = self
+        for manifest_format in self.later:
+            added_names = manifest_format.by_name.keys() - previous_format.by_name.keys()
+            if any(name in declared_names for name in added_names):
+                matching_format = manifest_format
+            previous_format = manifest_format
+        revisions = {
+            dimension.since for dimension in matching_format.dimensions if dimension.name in declared_names
+        }
+        dimensions = []
+        for dimension in matching_format.dimensions:
+            spellings = (dimension.name, *dimension.names)
+            name = next((name for name in spellings if name in declared_names), dimension.name)
+            conditional = dimension.conditional and dimension.unconditional_since not in revisions
+            dimensions.append(replace(dimension, name=name, conditional=conditional))
+        return replace(matching_format, dimensions=tuple(dimensions)).without_replaced(keep=declared_names)
 
     def without_replaced(self, keep: Collection[str] = ()) -> DimensionList:
         """Return the list without the replaced dimensions, except for the names in ``keep``."""
-        gone = [one for one in self.dimensions if one.replaced_by and one.name not in keep]
-        left = (
-            replace(
-                one, replaces=tuple(n for old in gone if old.replaced_by[0] == one.key for n in old.names)
-            )
-            for one in self.dimensions
-            if one not in gone
+        current_dimensions = []
+        old_names_by_successor: dict[str, list[str]] = {}
+        for dimension in self.dimensions:
+            if dimension.replaced_by and dimension.name not in keep:
+                old_names_by_successor.setdefault(dimension.replaced_by[0], []).extend(dimension.names)
+            else:
+                current_dimensions.append(dimension)
+        dimensions = tuple(
+            replace(dimension, replaces=tuple(old_names_by_successor.get(dimension.key, ())))
+            for dimension in current_dimensions
         )
-        return replace(self, dimensions=tuple(left))
+        return replace(self, dimensions=dimensions)
 
     def in_group(self, group: str) -> tuple[Dimension, ...]:
         """Return the dimensions of one group."""
@@ -163,65 +173,69 @@ def parse_dimensions(data: Mapping[str, Any], path: str) -> DimensionList:
     :raises CapabilitiesError: For an unknown value, a duplicate name, or not exactly one gate.
     """
     revisions = tuple(data["revisions"])
-    changes = [change for later in data["formats"].values() for change in later["changes"].items()]
-    dimensions = tuple(
-        Dimension(
-            name=name,
-            names=(name, *(new["name"] for key, new in changes if key == name and "name" in new)),
-            section="states" if group == "states" else "capabilities",
-            group=group,
-            tier=fields["tier"],
-            since=fields.get("since", revisions[0]),
-            description=fields.get("means") or fields.get("report", ""),
-            conditional=fields.get("conditional", False),
-            gate=fields.get("gate", False),
-            unconditional_since=fields.get("unconditional_since", ""),
-        )
-        for group in GROUPS
-        for name, fields in data[group].items()
-    )
+    changes = [
+        change for format_data in data["formats"].values() for change in format_data["changes"].items()
+    ]
+    dimensions = []
+    for group in GROUPS:
+        section = "states" if group == "states" else "capabilities"
+        for name, fields in data[group].items():
+            later_names = [change["name"] for key, change in changes if key == name and "name" in change]
+            dimension = Dimension(
+                name=name,
+                names=(name, *later_names),
+                section=section,
+                group=group,
+                tier=fields["tier"],
+                since=fields.get("since", revisions[0]),
+                description=fields.get("means") or fields.get("report", ""),
+                conditional=fields.get("conditional", False),
+                gate=fields.get("gate", False),
+                unconditional_since=fields.get("unconditional_since", ""),
+            )
+            dimensions.append(dimension)
     formats = [
-        DimensionList(revisions, revisions[0], dimensions, dict.fromkeys(GROUPS), data["implied_mode"])
+        DimensionList(revisions, revisions[0], tuple(dimensions), dict.fromkeys(GROUPS), data["implied_mode"])
     ]
     for key, _ in changes:
         if key not in formats[0].by_name:
             raise CapabilitiesError(
                 path, f"a format changes {key}, which is not the first name of a dimension"
             )
-    for revision, later in data["formats"].items():
-        formats.append(_next_format(formats[-1], revision, later))
-    for listed in formats:
-        _require_sound(listed, path)
+    for revision, format_data in data["formats"].items():
+        formats.append(_next_format(formats[-1], revision, format_data))
+    for manifest_format in formats:
+        _require_sound(manifest_format, path)
     return replace(formats[0], later=tuple(formats[1:]))
 
 
-def _next_format(before: DimensionList, revision: str, data: Mapping[str, Any]) -> DimensionList:
+def _next_format(previous_format: DimensionList, revision: str, data: Mapping[str, Any]) -> DimensionList:
     dimensions = []
-    for one in before.dimensions:
-        fields = {"group": data.get("renamed_groups", {}).get(one.group, one.group)}
-        fields |= data["changes"].get(one.key, {})
-        fields["replaced_by"] = tuple(fields.get("replaced_by", one.replaced_by))
-        dimensions.append(replace(one, **fields))
-    groups = data.get("groups", before.groups)
-    return replace(before, revision=revision, dimensions=tuple(dimensions), groups=groups)
+    for dimension in previous_format.dimensions:
+        fields = {"group": data.get("renamed_groups", {}).get(dimension.group, dimension.group)}
+        fields |= data["changes"].get(dimension.key, {})
+        fields["replaced_by"] = tuple(fields.get("replaced_by", dimension.replaced_by))
+        dimensions.append(replace(dimension, **fields))
+    groups = data.get("groups", previous_format.groups)
+    return replace(previous_format, revision=revision, dimensions=tuple(dimensions), groups=groups)
 
 
-def _require_sound(listed: DimensionList, path: str) -> None:
-    names = [name for dimension in listed.dimensions for name in set(dimension.names)]
-    for dimension in listed.dimensions:
-        for field, value, allowed in (
+def _require_sound(manifest_format: DimensionList, path: str) -> None:
+    names = [name for dimension in manifest_format.dimensions for name in set(dimension.names)]
+    for dimension in manifest_format.dimensions:
+        for field, value, allowed_values in (
             ("the tier", dimension.tier, TIERS),
-            ("the group", dimension.group, tuple(listed.groups)),
-            ("since", dimension.since, listed.revisions),
-            ("the format", listed.revision, listed.revisions),
+            ("the group", dimension.group, tuple(manifest_format.groups)),
+            ("since", dimension.since, manifest_format.revisions),
+            ("the format", manifest_format.revision, manifest_format.revisions),
         ):
-            if value not in allowed:
+            if value not in allowed_values:
                 raise CapabilitiesError(
-                    path, f"{dimension.name}: {field} must be one of {', '.join(allowed)}, got {value}"
+                    path, f"{dimension.name}: {field} must be one of {', '.join(allowed_values)}, got {value}"
                 )
         if names.count(dimension.name) > 1:
             raise CapabilitiesError(path, f"{dimension.name} is listed twice")
-    if sum(dimension.gate for dimension in listed.dimensions) != 1:
+    if sum(dimension.gate for dimension in manifest_format.dimensions) != 1:
         raise CapabilitiesError(path, "exactly one dimension must have `gate: true`")
 
 
@@ -237,8 +251,8 @@ def known_schemas() -> dict[tuple[int, int], tuple[str, ...]]:
     """Return the supervisor schema versions that each Airflow release accepts, keyed by (major, minor)."""
     path = Path(__file__).with_name("schemas.yaml")
     data = load_yaml(path.read_text(encoding="utf-8"))
-    found: dict[tuple[int, int], tuple[str, ...]] = {}
+    schemas_by_release: dict[tuple[int, int], tuple[str, ...]] = {}
     for release, versions in data.items():
         major, minor = release.split(".")
-        found[int(major), int(minor)] = tuple(versions)
-    return found
+        schemas_by_release[int(major), int(minor)] = tuple(versions)
+    return schemas_by_release

@@ -51,15 +51,19 @@ def parse_document(text: str, path: str) -> Document:
 
     :raises CapabilitiesError: If the text is invalid, with the line number.
     """
-    as_json = path.endswith(".json")
-    data = parse_json(text, path) if as_json else None
-    # JSON is valid YAML except for tabs, which JSON allows only between tokens.
-    source = text.replace("\t", " ") if as_json else text
-    loader = safe_loader()(source)
+    is_json = path.endswith(".json")
+    data = None
+    source = text
+    if is_json:
+        data = parse_json(text, path)
+        # JSON is valid YAML except for tabs, which JSON allows only between tokens.
+        source = text.replace("\t", " ")
+    loader_class = safe_loader()
+    loader = loader_class(source)
     try:
-        data = data if as_json else load_yaml(source)
-        node = loader.get_single_node()
-        marks = tuple(_walk(node, (), set())) if node is not None else ()
+        if not is_json:
+            data = load_yaml(source)
+        locations = tuple(_walk(loader.get_single_node(), (), set()))
     except yaml.YAMLError as error:
         line, problem = yaml_error(text, error)
         raise CapabilitiesError(path, f"expected YAML: {problem}", line) from None
@@ -67,7 +71,7 @@ def parse_document(text: str, path: str) -> Document:
         raise CapabilitiesError(path, f"expected YAML, but a value cannot be read: {error}") from None
     finally:
         loader.dispose()
-    return _with_marks(path, data, marks)
+    return _with_marks(path, data, locations)
 
 
 def read_document(path: Path) -> Document:
@@ -95,7 +99,9 @@ def read_manifest(path: Path) -> Document:
 
 
 def _count_keys(data: object) -> int:
-    return sum(1 + _count_keys(value) for value in data.values()) if isinstance(data, dict) else 0
+    if not isinstance(data, dict):
+        return 0
+    return sum(1 + _count_keys(value) for value in data.values())
 
 
 def read_text(path: Path) -> str:
@@ -125,30 +131,33 @@ def parse_json(text: str, path: str) -> Any:
         raise CapabilitiesError(path, f"expected JSON, but a value cannot be read: {error}") from None
 
 
-def _walk(node: Any, keys: Keys, seen: set[int]) -> Iterator[tuple[Keys, int, str | None]]:
+def _walk(
+    node: yaml.Node | None, keys: Keys, visited_ids: set[int]
+) -> Iterator[tuple[Keys, int, str | None]]:
     """Yield each key's path, line and scalar text; an aliased node is visited once."""
-    if not isinstance(node, yaml.MappingNode) or id(node) in seen:
+    if not isinstance(node, yaml.MappingNode) or id(node) in visited_ids:
         return
-    seen.add(id(node))
+    visited_ids.add(id(node))
     for key, value in node.value:
         if not isinstance(key, yaml.ScalarNode):
             continue
         path = (*keys, key.value)
-        yield path, key.start_mark.line + 1, value.value if isinstance(value, yaml.ScalarNode) else None
-        yield from _walk(value, path, seen)
+        scalar_text = value.value if isinstance(value, yaml.ScalarNode) else None
+        yield path, key.start_mark.line + 1, scalar_text
+        yield from _walk(value, path, visited_ids)
 
 
-def _with_marks(path: str, data: Any, marks: tuple[tuple[Keys, int, str | None], ...]) -> Document:
+def _with_marks(path: str, data: Any, locations: tuple[tuple[Keys, int, str | None], ...]) -> Document:
     lines: dict[Keys, int] = {}
-    written: dict[Keys, str] = {}
-    repeated: list[tuple[Keys, int]] = []
-    seen_twice: set[Keys] = set()
-    for keys, line, text in marks:
+    scalar_texts: dict[Keys, str] = {}
+    repeated_keys: list[tuple[Keys, int]] = []
+    reported_keys: set[Keys] = set()
+    for keys, line, text in locations:
         # Report a duplicate key once, without also reporting its children.
-        if keys in lines and keys[:-1] not in seen_twice:
-            seen_twice.add(keys)
-            repeated.append((keys, line))
+        if keys in lines and keys[:-1] not in reported_keys:
+            reported_keys.add(keys)
+            repeated_keys.append((keys, line))
         lines[keys] = line
         if text is not None:
-            written[keys] = text
-    return Document(path, data, lines, written, tuple(repeated))
+            scalar_texts[keys] = text
+    return Document(path, data, lines, scalar_texts, tuple(repeated_keys))

@@ -54,9 +54,10 @@ class Evidence:
 
     def proof(self, *names: str) -> Proof:
         """Return the combined results that are recorded under any of the names."""
-        found = [self.dimensions[name] for name in dict.fromkeys(names) if name in self.dimensions]
-        passed = sorted(case for proof in found for case in proof.passed)
-        return Proof(tuple(passed), tuple(sorted(case for proof in found for case in proof.failed)))
+        proofs = [self.dimensions[name] for name in dict.fromkeys(names) if name in self.dimensions]
+        passed = sorted(case for proof in proofs for case in proof.passed)
+        failed = sorted(case for proof in proofs for case in proof.failed)
+        return Proof(tuple(passed), tuple(failed))
 
 
 def evidence_path(manifest: Path) -> Path:
@@ -78,7 +79,9 @@ def read_evidence_beside(manifest: Path) -> Evidence | None:
     :raises CapabilitiesError: If the file is invalid.
     """
     path = evidence_path(manifest)
-    return parse_evidence(read_text(path), str(path)) if path.is_file() else None
+    if not path.is_file():
+        return None
+    return parse_evidence(read_text(path), str(path))
 
 
 def parse_evidence(text: str, path: str) -> Evidence:
@@ -114,15 +117,16 @@ def evidence_text(evidence: Evidence) -> str:
         name: {"passed": sorted(proof.passed), "failed": sorted(proof.failed)}
         for name, proof in sorted(evidence.dimensions.items())
     }
-    data = {
+    data: dict[str, object] = {
         "format": FORMAT,
         "sdk": evidence.sdk,
         "sdk_version": evidence.sdk_version,
         "supervisor_schema_version": evidence.supervisor_schema_version,
         "supervisor": evidence.supervisor,
-        **({"date": evidence.date} if evidence.date else {}),
-        "dimensions": dimensions,
     }
+    if evidence.date:
+        data["date"] = evidence.date
+    data["dimensions"] = dimensions
     return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 
 
@@ -130,11 +134,11 @@ def write_evidence_beside(manifest: Path, evidence: Evidence) -> Path:
     """Write the evidence for a manifest and return its path. Unchanged results keep their date."""
     path = evidence_path(manifest)
     try:
-        before = read_evidence_beside(manifest)
+        previous_evidence = read_evidence_beside(manifest)
     except CapabilitiesError:
-        before = None
-    if before is not None and replace(before, date=evidence.date) == evidence:
-        evidence = before
+        previous_evidence = None
+    if previous_evidence is not None and replace(previous_evidence, date=evidence.date) == evidence:
+        evidence = previous_evidence
     path.write_text(evidence_text(evidence), encoding="utf-8")
     return path
 
@@ -146,8 +150,8 @@ def _text(data: Mapping[str, Any], key: str) -> str:
 
 
 def _proof(data: Mapping[str, Any]) -> Proof:
-    lists = {key: data.get(key, []) for key in ("passed", "failed")}
-    for key, names in lists.items():
+    case_names = {key: data.get(key, []) for key in ("passed", "failed")}
+    for key, names in case_names.items():
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
             raise TypeError(f"`{key}`")
-    return Proof(passed=tuple(sorted(lists["passed"])), failed=tuple(sorted(lists["failed"])))
+    return Proof(passed=tuple(sorted(case_names["passed"])), failed=tuple(sorted(case_names["failed"])))

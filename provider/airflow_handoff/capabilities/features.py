@@ -94,7 +94,9 @@ def read_features(path: Path) -> Features:
     """
     document = read_document(path)
     evidence_file = evidence_path(path)
-    runs = parse_runs(read_text(evidence_file), str(evidence_file)) if evidence_file.is_file() else {}
+    runs: Runs = {}
+    if evidence_file.is_file():
+        runs = parse_runs(read_text(evidence_file), str(evidence_file))
     return join_features(document, runs)
 
 
@@ -106,28 +108,27 @@ def join_features(document: Document, runs: Runs) -> Features:
     """
     try:
         versions = tuple(document.data["versions"])
-        features = tuple(
-            Feature(
-                item["name"],
-                item["title"],
-                {
-                    version: _support(item["airflow"][version], runs.get((item["name"], version)))
-                    for version in versions
-                },
-            )
-            for item in document.data["features"]
-        )
+        features = tuple(_build_feature(entry, versions, runs) for entry in document.data["features"])
     except (KeyError, TypeError) as error:
         raise CapabilitiesError(
             document.path,
             f"expected `versions` and `features` with name, title and `airflow`; missing or invalid: {error}",
         ) from None
-    unknown = {name for name, _ in runs} - {feature.name for feature in features}
-    if unknown:
+    unknown_names = {name for name, _ in runs} - {feature.name for feature in features}
+    if unknown_names:
         raise CapabilitiesError(
-            document.path, f"the tests refer to unknown features: {', '.join(sorted(unknown))}"
+            document.path, f"the tests refer to unknown features: {', '.join(sorted(unknown_names))}"
         )
     return Features(versions, features)
+
+
+def _build_feature(entry: Mapping[str, Any], versions: tuple[str, ...], runs: Runs) -> Feature:
+    name = entry["name"]
+    title = entry["title"]
+    support = {
+        version: _support(entry["airflow"][version], runs.get((name, version))) for version in versions
+    }
+    return Feature(name, title, support)
 
 
 def parse_runs(text: str, path: str) -> dict[tuple[str, str], FeatureRun]:
@@ -152,10 +153,10 @@ def parse_runs(text: str, path: str) -> dict[tuple[str, str], FeatureRun]:
         ) from None
 
 
-def _support(how: Any, run: FeatureRun | None) -> Support:
-    if isinstance(how, dict):
-        return Support(FeatureStatus.ABSENT, str(how["absent"]))
+def _support(description: object, run: FeatureRun | None) -> Support:
+    if isinstance(description, dict):
+        return Support(FeatureStatus.ABSENT, str(description["absent"]))
     if run is None or not (run.passed or run.failed):
-        return Support(FeatureStatus.UNPROVEN, str(how))
+        return Support(FeatureStatus.UNPROVEN, str(description))
     status = FeatureStatus.FAILING if run.failed else FeatureStatus.PROVEN
-    return Support(status, str(how), run.airflow, run.passed)
+    return Support(status, str(description), run.airflow, run.passed)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -85,24 +85,23 @@ def locate_schema_version(build_file: Path, key: str | None = None) -> Located:
         ``supervisor_schema_version`` by default.
     :raises LocatorError: when nothing, or more than one value, is found.
     """
-    wanted = _fold(key or SCHEMA_KEY)
-    found = [
-        located
-        for located in _values(build_file)
-        if (_fold(located.key) == wanted if key else _fold(located.key).endswith(wanted))
-    ]
-    if not found:
+    normalized_key = _fold(key or SCHEMA_KEY)
+    if key:
+        matches = [entry for entry in _values(build_file) if _fold(entry.key) == normalized_key]
+    else:
+        matches = [entry for entry in _values(build_file) if _fold(entry.key).endswith(normalized_key)]
+    if not matches:
         raise LocatorError(
             str(build_file),
             f"no key matching {key or SCHEMA_KEY} was found; set `key` or another `build_file` for this "
             "SDK in handoff.toml",
         )
-    if len({located.value for located in found}) > 1:
-        listed = ", ".join(f"{located.key} = {located.value}" for located in found)
+    if len({entry.value for entry in matches}) > 1:
+        conflicts = ", ".join(f"{entry.key} = {entry.value}" for entry in matches)
         raise LocatorError(
-            str(build_file), f"more than one value was found ({listed}); set `key` in handoff.toml"
+            str(build_file), f"more than one value was found ({conflicts}); set `key` in handoff.toml"
         )
-    return found[0]
+    return matches[0]
 
 
 def locate_sdk_version(build_file: Path) -> Located | None:
@@ -113,9 +112,11 @@ def locate_sdk_version(build_file: Path) -> Located | None:
         file with a ``version``.
     :raises LocatorError: If the file cannot be read.
     """
-    wanted = _VERSION_KEYS.get(build_file.name, _OTHER_VERSION_KEYS.get(build_file.suffix, ()))
-    found = {located.key: located for located in _values(build_file)} if wanted else {}
-    return next((found[key] for key in wanted if key in found), None)
+    version_keys = _VERSION_KEYS.get(build_file.name) or _OTHER_VERSION_KEYS.get(build_file.suffix)
+    if not version_keys:
+        return None
+    entries_by_key = {entry.key: entry for entry in _values(build_file)}
+    return next((entries_by_key[key] for key in version_keys if key in entries_by_key), None)
 
 
 def _fold(key: str) -> str:
@@ -151,10 +152,10 @@ def _pairs(path: Path, text: str) -> Iterator[tuple[str, str]]:
             return _flatten(read_yaml(path))
         except OSError as error:
             raise LocatorError(str(path), f"the file cannot be read: {error.strerror}") from None
+    if path.suffix in _HASH_SOURCES:
+        return _assignments(text, _HASH_COMMENT_OR_STRING)
     if path.suffix in _SOURCES:
-        return _assignments(
-            text, _HASH_COMMENT_OR_STRING if path.suffix in _HASH_SOURCES else _COMMENT_OR_STRING
-        )
+        return _assignments(text, _COMMENT_OR_STRING)
     raise LocatorError(
         str(path), f"expected .properties, .toml, .json, .yaml or a source file ({', '.join(_SOURCES)})"
     )
@@ -178,7 +179,7 @@ def load_toml(text: str) -> dict[str, Any]:
         raise ValueError("the nesting is too deep") from None
 
 
-def _parsed(path: Path, parse: Any, text: str) -> Any:
+def _parsed(path: Path, parse: Callable[[str], object], text: str) -> object:
     try:
         return parse(text)
     except (ValueError, RecursionError) as error:
@@ -194,17 +195,18 @@ def _properties(text: str) -> Iterator[tuple[str, str]]:
         yield key, value
 
 
-def _flatten(data: Any, prefix: str = "") -> Iterator[tuple[str, str]]:
+def _flatten(data: object, prefix: str = "") -> Iterator[tuple[str, str]]:
     if isinstance(data, dict):
         for key, value in data.items():
-            yield from _flatten(value, f"{prefix}.{key}" if prefix else str(key))
+            dotted_key = f"{prefix}.{key}" if prefix else str(key)
+            yield from _flatten(value, dotted_key)
     elif prefix and not isinstance(data, (list, bool)) and data is not None:
         yield prefix, str(data)
 
 
 def _assignments(text: str, comments: re.Pattern[str]) -> Iterator[tuple[str, str]]:
-    bare = comments.sub(lambda match: match["string"] or " ", text)
-    for left, value in _ASSIGNMENT.findall(bare):
-        for word in re.findall(r"[A-Za-z_]\w*", left):
+    code = comments.sub(lambda match: match["string"] or " ", text)
+    for declaration, value in _ASSIGNMENT.findall(code):
+        for word in re.findall(r"[A-Za-z_]\w*", declaration):
             yield word, value
-    yield from _DEFINITION.findall(bare)
+    yield from _DEFINITION.findall(code)

@@ -68,8 +68,8 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
 
     :param dimensions: The dimensions to include as properties. Defaults to the built-in list.
     """
-    listed = dimensions or known_dimensions()
-    newest = listed.in_format(listed.newest.revision)
+    first_format = dimensions or known_dimensions()
+    newest_format = first_format.in_format(first_format.newest.revision)
     schema = Manifest.model_json_schema(by_alias=True)
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"
     schema["title"] = "Capability manifest of an Airflow language SDK"
@@ -78,30 +78,32 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
         for field in model["properties"].values():
             field.pop("title", None)
     for section in ("states", "capabilities"):
-        described = schema["properties"][section]
-        described["additionalProperties"] = False
-        described["properties"] = {
-            name: {"$ref": "#/$defs/Entry", "description": _describe(dimension, newest)}
-            for name, dimension in newest.by_any_name.items()
+        section_schema = schema["properties"][section]
+        section_schema["additionalProperties"] = False
+        section_schema["properties"] = {
+            name: {"$ref": "#/$defs/Entry", "description": _describe(dimension, newest_format)}
+            for name, dimension in newest_format.by_any_name.items()
             if dimension.section == section
         }
     entries = schema["properties"]["capabilities"]["properties"]
-    for name, modes in modes_by_name(listed).items():
-        properties = {mode: entries[flat] for mode, flat in modes.items()}
-        by_mode = {
+    for name, modes in modes_by_name(first_format).items():
+        properties = {mode: entries[dimension_name] for mode, dimension_name in modes.items()}
+        modes_schema = {
             "type": "object",
             "properties": properties,
             "additionalProperties": False,
             "minProperties": 1,
         }
         description = next(iter(properties.values()))["description"]
-        entries[name] = {
-            "anyOf": [by_mode, *([entries[name]] if name in entries else [])],
-            "description": description,
-        }
+        alternatives = [modes_schema]
+        if name in entries:
+            alternatives.append(entries[name])
+        entries[name] = {"anyOf": alternatives, "description": description}
     return schema
 
 
 def _describe(dimension: Dimension, dimensions: DimensionList) -> str:
-    condition = f" if {dimensions.gate.name} is supported" if dimension.conditional else ""
-    return f"{dimension.tier}{condition}: {dimension.description}"
+    tier = dimension.tier
+    if dimension.conditional:
+        tier += f" if {dimensions.gate.name} is supported"
+    return f"{tier}: {dimension.description}"

@@ -15,30 +15,40 @@ _WELL_FORMED = re.compile(r"[a-z][a-z0-9_-]{0,63}(\.[a-z][a-z0-9_-]{0,63})?")
 
 
 def mistake(
-    name: str, declared: Collection[str], dimensions: DimensionList, accepted: Collection[str] = ()
+    name: str, declared_names: Collection[str], dimensions: DimensionList, new_names: Collection[str] = ()
 ) -> tuple[str, str] | None:
     """
     Return the problem and the fix for an unlisted name, or ``None`` if it can be a new dimension.
 
-    :param declared: All names in the manifest, both with and without their modes.
-    :param accepted: The names that the configuration lists as new, which are never misspellings.
+    :param declared_names: All names in the manifest, both with and without their modes.
+    :param new_names: The names that the configuration lists as new, which are never misspellings.
     """
-    if same := dimensions.by_any_name.get(name):
-        return f"`{name}` is another name for `{same.name}`, which is also declared", "Remove one of the two."
+    if dimension := dimensions.by_any_name.get(name):
+        problem = f"`{name}` is another name for `{dimension.name}`, which is also declared"
+        return problem, "Remove one of the two."
     entry, _, mode = name.partition(".")
-    known = nest(dimensions.by_any_name)
+    known_names = nest(dimensions.by_any_name)
     all_modes = modes_by_name(dimensions)
-    is_new = name in accepted or entry in accepted
-    if not is_new and entry not in known and (meant := misspelling_of(entry, known, declared)):
-        return f"`{entry}` is not a known dimension", _spelling_fix(meant, entry)
+    is_new = name in new_names or entry in new_names
+    if not is_new and entry not in known_names:
+        intended_name = misspelling_of(entry, known_names, declared_names)
+        if intended_name:
+            return f"`{entry}` is not a known dimension", _spelling_fix(intended_name, entry)
     if modes := all_modes.get(entry):
-        if not mode or any(mode in others for others in all_modes.values()):
-            current = [one for one, flat in modes.items() if flat in dimensions.by_name] or list(modes)
-            example = ", ".join(f"{one}: {{supported: false}}" for one in current)
-            return f"`{entry}` needs the modes {' and '.join(current)}", f"Write `{entry}: {{{example}}}`."
-        declared_modes = [one for one, flat in modes.items() if flat in declared]
-        if not is_new and (meant := misspelling_of(mode, modes, declared_modes)):
-            return f"`{mode}` is not a known mode of `{entry}`", _spelling_fix(meant, name)
+        if not mode or any(mode in entry_modes for entry_modes in all_modes.values()):
+            current_modes = [mode_name for mode_name in modes if modes[mode_name] in dimensions.by_name]
+            if not current_modes:
+                current_modes = list(modes)
+            example = ", ".join(f"{mode_name}: {{supported: false}}" for mode_name in current_modes)
+            return (
+                f"`{entry}` needs the modes {' and '.join(current_modes)}",
+                f"Write `{entry}: {{{example}}}`.",
+            )
+        declared_modes = [
+            mode_name for mode_name, dimension_name in modes.items() if dimension_name in declared_names
+        ]
+        if not is_new and (intended_name := misspelling_of(mode, modes, declared_modes)):
+            return f"`{mode}` is not a known mode of `{entry}`", _spelling_fix(intended_name, name)
     if not _WELL_FORMED.fullmatch(name):
         return (
             f"`{name[:80]}` is not a valid name for a dimension",
@@ -47,11 +57,14 @@ def mistake(
     return None
 
 
-def _spelling_fix(meant: str, name: str) -> str:
-    return f"Write `{meant}:`. If it is new, add '{name}' to `new_dimensions` for this SDK in handoff.toml."
+def _spelling_fix(intended_name: str, name: str) -> str:
+    return (
+        f"Write `{intended_name}:`. "
+        f"If it is new, add '{name}' to `new_dimensions` for this SDK in handoff.toml."
+    )
 
 
-def misspelling_of(name: str, known: Iterable[str], declared: Collection[str]) -> str | None:
+def misspelling_of(name: str, known_names: Iterable[str], declared_names: Collection[str]) -> str | None:
     """
     Return the known name that ``name`` is likely a misspelling of.
 
@@ -60,18 +73,27 @@ def misspelling_of(name: str, known: Iterable[str], declared: Collection[str]) -
     """
     words = _words(name)
     letters = "".join(words)
-    by_letters = {"".join(_words(other)): other for other in known}
-    if close := closest(letters, by_letters, cutoff=0.9):
-        return by_letters[close]
-    for other_letters, other in by_letters.items():
-        if len(letters) == len(other_letters) and sorted(letters) == sorted(other_letters):
-            return other
-        if len(words) == len(_words(other)) and all(
-            word[:4] == theirs[:4] or (other not in declared and closest(word, [theirs], cutoff=0.65))
-            for word, theirs in zip(words, _words(other), strict=True)
-        ):
-            return other
+    names_by_letters = {"".join(_words(known_name)): known_name for known_name in known_names}
+    if match := closest(letters, names_by_letters, cutoff=0.9):
+        return names_by_letters[match]
+    for known_letters, known_name in names_by_letters.items():
+        if len(letters) == len(known_letters) and sorted(letters) == sorted(known_letters):
+            return known_name
+        if _are_words_similar(words, _words(known_name), strict=known_name in declared_names):
+            return known_name
     return None
+
+
+def _are_words_similar(words: tuple[str, ...], known_words: tuple[str, ...], *, strict: bool) -> bool:
+    """Return whether each pair of words starts alike or, unless *strict*, is spelled similarly."""
+    if len(words) != len(known_words):
+        return False
+    for word, known_word in zip(words, known_words, strict=True):
+        if word[:4] == known_word[:4]:
+            continue
+        if strict or not closest(word, [known_word], cutoff=0.65):
+            return False
+    return True
 
 
 @lru_cache(maxsize=1024)

@@ -38,9 +38,10 @@ def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Fin
     try:
         return check(read_subject(source), require_evidence=require_evidence and source.require_evidence)
     except CapabilitiesError as error:
-        what = "evidence" if error.path == str(evidence_path(source.manifest)) else "manifest"
-        write = "Fix this file so that the remaining checks can run."
-        return (Finding(error.path, error.line or 1, f"unreadable-{what}", error.reason, write),)
+        is_evidence = error.path == str(evidence_path(source.manifest))
+        file_kind = "evidence" if is_evidence else "manifest"
+        fix = "Fix this file so that the remaining checks can run."
+        return (Finding(error.path, error.line or 1, f"unreadable-{file_kind}", error.reason, fix),)
 
 
 def read_subject(source: SdkSource) -> Subject:
@@ -70,12 +71,15 @@ def close_gaps(config: Config, files: Iterable[Path]) -> tuple[Config, list[str]
     messages = []
     for source in sources_of(files, config):
         try:
-            left = unmet_musts(read_subject(source))
+            unmet_names = unmet_musts(read_subject(source))
         except CapabilitiesError:  # The check reports this error.
             continue
         for name in source.unmet:
-            before = config
-            if name not in left and (config := remove_unmet(config, source.manifest, name)) != before:
+            if name in unmet_names:
+                continue
+            updated_config = remove_unmet(config, source.manifest, name)
+            if updated_config != config:
+                config = updated_config
                 messages.append(f"{config.path}: removed '{name}' from `unmet` of {source.manifest}")
     return config, messages
 
@@ -87,22 +91,22 @@ def read_claims(source: SdkSource) -> Claims:
     :raises CapabilitiesError: If either is unreadable or the manifest's structure is invalid.
     """
     subject = read_subject(source)
-    listed = subject.dimensions
-    unknown = []
+    dimensions = subject.dimensions
+    placeholders = []
     for section in SECTIONS:
         for name, entry in list(subject.section(section).items()):
-            if name in listed.by_name:
+            if name in dimensions.by_name:
                 continue
             if isinstance(name, str) and is_entry(entry) and not subject.mistake_in(name):
-                unknown.append(placeholder(name, section))
+                placeholders.append(placeholder(name, section))
             else:  # Only `check` reports it, so that a dimension with a new structure does not stop a table.
                 del subject.top[section][name]
-    listed = replace(listed, dimensions=(*listed.dimensions, *unknown))
-    for rule in SHAPE_RULES:
-        for finding in rule(subject):
+    dimensions = replace(dimensions, dimensions=(*dimensions.dimensions, *placeholders))
+    for run_rule in SHAPE_RULES:
+        for finding in run_rule(subject):
             raise CapabilitiesError(finding.path, f"{finding.message}. {finding.write}", finding.line)
     data = subject.document.data
-    return join_claims(data, listed, subject.evidence, current_version(data, source.build_file))
+    return join_claims(data, dimensions, subject.evidence, current_version(data, source.build_file))
 
 
 @dataclass(frozen=True)
@@ -135,18 +139,18 @@ class Project:
 
     @cached_property
     def _aligned(self) -> tuple[tuple[Claims, ...], DimensionList]:
-        found: dict[str, Path] = {}
+        manifests_by_sdk: dict[str, Path] = {}
         sdks = []
         for source in self.sources:
             claims = read_claims(source)
             claims = replace(claims, sdk=source.name or claims.sdk)
-            if claims.sdk in found:
+            if claims.sdk in manifests_by_sdk:
                 raise CapabilitiesError(
                     str(source.manifest),
-                    f"`sdk: {claims.sdk}` is also the name in {found[claims.sdk]}; "
+                    f"`sdk: {claims.sdk}` is also the name in {manifests_by_sdk[claims.sdk]}; "
                     "set `name` for one of the two under `sdks` in handoff.toml",
                 )
-            found[claims.sdk] = source.manifest
+            manifests_by_sdk[claims.sdk] = source.manifest
             sdks.append(claims)
         return align(sdks, known_dimensions())
 
@@ -160,12 +164,16 @@ class Project:
         """
         from airflow_handoff.capabilities.targets import generate
 
-        texts = {each.path: generate(each, self.section(each), self.file_renderer(each)) for each in targets}
-        changed = [path for path, (actual, wanted) in texts.items() if actual != wanted]
-        for path in changed if write else ():
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_bytes(texts[path][1].encode())
-        return changed
+        contents = {
+            target.path: generate(target, self.section(target), self.file_renderer(target))
+            for target in targets
+        }
+        updates = {path: expected for path, (current, expected) in contents.items() if current != expected}
+        if write:
+            for path, content in updates.items():
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_bytes(content.encode())
+        return list(updates)
 
     def section(self, target: Target) -> Callable[[str], str]:
         """Return a function that renders a named region of a target."""
@@ -181,24 +189,24 @@ class Project:
 
         style = STYLES[self.style]
 
-        def named(name: str) -> Claims:
+        def get_sdk_claims(name: str) -> Claims:
             claims = next((claims for claims in self.sdks if claims.sdk == name), None)
             if claims is None:
-                listed = ", ".join(claims.sdk for claims in self.sdks) or "none"
+                names = ", ".join(claims.sdk for claims in self.sdks) or "none"
                 raise CapabilitiesError(
-                    str(target.path), f"a marker refers to the unknown SDK `{name}`; available SDKs: {listed}"
+                    str(target.path), f"a marker refers to the unknown SDK `{name}`; available SDKs: {names}"
                 )
             return claims
 
-        def text(region: str) -> str:
-            what, _, name = region.partition(" ")
-            if what == "matrix" and not name:
+        def render_region(region: str) -> str:
+            region_kind, _, name = region.partition(" ")
+            if region_kind == "matrix" and not name:
                 blocks = matrix_blocks(self.sdks, self.dimensions, style)
-            elif what == "sdk" and name:
-                blocks = sdk_blocks(named(name), self.dimensions, style)
-            elif what == "dimensions" and not name:
+            elif region_kind == "sdk" and name:
+                blocks = sdk_blocks(get_sdk_claims(name), self.dimensions, style)
+            elif region_kind == "dimensions" and not name:
                 blocks = dimension_blocks(self.dimensions, style)
-            elif what == "features" and not name and self.features:
+            elif region_kind == "features" and not name and self.features:
                 blocks = feature_blocks(read_features(self.features), style)
             else:
                 raise CapabilitiesError(
@@ -208,7 +216,7 @@ class Project:
                 )
             return render(blocks, target.format)
 
-        return text
+        return render_region
 
     def file_renderer(self, target: Target) -> Callable[[], str] | None:
         """Return a function that renders a complete file, or ``None`` if the format requires markers."""
@@ -227,10 +235,10 @@ class Project:
 
 def sources_of(files: Iterable[Path], config: Config | None) -> tuple[SdkSource, ...]:
     """Return the configured SDK for each manifest, or all configured SDKs if ``files`` is empty."""
-    listed = config.sdks if config else ()
-    known = {source.manifest.resolve(): source for source in listed}
-    named = tuple(known.get(path.resolve(), SdkSource(path)) for path in files)
-    return named or listed
+    configured_sources = config.sdks if config else ()
+    sources_by_manifest = {source.manifest.resolve(): source for source in configured_sources}
+    selected_sources = tuple(sources_by_manifest.get(path.resolve(), SdkSource(path)) for path in files)
+    return selected_sources or configured_sources
 
 
 def manifests_of_changes(files: Iterable[Path], config: Config | None) -> tuple[Path, ...] | None:
@@ -239,15 +247,15 @@ def manifests_of_changes(files: Iterable[Path], config: Config | None) -> tuple[
 
     An evidence file affects its manifest. Any other file, such as a build file, affects all SDKs.
     """
-    configured = {source.manifest.resolve() for source in config.sdks} if config else set()
-    found: list[Path] = []
+    configured_sources = config.sdks if config else ()
+    configured_manifests = {source.manifest.resolve() for source in configured_sources}
+    manifests: list[Path] = []
     for path in files:
         manifest = manifest_of(path) if path.name.endswith(".evidence.json") else path
-        is_one = manifest is not None and (
-            manifest.resolve() in configured or _MANIFEST_NAME.fullmatch(manifest.name)
-        )
-        if manifest and is_one:
-            found.append(manifest)
-        elif configured:
+        if manifest and (
+            manifest.resolve() in configured_manifests or _MANIFEST_NAME.fullmatch(manifest.name)
+        ):
+            manifests.append(manifest)
+        elif configured_manifests:
             return None
-    return tuple(dict.fromkeys(found))
+    return tuple(dict.fromkeys(manifests))

@@ -16,7 +16,7 @@ _ORDER = (
     ("", "final", "ga", "release"),
     ("post", "rev", "r", "sp"),
 )
-_STAGES = {mark: place for place, marks in enumerate(_ORDER) for mark in marks}
+_STAGES = {qualifier: rank for rank, qualifiers in enumerate(_ORDER) for qualifier in qualifiers}
 _RELEASE = (_STAGES[""], 0)
 # The lookahead matches each run of letters as a unit, which prevents catastrophic backtracking.
 _VERSION = re.compile(
@@ -41,29 +41,36 @@ def parse_version(text: str) -> Version | None:
     while len(release) > 1 and release[-1] == 0:
         release.pop()
     stages = _STAGE.findall(match["stages"].lower())
-    if any(mark not in _STAGES for mark, _ in stages):
+    if any(qualifier not in _STAGES for qualifier, _ in stages):
         return None
-    found = ((_STAGES[mark], int(number or 0)) for mark, number in stages)
+    stage_keys = ((_STAGES[qualifier], int(number or 0)) for qualifier, number in stages)
     # The release itself comes last, so that 1.0rc1.dev2 is before 1.0rc1, and 1.0 before 1.0.post1.
-    return tuple(release), (*(one for one in found if one != _RELEASE), _RELEASE)
+    return tuple(release), (*(stage for stage in stage_keys if stage != _RELEASE), _RELEASE)
 
 
-def is_older(one: str, other: str) -> bool:
-    """Return whether ``one`` is older than ``other``. Unparsable versions count as older if they differ."""
-    first = parse_version(one)
-    second = parse_version(other)
-    if first is None or second is None:
-        return one != other
-    return first < second
+def is_older(version: str, other: str) -> bool:
+    """Return whether a version is older than ``other``. Unparsable ones count as older if they differ."""
+    version_key = parse_version(version)
+    other_key = parse_version(other)
+    if version_key is None or other_key is None:
+        return version != other
+    return version_key < other_key
 
 
 def newest(versions: list[str]) -> str | None:
     """Return the newest version that can be parsed, or ``None``."""
-    found = [(key, text) for text in versions if (key := parse_version(text)) is not None]
-    return max(found)[1] if found else None
+    candidates = []
+    for text in versions:
+        sort_key = parse_version(text)
+        if sort_key is not None:
+            candidates.append((sort_key, text))
+    if not candidates:
+        return None
+    _, newest_text = max(candidates)
+    return newest_text
 
 
 def release_of(airflow_version: str) -> tuple[int, int]:
-    """Return ``(major, minor)`` for a version that matches ``patterns.AIRFLOW_VERSION``."""
+    """Return ``(major, minor)`` for a version that matches ``AIRFLOW_VERSION_PATTERN``."""
     major, minor = airflow_version.split(".")[:2]
     return int(major), int(re.match(r"\d+", minor)[0])  # type: ignore[index]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from airflow_handoff.capabilities.checks.finding import Finding, Subject
 from airflow_handoff.capabilities.checks.proof import PROOF_RULES
 from airflow_handoff.capabilities.checks.schema import SCHEMA_RULES
@@ -21,8 +19,10 @@ def check(subject: Subject, *, require_evidence: bool = False) -> tuple[Finding,
     :param require_evidence: Also require passing evidence for each claim, for this SDK version and schema.
     """
     rules = (*RULES, *PROOF_RULES) if require_evidence else RULES
-    found: Iterable[Finding] = (finding for rule in rules for finding in rule(subject))
-    return tuple(sorted(set(found)))
+    findings: set[Finding] = set()
+    for run_rule in rules:
+        findings.update(run_rule(subject))
+    return tuple(sorted(findings))
 
 
 __all__ = ["RULES", "Finding", "Subject", "check"]

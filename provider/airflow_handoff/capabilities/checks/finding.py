@@ -73,8 +73,8 @@ class Subject:
 
     def section(self, name: str) -> Mapping[Any, Any]:
         """Return the ``states`` or ``capabilities`` section, or an empty mapping if it is invalid."""
-        found = self.top.get(name)
-        return found if isinstance(found, dict) else {}
+        value = self.top.get(name)
+        return value if isinstance(value, dict) else {}
 
     @cached_property
     def declared(self) -> frozenset[str]:
@@ -99,26 +99,28 @@ class Subject:
     def supported(self, name: str) -> bool | None:
         """Return whether a known dimension is declared as supported, or ``None`` if it is undeclared."""
         fields = self.section(self.dimensions.by_name[name].section).get(name)
-        claimed = fields.get("supported") if isinstance(fields, dict) else None
-        return claimed if isinstance(claimed, bool) else None
+        if not isinstance(fields, dict):
+            return None
+        value = fields.get("supported")
+        return value if isinstance(value, bool) else None
 
     def text(self, key: str) -> str | None:
         """Return a top-level value, or ``None`` if it is missing or not a string."""
-        found = self.top.get(key)
-        return found if isinstance(found, str) else None
+        value = self.top.get(key)
+        return value if isinstance(value, str) else None
 
     def finding(
-        self, rule: str, keys: tuple[str, ...], message: str, write: str, *, warning: bool = False
+        self, rule: str, keys: tuple[str, ...], message: str, fix: str, *, warning: bool = False
     ) -> Finding:
         """Create a finding on the line of the key with the path ``keys``."""
-        return Finding(self.document.path, self.document.line(*keys), rule, message, write, warning)
+        return Finding(self.document.path, self.document.line(*keys), rule, message, fix, warning)
 
 
 Rule = Callable[[Subject], Iterator[Finding]]
 
 
-def nearest(name: str, known: tuple[str, ...]) -> str | None:
+def nearest(name: str, known_names: tuple[str, ...]) -> str | None:
     """Return the most similar known name, ignoring case and treating ``_`` as ``-``."""
-    folded = {known_name.replace("_", "-").lower(): known_name for known_name in known}
-    close = closest(name.replace("_", "-").lower(), folded)
-    return folded[close] if close else None
+    names_by_normal_form = {known_name.replace("_", "-").lower(): known_name for known_name in known_names}
+    match = closest(name.replace("_", "-").lower(), names_by_normal_form)
+    return names_by_normal_form[match] if match else None

@@ -27,12 +27,12 @@ def claim_without_evidence(subject: Subject) -> Iterator[Finding]:
 def claim_failing(subject: Subject) -> Iterator[Finding]:
     """Report claimed dimensions with failing cases."""
     for section, name in _claimed(subject):
-        failed = _proof(subject, name).failed
-        if failed:
+        failed_cases = _proof(subject, name).failed
+        if failed_cases:
             yield subject.finding(
                 "claim-failing",
                 (section, name),
-                f"`{name}` is claimed, but these cases failed: {', '.join(failed)}",
+                f"`{name}` is claimed, but these cases failed: {', '.join(failed_cases)}",
                 "Fix the SDK, or write `supported: false`.",
             )
 
@@ -80,7 +80,9 @@ def _claimed(subject: Subject) -> Iterator[tuple[str, str]]:
 
 def _proof(subject: Subject, name: str) -> Proof:
     dimension = subject.dimensions.by_name[name]
-    return subject.evidence.proof(*dimension.names, *dimension.replaces) if subject.evidence else Proof()
+    if subject.evidence is None:
+        return Proof()
+    return subject.evidence.proof(*dimension.names, *dimension.replaces)
 
 
 PROOF_RULES: tuple[Rule, ...] = (

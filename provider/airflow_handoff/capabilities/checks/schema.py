@@ -31,14 +31,14 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
     release = release_of(airflow)
     if release > max(subject.schemas):
         return
-    accepted = subject.schemas.get(release)
-    if accepted is None:
-        oldest = ".".join(map(str, min(subject.schemas)))
+    accepted_schemas = subject.schemas.get(release)
+    if accepted_schemas is None:
+        oldest_release = ".".join(map(str, min(subject.schemas)))
         yield subject.finding(
             "airflow-without-supervisor",
             ("min_airflow_version",),
             f"Airflow {airflow} cannot run non-Python tasks",
-            f"Write `min_airflow_version: '{oldest}'` or a later one.",
+            f"Write `min_airflow_version: '{oldest_release}'` or a later one.",
         )
     elif schema > max(subject.schemas[max(subject.schemas)]):
         yield subject.finding(
@@ -48,40 +48,47 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
             f"Check that Airflow {airflow} accepts it, or upgrade Handoff.",
             warning=True,
         )
-    elif schema not in accepted:
-        later = [known for known in sorted(subject.schemas) if schema in subject.schemas[known]]
-        message = f"Airflow {airflow} does not support schema {schema}; it accepts {', '.join(accepted)}"
-        write = f"Write `{key}: '{accepted[-1]}'`" + (
-            f", or `min_airflow_version: '{'.'.join(map(str, later[0]))}'`." if later else "."
-        )
-        if key == _KEY and later:
-            write += f" If the SDK supports both schemas, add `{_OLDEST}: '{accepted[-1]}'` instead."
-        yield subject.finding("schema-unknown-to-airflow", (key,), message, write)
+    elif schema not in accepted_schemas:
+        supporting_releases = [
+            candidate for candidate in sorted(subject.schemas) if schema in subject.schemas[candidate]
+        ]
+        schema_list = ", ".join(accepted_schemas)
+        message = f"Airflow {airflow} does not support schema {schema}; it accepts {schema_list}"
+        newest_schema = accepted_schemas[-1]
+        fix = f"Write `{key}: '{newest_schema}'`"
+        if supporting_releases:
+            major, minor = supporting_releases[0]
+            fix += f", or `min_airflow_version: '{major}.{minor}'`"
+        fix += "."
+        if key == _KEY and supporting_releases:
+            fix += f" If the SDK supports both schemas, add `{_OLDEST}: '{newest_schema}'` instead."
+        yield subject.finding("schema-unknown-to-airflow", (key,), message, fix)
 
 
 def schema_not_located(subject: Subject) -> Iterator[Finding]:
     """Report a configured build file in which the schema version cannot be found."""
-    located = _located(subject)
-    if isinstance(located, LocatorError):
+    build_value = _located(subject)
+    if isinstance(build_value, LocatorError):
         yield Finding(
-            located.path,
-            located.line or 1,
+            build_value.path,
+            build_value.line or 1,
             "schema-not-located",
-            f"the schema version could not be read from the build file: {located.reason}",
+            f"the schema version could not be read from the build file: {build_value.reason}",
             "Fix the `build_file` or `key` setting. The manifest itself may be correct.",
         )
 
 
 def schema_differs_from_build(subject: Subject) -> Iterator[Finding]:
     """Report a schema version that differs from the one in the build file."""
-    located = _located(subject)
-    claimed = subject.text(_KEY)
-    if isinstance(located, Located) and claimed and located.value != claimed:
+    build_value = _located(subject)
+    declared_schema = subject.text(_KEY)
+    if isinstance(build_value, Located) and declared_schema and build_value.value != declared_schema:
         yield subject.finding(
             "schema-differs-from-build",
             (_KEY,),
-            f"the manifest declares {claimed}, but {located.path} has {located.key} = {located.value}",
-            f"Write `{_KEY}: '{located.value}'`, or change the build file.",
+            f"the manifest declares {declared_schema}, "
+            f"but {build_value.path} has {build_value.key} = {build_value.value}",
+            f"Write `{_KEY}: '{build_value.value}'`, or change the build file.",
         )
 
 

@@ -37,42 +37,46 @@ def invalid_structure(subject: Subject) -> Iterator[Finding]:
     """Report missing and unknown keys, wrong types and malformed versions."""
     try:
         Manifest.model_validate(subject.document.data)
-    except ValidationError as invalid:
-        for error in invalid.errors():
+    except ValidationError as validation_error:
+        for error in validation_error.errors():
             keys = tuple(map(str, error["loc"]))
             if keys[-1:] != ("[key]",):  # A name that is not a string is reported as an unknown dimension.
-                rule, message, write = _explain(subject, keys, error)
-                yield subject.finding(rule, keys[:-1] if rule == "missing-key" else keys, message, write)
+                rule, message, fix = _explain(subject, keys, error)
+                if rule == "missing-key":
+                    keys = keys[:-1]  # Report it on the line of its parent.
+                yield subject.finding(rule, keys, message, fix)
 
 
 def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
     """Return the rule, the message and the fix for a validation error."""
     value = error["input"]
-    got = _kind(error["input"])
+    actual_type = _kind(error["input"])
     match error["type"], keys:
         case _, ():
-            required = ", ".join(f"`{key}:`" for key, field in _FIELDS.items() if field.is_required())
-            return "not-a-manifest", f"expected a mapping, got {got}", f"Write the keys {required}."
+            required_keys = ", ".join(f"`{key}:`" for key, field in _FIELDS.items() if field.is_required())
+            return (
+                "not-a-manifest",
+                f"expected a mapping, got {actual_type}",
+                f"Write the keys {required_keys}.",
+            )
         case "missing", (key,):
-            example = "".join(f" '{_PATTERNS[one.pattern][1]}'" for one in _FIELDS[key].metadata)
+            example = "".join(
+                f" '{_PATTERNS[constraint.pattern][1]}'" for constraint in _FIELDS[key].metadata
+            )
             return "missing-key", f"`{key}` is missing", f"Write `{key}:{example}`."
         case "missing", (_, name, _):
             return "missing-key", f"`{name}` has no `supported` key", f"{_BOOLEAN} below it."
         case "extra_forbidden" | "invalid_key", (*parents, key):
-            known = tuple(
-                Entry.model_fields if parents else sorted(_FIELDS, key=lambda key: key == "$schema")
-            )
-            close = nearest(key, known)
-            write = f"Write `{close}:`." if close else f"Remove it; the valid keys are {', '.join(known)}."
-            return "unknown-key", f"unknown key `{key}`", write
+            return "unknown-key", f"unknown key `{key}`", _suggest_key_fix(key, is_top_level=not parents)
         case "dict_type", (section,):
-            message = f"expected a mapping of dimensions for `{section}`, got {got}"
+            message = f"expected a mapping of dimensions for `{section}`, got {actual_type}"
             return "not-a-mapping", message, f"Write `{section}: {{}}` if nothing is declared yet."
         case "model_type", (_, name):
-            write = f"Write `{name}: {{supported: {'true' if value is True else 'false'}}}`."
-            return "not-a-mapping", f"expected a mapping for `{name}`, got {got}", write
+            flag = "true" if value is True else "false"
+            fix = f"Write `{name}: {{supported: {flag}}}`."
+            return "not-a-mapping", f"expected a mapping for `{name}`, got {actual_type}", fix
         case "bool_type", (_, name, _):
-            message = f"expected true or false for `{name}`, got {got}"
+            message = f"expected true or false for `{name}`, got {actual_type}"
             return "not-a-boolean", message, f"{_BOOLEAN}, without quotes."
         case "string_pattern_mismatch", (*_, key):
             kind, example = _PATTERNS[error["ctx"]["pattern"]]
@@ -80,10 +84,22 @@ def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) 
             return "malformed-version", message, f"Write `{key}: '{example}'`, with your own value."
     # YAML parses an unquoted 3.10 as 3.1.
     key = keys[-1]
-    written = subject.document.written.get(keys)
-    quoted = written and value is not None
-    write = f"Write `{key}: '{written}'`, with the quotes." if quoted else f"Write a string after `{key}:`."
-    return "not-a-text", f"expected a string for `{key}`, got {got}", write
+    source_text = subject.document.written.get(keys)
+    if source_text and value is not None:
+        fix = f"Write `{key}: '{source_text}'`, with the quotes."
+    else:
+        fix = f"Write a string after `{key}:`."
+    return "not-a-text", f"expected a string for `{key}`, got {actual_type}", fix
+
+
+def _suggest_key_fix(key: str, *, is_top_level: bool) -> str:
+    if is_top_level:
+        valid_keys = tuple(sorted(_FIELDS, key=lambda name: name == "$schema"))  # List it last.
+    else:
+        valid_keys = tuple(Entry.model_fields)
+    if similar_key := nearest(key, valid_keys):
+        return f"Write `{similar_key}:`."
+    return f"Remove it; the valid keys are {', '.join(valid_keys)}."
 
 
 def _kind(value: object) -> str:

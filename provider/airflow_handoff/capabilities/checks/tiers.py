@@ -17,30 +17,38 @@ def unknown_dimension(subject: Subject) -> Iterator[Finding]:
             if dimension is not None:
                 if dimension.section != section:
                     message = f"`{name}` is not one of the {section}"
-                    write = f"Move it below `{dimension.section}:`."
-                    yield subject.finding("unknown-dimension", keys, message, write)
+                    fix = f"Move it below `{dimension.section}:`."
+                    yield subject.finding("unknown-dimension", keys, message, fix)
             elif problem := subject.mistake_in(name):
                 yield subject.finding("unknown-dimension", keys, *problem)
             else:
                 message = f"`{name}` is not a known dimension, so its tier and evidence are not checked"
-                write = "If Airflow has added it, upgrade Handoff from its repository. Otherwise remove it."
-                yield subject.finding("unknown-dimension", keys, message, write, warning=True)
+                fix = "If Airflow has added it, upgrade Handoff from its repository. Otherwise remove it."
+                yield subject.finding("unknown-dimension", keys, message, fix, warning=True)
 
 
 def outdated_name(subject: Subject) -> Iterator[Finding]:
     """Warn about names from an earlier format than the rest of the manifest."""
-    listed = known_dimensions().in_format(subject.dimensions.revision)
-    for name, known in listed.by_any_name.items():
-        current = [listed.by_any_name[key].name for key in known.replaced_by or (known.key,)]
-        if name in subject.declared and name in subject.dimensions.by_name and current != [name]:
-            written = (f"`{one.replace('.', ': {')}: ...{'}' * one.count('.')}`" for one in current)
+    dimensions = known_dimensions().in_format(subject.dimensions.revision)
+    for name, dimension in dimensions.by_any_name.items():
+        current_keys = dimension.replaced_by or (dimension.key,)
+        current_names = [dimensions.by_any_name[key].name for key in current_keys]
+        if name in subject.declared and name in subject.dimensions.by_name and current_names != [name]:
+            examples = " and ".join(_format_entry_example(current_name) for current_name in current_names)
             yield subject.finding(
                 "outdated-name",
-                (known.section, name),
-                f"`{name}` is outdated in this manifest's format (Airflow {listed.revision})",
-                f"Write {' and '.join(written)} instead.",
+                (dimension.section, name),
+                f"`{name}` is outdated in this manifest's format (Airflow {dimensions.revision})",
+                f"Write {examples} instead.",
                 warning=True,
             )
+
+
+def _format_entry_example(name: str) -> str:
+    """Show how a dimension is declared, such as ``entry: {mode: ...}`` for the name ``entry.mode``."""
+    opening = name.replace(".", ": {")
+    closing = "}" * name.count(".")
+    return f"`{opening}: ...{closing}`"
 
 
 def since_on_unsupported(subject: Subject) -> Iterator[Finding]:
@@ -79,11 +87,12 @@ def must_not_met(subject: Subject) -> Iterator[Finding]:
     for name in unmet_musts(subject):
         if name not in subject.unmet:
             section = subject.dimensions.by_name[name].section
-            declared = subject.supported(name) is not None
+            is_declared = subject.supported(name) is not None
+            problem = "is not supported" if is_declared else "is not declared"
             yield subject.finding(
                 "must-not-met",
                 (section, name),
-                f"`{name}` is a MUST, but {'is not supported' if declared else 'is not declared'}",
+                f"`{name}` is a MUST, but {problem}",
                 f"Implement it, or add '{name}' to `unmet` for this SDK in handoff.toml.",
             )
 
@@ -102,16 +111,17 @@ def stale_gap(subject: Subject) -> Iterator[Finding]:
 
 def unmet_musts(subject: Subject) -> tuple[str, ...]:
     """Return the MUST dimensions that the manifest does not claim."""
-    listed = subject.dimensions
-    gate_open = subject.supported(listed.gate.name) is True
-    return tuple(
-        dimension.name
-        for dimension in listed.dimensions
-        if dimension.tier == "MUST"
-        and (gate_open or not dimension.conditional)
-        and not subject.supported(dimension.name)
-        and (listed.includes(dimension) or dimension.name in subject.section(dimension.section))
-    )
+    dimensions = subject.dimensions
+    supports_native_dags = subject.supported(dimensions.gate.name) is True
+    names = []
+    for dimension in dimensions.dimensions:
+        if dimension.tier != "MUST" or subject.supported(dimension.name):
+            continue
+        if dimension.conditional and not supports_native_dags:
+            continue
+        if dimensions.includes(dimension) or dimension.name in subject.section(dimension.section):
+            names.append(dimension.name)
+    return tuple(names)
 
 
 TIER_RULES: tuple[Rule, ...] = (

@@ -10,9 +10,9 @@ from airflow_handoff.capabilities.render.rst import to_rst
 RENDERERS = {"md": to_markdown, "rst": to_rst, "html": to_html}
 
 
-def render(blocks: tuple[Block, ...], form: str) -> str:
+def render(blocks: tuple[Block, ...], output_format: str) -> str:
     """Render blocks as ``md``, ``rst`` or ``html``, without a trailing newline."""
-    return RENDERERS[form](blocks).rstrip("\n")
+    return RENDERERS[output_format](blocks).rstrip("\n")
 
 
 __all__ = ["render", "to_html", "to_markdown", "to_page", "to_rst"]

@@ -22,24 +22,28 @@ def to_json(sdks: tuple[Claims, ...]) -> str:
     return json.dumps(to_data(sdks), indent=2, ensure_ascii=False) + "\n"
 
 
-def _sdk(claims: Claims) -> dict[str, Any]:
-    evidence = claims.evidence
+def _dump_evidence(claims: Claims) -> dict[str, object] | None:
+    if claims.evidence is None:
+        return None
+    return {
+        "outdated": claims.outdated,
+        "sdk_version": claims.evidence.sdk_version,
+        "supervisor_schema_version": claims.evidence.supervisor_schema_version,
+        "supervisor": claims.evidence.supervisor,
+    }
+
+
+def _sdk(claims: Claims) -> dict[str, object]:
     return {
         "sdk": claims.sdk,
         "min_airflow_version": claims.min_airflow_version,
         "supervisor_schema_version": claims.supervisor_schema_version,
-        "evidence": evidence
-        and {
-            "outdated": claims.outdated,
-            "sdk_version": evidence.sdk_version,
-            "supervisor_schema_version": evidence.supervisor_schema_version,
-            "supervisor": evidence.supervisor,
-        },
+        "evidence": _dump_evidence(claims),
         "dimensions": {claim.dimension.name: _claim(claim) for claim in claims.claims},
     }
 
 
-def _claim(claim: Claim) -> dict[str, Any]:
+def _claim(claim: Claim) -> dict[str, object]:
     return {
         "group": claim.dimension.group,
         "tier": claim.dimension.tier,

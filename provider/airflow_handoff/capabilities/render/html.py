@@ -78,10 +78,15 @@ def _text(cell: Cell) -> str:
     text = _inline(cell)
     if not cell.kind and not cell.title:
         return text
-    kind = f' class="{escape(cell.kind)}"' if cell.kind else ""
-    title = f' title="{escape(cell.title)}"' if cell.title else ""
-    return f"<span{kind}{title}>{text}</span>"
+    attributes = ""
+    if cell.kind:
+        attributes += f' class="{escape(cell.kind)}"'
+    if cell.title:
+        attributes += f' title="{escape(cell.title)}"'
+    return f"<span{attributes}>{text}</span>"
 
 
 def _inline(part: Cell | Heading) -> str:
-    return f"<code>{escape(part.text)}</code>" if part.code else escape(part.text)
+    if part.code:
+        return f"<code>{escape(part.text)}</code>"
+    return escape(part.text)

@@ -25,6 +25,7 @@ def _block(block: Block) -> str:
         return f"{'#' * block.level} {_inline(block)}"
     if isinstance(block, Paragraph):
         text = escape(block.text)
+        # Escape a start that would turn the paragraph into a list item or an underline.
         return re.sub(r"^(\d+)([.)])|^([-+=])", r"\1\\\2\3", text)
     return _table(block)
 
@@ -33,19 +34,21 @@ def _table(table: Table) -> str:
     lines = [_line(table.header), "|" + " --- |" * len(table.header)]
     for row in table.rows:
         if row.heading:
-            first = Cell(row.cells[0].text)
-            lines.append(_line((first, *row.cells[1:]), strong=True))
+            heading_cell = Cell(row.cells[0].text)
+            lines.append(_line((heading_cell, *row.cells[1:]), strong=True))
         else:
             lines.append(_line(row.cells))
     return "\n".join(lines)
 
 
 def _line(cells: tuple[Cell, ...], *, strong: bool = False) -> str:
-    shown = []
+    cell_texts = []
     for cell in cells:
         text = _inline(cell)
-        shown.append(f"**{text}**" if strong and text else text)
-    return "| " + " | ".join(shown) + " |"
+        if strong and text:
+            text = f"**{text}**"
+        cell_texts.append(text)
+    return "| " + " | ".join(cell_texts) + " |"
 
 
 def _inline(part: Cell | Heading) -> str:

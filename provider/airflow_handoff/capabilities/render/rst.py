@@ -23,7 +23,9 @@ def escape(text: str) -> str:
     text = text.replace("::", ":\\:")
     if text and not text.strip("\\"):
         return "\\ " + text  # An invisible escaped space stops backslashes from forming an underline.
-    return "\\" + text if _BLOCK_START.match(text) else text
+    if _BLOCK_START.match(text):
+        return "\\" + text
+    return text
 
 
 def _block(block: Block) -> str:
@@ -45,11 +47,12 @@ def _table(table: Table) -> str:
 
 def _item(cells: tuple[Cell, ...], *, strong: bool = False) -> list[str]:
     lines = []
-    for number, cell in enumerate(cells):
+    for column, cell in enumerate(cells):
         text = _inline(cell)
         if strong and text:
             text = f"**{text}**"
-        lines.append(f"   {'*' if number == 0 else ' '} - {text}".rstrip())
+        bullet = "*" if column == 0 else " "
+        lines.append(f"   {bullet} - {text}".rstrip())
     return lines
 
 

@@ -17,7 +17,7 @@ class Style:
     :param inline_evidence: Whether to show the evidence in each cell instead of in footnotes.
     :param legend: The explanation of the marks, in which ``{gate}`` is the name of the gate dimension.
     :param describe: Returns the tooltip for a dimension.
-    :param explain: Returns the reference paragraph for a dimension, given the name of the gate dimension.
+    :param explain: Returns the reference paragraph for a dimension, given the name of the gate.
     """
 
     inline_evidence: bool
@@ -33,7 +33,9 @@ class Style:
 def _explain_compact(dimension: Dimension, gate: str) -> str:
     prefix = "Reported with " if dimension.group == "states" else ""
     condition = f" if {gate} is supported" if dimension.conditional else ""
-    note = " The other native Dag dimensions apply only if this one is supported." if dimension.gate else ""
+    note = ""
+    if dimension.gate:
+        note = " The other native Dag dimensions apply only if this one is supported."
     return (
         f"{prefix}{dimension.description}. Tier: {dimension.tier}{condition}. "
         f"Added in specification revision {dimension.since}.{note}"
@@ -101,7 +103,9 @@ def _describe_detailed(dimension: Dimension) -> str:
 def _explain_detailed(dimension: Dimension, gate: str) -> str:
     verb = "Reported with" if dimension.group == "states" else "Means:"
     condition = f", while {gate} is supported" if dimension.conditional else ""
-    note = " While it is not supported, the dimensions that depend on it are n/a." if dimension.gate else ""
+    note = ""
+    if dimension.gate:
+        note = " While it is not supported, the dimensions that depend on it are n/a."
     description = _describe_detailed(dimension)
     return f"{dimension.tier}{condition}; on the list since {dimension.since}. {verb} {description}.{note}"
 

@@ -107,8 +107,8 @@ def feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, 
             if support.status is FeatureStatus.ABSENT:
                 cells.append(Cell(f"no: {support.how}", kind="quiet"))
             elif support.status is FeatureStatus.PROVEN:
-                ran = f"on {support.airflow}: {', '.join(support.passed)}"
-                cells.append(Cell(f"✓ {support.how}", kind="proven", title=ran))
+                tooltip = f"on {support.airflow}: {', '.join(support.passed)}"
+                cells.append(Cell(f"✓ {support.how}", kind="proven", title=tooltip))
             elif support.status is FeatureStatus.FAILING:
                 cells.append(Cell(f"✗ {support.how} (failing)", kind="failing"))
             else:
@@ -120,14 +120,14 @@ def feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, 
 def support_cell(claims: Claims, claim: Claim, style: Style = DETAILED) -> Cell:
     """Return the cell that shows the status of one claim."""
     evidence = claims.evidence
-    passed = len(claim.proof.passed)
-    failed = len(claim.proof.failed)
+    passed_count = len(claim.proof.passed)
+    failed_count = len(claim.proof.failed)
     text = style.marks[claim.status]
     if style.inline_evidence and claim.status is Status.PROVEN and evidence is not None:
-        shown = (_count(passed, "case"), evidence.sdk_version, evidence.supervisor_schema_version)
-        text += f" {', '.join(part for part in shown if part)}"
+        details = (_count(passed_count, "case"), evidence.sdk_version, evidence.supervisor_schema_version)
+        text += f" {', '.join(part for part in details if part)}"
     elif style.inline_evidence and claim.status is Status.FAILING:
-        text += f" failing {failed} of {_count(passed + failed, 'case')}"
+        text += f" failing {failed_count} of {_count(passed_count + failed_count, 'case')}"
     return Cell(text, kind=_KINDS[claim.status], title=claim.note)
 
 
@@ -146,9 +146,9 @@ def _evidence_summary(claims: Claims) -> str:
     if claims.outdated:
         return f"outdated {run}"
     proofs = [claim.proof for claim in claims.claims if claim.status in (Status.PROVEN, Status.FAILING)]
-    passed = sum(len(proof.passed) for proof in proofs)
-    total = passed + sum(len(proof.failed) for proof in proofs)
-    return f"{passed} of {_count(total, 'case')} for claimed dimensions passed {run}"
+    passed_count = sum(len(proof.passed) for proof in proofs)
+    total = passed_count + sum(len(proof.failed) for proof in proofs)
+    return f"{passed_count} of {_count(total, 'case')} for claimed dimensions passed {run}"
 
 
 def _run(claims: Claims) -> str:
@@ -159,18 +159,18 @@ def _run(claims: Claims) -> str:
 
 
 def _legend(dimensions: DimensionList, style: Style) -> Paragraph:
-    replaced = (
-        f" {one.name} is from an earlier format, and was replaced by {' and '.join(one.replaced_by)}."
-        for one in dimensions.dimensions
-        if one.replaced_by
-    )
-    return Paragraph(style.legend.format(gate=dimensions.gate.name) + "".join(replaced))
+    text = style.legend.format(gate=dimensions.gate.name)
+    for dimension in dimensions.dimensions:
+        if dimension.replaced_by:
+            successors = " and ".join(dimension.replaced_by)
+            text += f" {dimension.name} is from an earlier format, and was replaced by {successors}."
+    return Paragraph(text)
 
 
 def _groups(dimensions: DimensionList, style: Style) -> list[tuple[str, str]]:
     """Return the name and title of each group that has dimensions."""
-    used = (group for group in dimensions.groups if dimensions.in_group(group))
-    return [(group, dimensions.groups[group] or style.group_titles[group]) for group in used]
+    used_groups = (group for group in dimensions.groups if dimensions.in_group(group))
+    return [(group, dimensions.groups[group] or style.group_titles[group]) for group in used_groups]
 
 
 def _group_row(title: str, width: int) -> Row:
@@ -185,5 +185,5 @@ def _tier(dimension: Dimension) -> str:
     return f"{dimension.tier} †" if dimension.conditional else dimension.tier
 
 
-def _count(number: int, thing: str) -> str:
-    return f"{number} {thing}" if number == 1 else f"{number} {thing}s"
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
