@@ -14,8 +14,8 @@ def __getattr__(name: str) -> str:
     from importlib.metadata import PackageNotFoundError, version  # noqa: TID251 - Handoff's version
 
     try:
-        found = version("airflow-provider-handoff")
+        installed_version = version("airflow-provider-handoff")
     except PackageNotFoundError:  # Imported from a source tree without being installed.
-        found = "0.dev0"
-    globals()[name] = found
-    return found
+        installed_version = "0.dev0"
+    globals()[name] = installed_version
+    return installed_version

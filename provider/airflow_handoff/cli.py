@@ -85,7 +85,9 @@ class LazyGroup(Commands):
             command: click.Command = getattr(importlib.import_module(module), attribute)
         except ImportError as error:
             raise _unfit(cmd_name, error) from error
-        return command if name == cmd_name else hidden_alias(command, cmd_name)
+        if cmd_name in ALIASES:
+            return hidden_alias(command, cmd_name)
+        return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the subcommands without importing them."""
@@ -101,12 +103,12 @@ class LazyGroup(Commands):
 
 
 def _unfit(command: str, error: ImportError) -> EnvironmentUnfit:
-    top = (error.name or "").split(".")[0]
+    package = (error.name or "").split(".")[0]
     advice = str(error)
-    if top in ("httpx", "rich"):
+    if package in ("httpx", "rich"):
         # List the dependencies instead of an extra, because Handoff's name is not registered on an index.
-        more = "'mcp>=2.0' " if command == "mcp" else ""
-        advice = f"{top} is not installed. Run `pip install {more}httpx rich`."
+        extra_requirement = "'mcp>=2.0' " if command == "mcp" else ""
+        advice = f"{package} is not installed. Run `pip install {extra_requirement}httpx rich`."
     return EnvironmentUnfit(f"Cannot run `handoff {command}`: {advice}")
 
 
@@ -137,8 +139,10 @@ def run_in_airflow(arguments: Any) -> None:
 
     :param arguments: Airflow's parsed arguments. The ``arguments`` attribute holds the rest of the line.
     """
-    rest: list[str] = arguments.arguments
-    main(["--help"] if rest in ([], ["help"]) else rest)
+    command_line: list[str] = arguments.arguments
+    if command_line in ([], ["help"]):
+        command_line = ["--help"]
+    main(command_line)
 
 
 if __name__ == "__main__":

@@ -74,8 +74,14 @@ class LaunchError(HandoffError):
     """
 
     def __init__(self, reason: str, *, said: str = "", fix: str = "") -> None:
-        text = reason + (f"; {fix}" if fix else "")
-        super().__init__(f"{text}; it printed: {said}" if said else f"{text}; it printed nothing")
+        parts = [reason]
+        if fix:
+            parts.append(fix)
+        if said:
+            parts.append(f"it printed: {said}")
+        else:
+            parts.append("it printed nothing")
+        super().__init__("; ".join(parts))
         self.reason = reason
         self.said = said
         self.fix = fix
@@ -90,7 +96,8 @@ class CapabilitiesError(HandoffError):
     """
 
     def __init__(self, path: str, reason: str, line: int | None = None) -> None:
-        super().__init__(f"{path}:{line}: {reason}" if line else f"{path}: {reason}")
+        location = f"{path}:{line}" if line else path
+        super().__init__(f"{location}: {reason}")
         self.path = path
         self.reason = reason
         self.line = line

@@ -24,9 +24,9 @@ UNREAD = 141
 _UNWRITABLE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EFBIG})
 
 
-def _for_errors(context: click.Context, _: click.Parameter, chosen: bool) -> bool:
-    context.meta[__name__] = chosen  # Parent groups share ``meta``.
-    return chosen
+def _for_errors(context: click.Context, _: click.Parameter, as_json: bool) -> bool:
+    context.meta[__name__] = as_json  # Parent groups share ``meta``.
+    return as_json
 
 
 #: A ``--json`` option that also applies to errors.
@@ -50,8 +50,8 @@ class Commands(click.Group):
         """Run a command."""
         try:
             return super().invoke(ctx)
-        except (KeyboardInterrupt, click.Abort) as end:
-            if isinstance(end.__context__, EOFError):
+        except (KeyboardInterrupt, click.Abort) as interrupt:
+            if isinstance(interrupt.__context__, EOFError):
                 click.echo("\nError: Cannot prompt because standard input is closed.", err=True)
                 ctx.exit(2)
             click.echo("\nAborted!", err=True)
@@ -68,12 +68,12 @@ class Commands(click.Group):
             click.echo(f"Error: {message}", err=True)
             ctx.exit(getattr(error, "exit_code", 2))
 
-    def main(self, *args: Any, **more: Any) -> Any:
+    def main(self, *args: Any, **kwargs: Any) -> Any:
         """Run the command line."""
         if isinstance(sys.stdout, io.TextIOWrapper):  # Windows code pages cannot encode every character.
             sys.stdout.reconfigure(errors="backslashreplace")
         try:
-            return super().main(*args, **more)
+            return super().main(*args, **kwargs)
         except OSError as error:
             if error.errno not in _UNWRITABLE:
                 raise
@@ -85,12 +85,17 @@ class Commands(click.Group):
 def _message(error: Exception) -> str:
     """Return the message for an expected error, or an empty string if the error must propagate."""
     if isinstance(error, OSError) and error.strerror:
-        message = f"{error.filename}: {error.strerror}" if error.filename else error.strerror
-        return "" if error.errno in _UNWRITABLE else message
+        if error.errno in _UNWRITABLE:
+            return ""
+        if error.filename:
+            return f"{error.filename}: {error.strerror}"
+        return error.strerror
     if type(error).__module__ == "sqlalchemy.exc":
-        why = getattr(error, "orig", None) or error
-        return f"Cannot read Airflow's database ({why}). Run this command in the API server's environment."
-    return str(error) if isinstance(error, (HandoffError, OSError)) else ""
+        cause = getattr(error, "orig", None) or error
+        return f"Cannot read Airflow's database ({cause}). Run this command in the API server's environment."
+    if isinstance(error, (HandoffError, OSError)):
+        return str(error)
+    return ""
 
 
 def _discard_output() -> None:
@@ -107,17 +112,17 @@ def own_output(quiet: bool = False) -> Iterator[TextIO]:
         logging.disable(logging.CRITICAL)
         warnings.simplefilter("ignore")
     sys.stdout.flush()
-    original = os.dup(1)
-    target = os.open(os.devnull, os.O_WRONLY) if quiet else os.dup(2)
-    os.dup2(target, 1)
-    os.close(target)
-    before = sys.stdout
+    stdout_fd = os.dup(1)
+    redirect_fd = os.open(os.devnull, os.O_WRONLY) if quiet else os.dup(2)
+    os.dup2(redirect_fd, 1)
+    os.close(redirect_fd)
+    previous_stdout = sys.stdout
     sys.stdout = sys.stderr if not quiet else open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115
     try:
-        with os.fdopen(original, "w", encoding="utf-8", closefd=False) as out:
-            yield out
+        with os.fdopen(stdout_fd, "w", encoding="utf-8", closefd=False) as real_stdout:
+            yield real_stdout
     finally:
-        os.dup2(original, 1)
-        os.close(original)
-        sys.stdout = before
+        os.dup2(stdout_fd, 1)
+        os.close(stdout_fd)
+        sys.stdout = previous_stdout
         logging.disable(logging.NOTSET)

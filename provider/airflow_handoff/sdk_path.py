@@ -37,5 +37,5 @@ def _found(file: str, *candidates: Path) -> Path:
     for folder in candidates:
         if (folder / file).is_file():
             return folder
-    searched = " or ".join(str(folder) for folder in candidates)
-    raise EnvironmentUnfit(f"The SDK was not found in {searched}; reinstall Handoff from its repository.")
+    locations = " or ".join(str(folder) for folder in candidates)
+    raise EnvironmentUnfit(f"The SDK was not found in {locations}; reinstall Handoff from its repository.")

@@ -9,7 +9,8 @@ def closest(name: object, choices: Iterable[object], cutoff: float = 0.6) -> str
     """Return the choice that is most similar to ``name``, if its similarity is at least ``cutoff``."""
     from difflib import get_close_matches  # Only needed for errors, so keep it out of the startup time.
 
-    return next(iter(get_close_matches(str(name), list(map(str, choices)), n=1, cutoff=cutoff)), None)
+    matches = get_close_matches(str(name), [str(choice) for choice in choices], n=1, cutoff=cutoff)
+    return matches[0] if matches else None
 
 
 def did_you_mean(
@@ -23,4 +24,6 @@ def did_you_mean(
     names = sorted(set(map(str, choices)))
     if match := closest(name, names, cutoff):
         return f"; did you mean {match!r}?"
-    return f"; expected one of {', '.join(names)}" if or_list and names else ""
+    if or_list and names:
+        return f"; expected one of {', '.join(names)}"
+    return ""

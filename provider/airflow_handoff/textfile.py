@@ -38,8 +38,9 @@ def read_written(path: Path) -> str:
         data = file.read(MAX_SIZE + 1)
     if len(data) > MAX_SIZE:
         raise OSError(errno.EFBIG, f"it has more than {MAX_SIZE:,} bytes", str(path))
+    encoding = "utf-16" if data.startswith(_UTF16) else "utf-8-sig"
     try:
-        text = data.decode("utf-16" if data.startswith(_UTF16) else "utf-8-sig")
+        text = data.decode(encoding)
     except UnicodeDecodeError as error:
         reason = f"byte {error.start} is not valid UTF-8; save it as UTF-8"
         raise OSError(errno.EILSEQ, reason, str(path)) from None
@@ -69,13 +70,17 @@ def load_json(text: str | bytes) -> Any:
     :raises ValueError: If it is invalid or exceeds a limit.
     """
     _check_size(text)
-    decoded = text if isinstance(text, str) else text.decode(json.detect_encoding(text), "surrogatepass")
+    if not isinstance(text, str):
+        text = text.decode(json.detect_encoding(text), "surrogatepass")
     depth = 0
-    for token in _JSON_TOKEN.finditer(decoded):
-        first = decoded[token.start()]
-        depth += (first in "[{") - (first in "]}")
-        _check_depth(depth)
-    return json.loads(decoded)
+    for token in _JSON_TOKEN.finditer(text):
+        first_character = text[token.start()]
+        if first_character in "[{":
+            depth += 1
+            _check_depth(depth)
+        elif first_character in "]}":
+            depth -= 1
+    return json.loads(text)
 
 
 def load_yaml(text: str) -> Any:
@@ -108,15 +113,16 @@ def _check_yaml(text: str) -> None:
     import yaml
 
     _check_size(text)
-    # The size and height of each anchored node, and the same with the anchor for the open collections.
+    # By anchor: the size of the node in characters, and its levels of nesting (its height).
     anchors: dict[str | None, tuple[int, int]] = {}
+    # The anchor, size and height of each collection that is still open.
     parents: list[tuple[str | None, int, int]] = [(None, 0, 0)]
-    aliased = 0
-    nodes = 0
+    alias_chars = 0
+    node_count = 0
     for event in yaml.parse(text, Loader=safe_loader()):
         if isinstance(event, yaml.NodeEvent):
-            nodes += 1
-        if nodes > MAX_YAML_NODES:
+            node_count += 1
+        if node_count > MAX_YAML_NODES:
             raise LimitExceeded(f"it has more than {MAX_YAML_NODES:,} keys and values")
         if isinstance(event, yaml.CollectionStartEvent):
             parents.append((event.anchor, 1, 1))
@@ -127,16 +133,19 @@ def _check_yaml(text: str) -> None:
             anchor, size, height = parents.pop()
             anchors[anchor] = size, height
         elif isinstance(event, yaml.ScalarEvent):
-            size, height = anchors[event.anchor] = len(event.value) + 1, 0
+            size = len(event.value) + 1
+            height = 0
+            anchors[event.anchor] = size, height
         elif isinstance(event, yaml.AliasEvent):
             size, height = anchors.get(event.anchor, (0, 0))
             _check_depth(len(parents) - 1 + height)
-            if (aliased := aliased + size) > MAX_ALIASED:
+            alias_chars += size
+            if alias_chars > MAX_ALIASED:
                 raise LimitExceeded(f"its aliases expand to more than {MAX_ALIASED:,} characters")
         else:
             continue
-        anchor, total, highest = parents[-1]
-        parents[-1] = anchor, total + size, max(highest, height + 1)
+        anchor, parent_size, parent_height = parents[-1]
+        parents[-1] = anchor, parent_size + size, max(parent_height, height + 1)
 
 
 def _check_size(text: str | bytes) -> None:
