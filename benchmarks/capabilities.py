@@ -14,9 +14,9 @@ import tempfile
 import time
 from pathlib import Path
 
-from airflow_handoff.capabilities.checks import check
-from airflow_handoff.capabilities.config import SdkSource, Target
-from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.checks import check_manifest
+from airflow_handoff.capabilities.config import MatrixTarget, SdkSource
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.evidence import Evidence, Proof, write_evidence_beside
 from airflow_handoff.capabilities.project import Project, read_subject
 
@@ -55,13 +55,15 @@ def write_manifests(folder: Path) -> list[SdkSource]:
         lines = [f"sdk: sdk{number}", "min_airflow_version: '3.3'", "supervisor_schema_version: '2026-06-16'"]
         for section in ("states", "capabilities"):
             lines.append(f"{section}:")
-            for name in known_dimensions().in_section(section):
+            for name in load_known_dimensions().list_section_names(section):
                 lines += [f"  {name}:", "    supported: true", "    since: '3.3'", "    sdk_version: 1.0.0"]
                 lines.append(f"    note: 'note | {number} of *{name}*'")
         manifest = folder / f"sdk{number}" / "capabilities.yaml"
         manifest.parent.mkdir()
         manifest.write_text("\n".join(lines) + "\n")
-        proofs = {name: Proof((f"cases/{name}/a", f"cases/{name}/b")) for name in known_dimensions().by_name}
+        proofs = {
+            name: Proof((f"cases/{name}/a", f"cases/{name}/b")) for name in load_known_dimensions().by_name
+        }
         write_evidence_beside(manifest, Evidence(f"sdk{number}", "1.0.0", "2026-06-16", "benchmark", proofs))
         sources.append(SdkSource(manifest))
     return sources
@@ -87,7 +89,9 @@ def measure_rendering(sources: list[SdkSource]) -> bool:
     """Print how long fifty manifests take, step by step."""
     started = time.process_time()
     findings = [
-        finding for source in sources for finding in check(read_subject(source), require_evidence=True)
+        finding
+        for source in sources
+        for finding in check_manifest(read_subject(source), require_evidence=True)
     ]
     checked = time.process_time()
     project = Project(tuple(sources))
@@ -100,12 +104,12 @@ def measure_rendering(sources: list[SdkSource]) -> bool:
     good = True
     for form in ("md", "rst", "html", "json"):
         began = time.process_time()
-        target = Target(Path(f"matrix.{form}"), form)
-        whole = project.file_renderer(target)
+        target = MatrixTarget(Path(f"matrix.{form}"), form)
+        whole = project.build_file_renderer(target)
         if whole:
             size = len(whole())
         else:
-            section = project.section(target)
+            section = project.build_region_renderer(target)
             size = len(section("matrix")) + sum(len(section(f"sdk {one.sdk}")) for one in project.sdks)
         taken = time.process_time() - began
         good &= taken + (read - checked) <= RENDER_LIMIT

@@ -57,7 +57,7 @@ def measure(airflow: Any, build: Callable[[], Any], index: int, rounds: int) -> 
     for is_on in (False, True) * rounds:
         with create_session() as session:
             session.execute(update(TaskInstance).filter_by(id=ti.id).values(state="queued"))
-        with mock.patch.object(HandoffMiddleware, "_is_on", return_value=is_on):
+        with mock.patch.object(HandoffMiddleware, "_is_setting_enabled", return_value=is_on):
             before = time.process_time()
             response = airflow.client.patch(
                 f"/execution/task-instances/{ti.id}/run", json=body, headers=headers

@@ -40,8 +40,8 @@ def without() -> Iterator[None]:
         return state
 
     with (
-        mock.patch.object(telemetry, "noted", same),
-        mock.patch.object(telemetry, "ended", return_value=None),
+        mock.patch.object(telemetry, "record_event", same),
+        mock.patch.object(telemetry, "emit_request_span", return_value=None),
     ):
         yield
 
@@ -92,8 +92,8 @@ def _server(rounds: int) -> float:
     times = []
     for _ in range(rounds):
         began = time.perf_counter()
-        telemetry.held("settling")
-        telemetry.accepted(request, given, None)
+        telemetry.count_delayed_answer("settling")
+        telemetry.count_accepted_answer(request, given, None)
         times.append(time.perf_counter() - began)
     return statistics.median(times)
 

@@ -15,9 +15,9 @@ import structlog
 from airflow.sdk.api.datamodels._generated import DagRun, TIRunContext
 from airflow.sdk.execution_time import comms, task_runner
 
-from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, installed_airflow
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, get_airflow_version
 
-SINCE_32 = (installed_airflow() or (0, 0)) >= (3, 2)
+SINCE_32 = (get_airflow_version() or (0, 0)) >= (3, 2)
 WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
 SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 RUN_ID = "manual__1"

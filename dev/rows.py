@@ -16,12 +16,12 @@ from airflow.models.taskinstance import uuid7
 from airflow.utils.session import create_session
 from sqlalchemy import delete, insert, select, update
 
-from airflow_handoff._store.records import Region, native
+from airflow_handoff._store.records import Region, convert_id
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question, Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Counted, after, decide
+from airflow_handoff.hitl.verdict import Counted, apply_decision, evaluate_event
 
 SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 #: The column of ``task_instance`` that has the index of a mapped task.
@@ -140,7 +140,7 @@ def add_task(
     now = utcnow()
     values = _required(
         TI,
-        id=native(TI.id, ti_id),
+        id=convert_id(TI.id, ti_id),
         dag_id=dag_id,
         run_id=run_id,
         task_id=task_id,
@@ -195,7 +195,7 @@ def add_passes(dag_id: str, run_id: str, task_id: str, *, mapped: bool, **more: 
 
 def _detail(ti_id: str, asked: Question, created_at: datetime) -> HITLDetail:
     return HITLDetail(
-        ti_id=native(HITLDetail.ti_id, ti_id),
+        ti_id=convert_id(HITLDetail.ti_id, ti_id),
         options=list(asked.options),
         subject=asked.subject,
         body=asked.body,
@@ -244,11 +244,13 @@ def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
             update(TI.__table__)
             .where(TI.__table__.c.id == old)
             .values(
-                id=native(TI.id, ti_id), state=None, next_method=None, next_kwargs=None, try_number=2,
+                id=convert_id(TI.id, ti_id), state=None, next_method=None, next_kwargs=None, try_number=2,
                 queued_dttm=None, updated_at=utcnow(),
             )
         )  # fmt: skip
-        session.execute(insert(HITLDetail.__table__).values(ti_id=native(HITLDetail.ti_id, ti_id), **kept))
+        session.execute(
+            insert(HITLDetail.__table__).values(ti_id=convert_id(HITLDetail.ti_id, ti_id), **kept)
+        )
     return ti_id
 
 
@@ -268,7 +270,9 @@ def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
     )
     then = utcnow() - timedelta(seconds=60)
     with create_session() as session:
-        detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == native(HITLDetail.ti_id, ti_id)))
+        detail = session.scalar(
+            select(HITLDetail).where(HITLDetail.ti_id == convert_id(HITLDetail.ti_id, ti_id))
+        )
         detail.subject, detail.created_at = asked.subject, then
     change_task(
         *(dag_id, run_id, task_id), state=SUSPENDED, next_method="execute_complete",
@@ -289,9 +293,9 @@ def count(dag_id: str, run_id: str, task_id: str) -> None:
         respondent=detail.responded_by,
         channel=state.channel,
     )
-    counted = decide(state, answer, detail.responded_at)
+    counted = evaluate_event(state, answer, detail.responded_at)
     assert isinstance(counted, Counted), counted
-    known = after(state, counted, detail.responded_at).model_copy(update={"channel": None})
+    known = apply_decision(state, counted, detail.responded_at).model_copy(update={"channel": None})
     then = utcnow() - timedelta(seconds=60)
     with create_session() as session:
         row = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == detail.ti_id))

@@ -31,9 +31,9 @@ from dev.node import NODE  # noqa: E402
 from dev.rest import StackError  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
-from airflow_handoff.hitl.delivery.links import answer_page_url, signed_link_url  # noqa: E402 - after the path is set
+from airflow_handoff.hitl.delivery.links import build_answer_page_url, build_signed_link_url  # noqa: E402 - after the path is set
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys  # noqa: E402
-from airflow_handoff.hitl.presentation.markdown import as_text  # noqa: E402
+from airflow_handoff.hitl.presentation.markdown import render_text  # noqa: E402
 from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent  # noqa: E402
 
 APPROVE, REJECT = "Approve", "Reject"
@@ -190,7 +190,7 @@ def print_request(request: Mapping[str, Any], clock: Clock) -> None:
     """Print the question."""
     clock.log("the run is waiting for approval without using a worker slot\n")
     print(f"  {request['subject']}")
-    for line in as_text(request.get("body")).partition("\n\nFiles\n")[0].splitlines():
+    for line in render_text(request.get("body")).partition("\n\nFiles\n")[0].splitlines():
         print(f"    {line}")
     print(f"  options: {', '.join(request['options'])}")
     for name, value in _form(request).items():
@@ -202,7 +202,7 @@ def print_request(request: Mapping[str, Any], clock: Clock) -> None:
 def print_ways_to_answer(stack: Stack, run_id: str, request: Mapping[str, Any]) -> None:
     """Print the page's link, and the commands that answer the request."""
     user = _respondent(stack, request)
-    page = answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
+    page = build_answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
     path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
     print(f"  page:    {page}\n           log in as {user}, password {stack.passwords[user]}")
     if KEEPS:
@@ -225,10 +225,10 @@ def signed_link(stack: Stack, run_id: str, user: str) -> str:
     claim = LinkClaim(
         ti_id=seen["task_instance"]["id"],
         digest=seen["handoff"]["digest"],
-        person=Respondent(id=user, name=user),
+        user=Respondent(id=user, name=user),
         expires_at=datetime.now(timezone.utc) + timedelta(hours=1),
     )
-    return signed_link_url(stack.url, LinkKeys.parse(LINK_KEY).sign(claim))
+    return build_signed_link_url(stack.url, LinkKeys.parse(LINK_KEY).sign_claim(claim))
 
 
 def decide(stack: Stack, run_id: str, clock: Clock) -> str | None:

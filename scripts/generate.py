@@ -19,14 +19,20 @@ from typing import Any
 import yaml
 from msgspec import inspect
 
-from airflow_handoff.capabilities.dimensions import known_dimensions
-from airflow_handoff.capabilities.manifest import SCHEMA_FILE, json_schema
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
+from airflow_handoff.capabilities.manifest import SCHEMA_FILE, build_json_schema
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl import export
 from airflow_handoff.hitl.policy import APPROVAL_ONLY, ApprovalPolicy
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 from airflow_handoff.wire.messages import REQUESTS
-from airflow_handoff.wire.reference import REPLIES, fields_of, first_line, sections, values_in
+from airflow_handoff.wire.reference import (
+    REPLIES,
+    collect_nested_types,
+    get_summary_line,
+    list_fields,
+    render_sections,
+)
 from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.values import Request
 
@@ -97,7 +103,7 @@ def python_hint(field: Field) -> str:
 def python_builder(name: str, cls: type[Any]) -> str:
     """Return the function that builds one request."""
     always, parameters, sometimes = [f'"type": "{name}"'], [], []
-    for field in fields_of(cls):
+    for field in list_fields(cls):
         hint = python_hint(field).replace("datetime", "Moment")
         if value := constant(field):
             always.append(f'"{field.name}": "{value}"')
@@ -130,7 +136,7 @@ if TYPE_CHECKING:
     from datetime import datetime
     from typing import Any, Union
 
-    from airflow_handoff_sdk.replies import {", ".join(sorted(values_in(REQUESTS.values())))}
+    from airflow_handoff_sdk.replies import {", ".join(sorted(collect_nested_types(REQUESTS.values())))}
 
     Moment = Union[datetime, str]  # noqa: UP007
 
@@ -165,8 +171,8 @@ def python_shape(name: str, cls: type[Any]) -> Iterator[str]:
     tag = ["    type: str"] if name in REPLIES else []
     if config.tag_field and not tag:
         tag = [f'    {config.tag_field}: Literal["{config.tag}"]']
-    musts = tag + [f"    {field.name}: {python_hint(field)}" for field in fields_of(cls) if field.required]
-    mays = [f"    {field.name}: {python_hint(field)}" for field in fields_of(cls) if not field.required]
+    musts = tag + [f"    {field.name}: {python_hint(field)}" for field in list_fields(cls) if field.required]
+    mays = [f"    {field.name}: {python_hint(field)}" for field in list_fields(cls) if not field.required]
     base = "TypedDict"
     if musts and mays:
         yield from (f"class _{name}(TypedDict):", *musts, "", "")
@@ -177,7 +183,7 @@ def python_shape(name: str, cls: type[Any]) -> Iterator[str]:
 
 def received() -> dict[str, type[Any]]:
     """Return the reply types, and the types that are nested in any message."""
-    return {**REPLIES, **values_in([*REQUESTS.values(), *REPLIES.values()])}
+    return {**REPLIES, **collect_nested_types([*REQUESTS.values(), *REPLIES.values()])}
 
 
 # -- Rust
@@ -210,7 +216,7 @@ def rust_fields(name: str, cls: type[Any]) -> list[Field]:
 
     To add fields in a breaking release, delete the struct from ``messages.rs`` and generate it again.
     """
-    fields = [field for field in fields_of(cls) if not constant(field)]
+    fields = [field for field in list_fields(cls) if not constant(field)]
     current = (SDKS / "rust" / "src" / "messages.rs").read_text(encoding="utf-8")
     existing = re.search(rf"^pub struct {name} {{(.*?)^}}", current, re.M | re.S)
     if existing is None:
@@ -245,7 +251,7 @@ def rust_struct(name: str, cls: type[Any], sent: bool, got: bool) -> Iterator[st
     if name in REQUESTS:
         yield rust_constructor(name, fields)
         yield f'impl Request for {name} {{\n    const TYPE: &\'static str = "{name}";'
-        states = [constant(field) for field in fields_of(cls) if field.name == "state"]
+        states = [constant(field) for field in list_fields(cls) if field.name == "state"]
         yield from (f'    const STATE: Option<&\'static str> = Some("{state}");' for state in states if state)
         yield "}"
 
@@ -291,8 +297,8 @@ impl<R: Request> Request for Extended<R> {{
     const STATE: Option<&'static str> = R::STATE;
 }}
 '''
-    got = {**REPLIES, **values_in(REPLIES.values())}
-    sent = {**REQUESTS, **values_in(REQUESTS.values())}
+    got = {**REPLIES, **collect_nested_types(REPLIES.values())}
+    sent = {**REQUESTS, **collect_nested_types(REQUESTS.values())}
     structs = (rust_struct(name, cls, name in sent, name in got) for name, cls in structs_of_the_wire())
     return "\n".join([head, *("\n".join(lines) + "\n" for lines in structs)])
 
@@ -321,8 +327,8 @@ def go_field(field: Field) -> tuple[str, str, str]:
 
 def go_struct(name: str, cls: type[Any]) -> Iterator[str]:
     """Yield the lines of one struct, as gofmt has them; constants are the supervisor's defaults."""
-    fields = [go_field(field) for field in fields_of(cls) if not constant(field)]
-    summary = first_line(cls)
+    fields = [go_field(field) for field in list_fields(cls) if not constant(field)]
+    summary = get_summary_line(cls)
     yield f"// {name}: {summary[0].lower()}{summary[1:]}"
     yield f"type {name} struct {{" if fields else f"type {name} struct{{}}"
     names, hints = (max((len(field[column]) for field in fields), default=0) for column in (0, 1))
@@ -535,9 +541,12 @@ def operations() -> str:
 def dimensions() -> str:
     """Return the table that describes the rows of the compatibility matrix."""
     lines = ["| Dimension | Description | Since |", "|---|---|---|"]
-    listed = known_dimensions().newest
+    listed = load_known_dimensions().newest
     for group in listed.groups:
-        lines += [f"| `{one.name}` | {one.description}. | {one.since} |" for one in listed.in_group(group)]
+        lines += [
+            f"| `{one.name}` | {one.description}. | {one.since} |"
+            for one in listed.list_group_dimensions(group)
+        ]
     return "\n".join(lines) + "\n"
 
 
@@ -563,7 +572,7 @@ def message_index() -> str:
 
 def messages() -> str:
     """Return the sections of ``handoff wire reference``, without what the page says once for all of them."""
-    text = sections().replace(", or an error.", ".")
+    text = render_sections().replace(", or an error.", ".")
     # A table in which every row ends with an empty cell does not need that column.
     return re.sub(
         r"^\| Field \| Type \| Required \| Since \|\n.*\n((?:\|.*\|  \|\n)+)(?!\|)",
@@ -702,7 +711,7 @@ def outputs() -> dict[Path, str]:
     return {
         **{page: with_examples(text) for page, text in pages.items()},
         ROOT / "benchmarks/README.md": filled(ROOT / "benchmarks/README.md", results=benchmarks("table")),
-        SCHEMA_FILE: json.dumps(json_schema(), indent=2) + "\n",
+        SCHEMA_FILE: json.dumps(build_json_schema(), indent=2) + "\n",
         python / "requests.py": python_requests(),
         python / "replies.py": python_replies(),
         python / "options.py": python_options(),

@@ -65,8 +65,8 @@ def forged_posts(
     """
     chance = random.Random(7)
     keys = LinkKeys.parse(key)
-    secret = callback.secret_of(keys, address)
-    good = callback.sign(secret, body, now)
+    secret = callback.create_sender_secret(keys, address)
+    good = callback.sign_body(secret, body, now)
     for number in range(count):
         kind = number % 6
         if kind == 0:
@@ -78,11 +78,11 @@ def forged_posts(
         elif kind == 2:
             yield body.replace(b"7", str(chance.randrange(8, 10**6)).encode()), good
         elif kind == 3:
-            late = now - callback.MAX_SKEW - 1 - chance.randrange(10**6)
-            yield body, callback.sign(secret, body, late)
+            late = now - callback.MAX_SKEW_SECONDS - 1 - chance.randrange(10**6)
+            yield body, callback.sign_body(secret, body, late)
         elif kind == 4:
             other = replace(address, key=f"other{number}")
-            yield body, callback.sign(callback.secret_of(keys, other), body, now)
+            yield body, callback.sign_body(callback.create_sender_secret(keys, other), body, now)
         else:
             foreign = LinkKeys.parse(f"{key} {number}")
-            yield body, callback.sign(callback.secret_of(foreign, address), body, now)
+            yield body, callback.sign_body(callback.create_sender_secret(foreign, address), body, now)

@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.output import Commands, hidden_alias
+from airflow_handoff.output import ErrorHandlingGroup, build_hidden_alias
 
 #: The module, attribute and summary of each command.
 COMMANDS: Mapping[str, tuple[str, str, str]] = {
@@ -65,7 +65,7 @@ HEADINGS: Mapping[str, str] = {
 }
 
 
-class LazyGroup(Commands):
+class LazyGroup(ErrorHandlingGroup):
     """A group that imports each subcommand only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -84,9 +84,9 @@ class LazyGroup(Commands):
         try:
             command: click.Command = getattr(importlib.import_module(module), attribute)
         except ImportError as error:
-            raise _unfit(cmd_name, error) from error
+            raise _build_missing_package_error(cmd_name, error) from error
         if cmd_name in ALIASES:
-            return hidden_alias(command, cmd_name)
+            return build_hidden_alias(command, cmd_name)
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -102,7 +102,7 @@ class LazyGroup(Commands):
                 formatter.write_dl(rows)
 
 
-def _unfit(command: str, error: ImportError) -> EnvironmentUnfit:
+def _build_missing_package_error(command: str, error: ImportError) -> EnvironmentUnfit:
     package = (error.name or "").split(".")[0]
     advice = str(error)
     if package in ("httpx", "rich"):

@@ -18,24 +18,24 @@ import click
 from airflow_handoff.exceptions import HandoffError
 
 #: Exit codes for a write error (EX_IOERR), Ctrl-C and a closed pipe.
-WRITE_FAILED = 74
-INTERRUPTED = 130
-UNREAD = 141
-_UNWRITABLE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EFBIG})
+EXIT_WRITE_FAILED = 74
+EXIT_INTERRUPTED = 130
+EXIT_BROKEN_PIPE = 141
+_WRITE_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EFBIG})
 
 
-def _for_errors(context: click.Context, _: click.Parameter, as_json: bool) -> bool:
+def _remember_json_flag(context: click.Context, _: click.Parameter, as_json: bool) -> bool:
     context.meta[__name__] = as_json  # Parent groups share ``meta``.
     return as_json
 
 
 #: A ``--json`` option that also applies to errors.
 json_option = click.option(
-    "--json", "as_json", is_flag=True, callback=_for_errors, help="Print JSON instead of text."
+    "--json", "as_json", is_flag=True, callback=_remember_json_flag, help="Print JSON instead of text."
 )
 
 
-def hidden_alias(command: click.Command, name: str) -> click.Command:
+def build_hidden_alias(command: click.Command, name: str) -> click.Command:
     """Return a copy of a command that has another name and is omitted from the help."""
     alias = copy.copy(command)
     alias.name = name
@@ -43,7 +43,7 @@ def hidden_alias(command: click.Command, name: str) -> click.Command:
     return alias
 
 
-class Commands(click.Group):
+class ErrorHandlingGroup(click.Group):
     """A group that prints expected errors on one line and exits with their ``exit_code``, by default 2."""
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -55,12 +55,12 @@ class Commands(click.Group):
                 click.echo("\nError: Cannot prompt because standard input is closed.", err=True)
                 ctx.exit(2)
             click.echo("\nAborted!", err=True)
-            ctx.exit(INTERRUPTED)
+            ctx.exit(EXIT_INTERRUPTED)
         except BrokenPipeError:
             _discard_output()
-            ctx.exit(UNREAD)
+            ctx.exit(EXIT_BROKEN_PIPE)
         except Exception as error:
-            message = _message(error)
+            message = _describe_expected_error(error)
             if not message:
                 raise
             if ctx.meta.get(__name__):
@@ -75,17 +75,17 @@ class Commands(click.Group):
         try:
             return super().main(*args, **kwargs)
         except OSError as error:
-            if error.errno not in _UNWRITABLE:
+            if error.errno not in _WRITE_ERRNOS:
                 raise
             _discard_output()
             click.echo(f"Error: The output could not be written: {error.strerror}.", err=True)
-            sys.exit(WRITE_FAILED)
+            sys.exit(EXIT_WRITE_FAILED)
 
 
-def _message(error: Exception) -> str:
+def _describe_expected_error(error: Exception) -> str:
     """Return the message for an expected error, or an empty string if the error must propagate."""
     if isinstance(error, OSError) and error.strerror:
-        if error.errno in _UNWRITABLE:
+        if error.errno in _WRITE_ERRNOS:
             return ""
         if error.filename:
             return f"{error.filename}: {error.strerror}"
@@ -104,7 +104,7 @@ def _discard_output() -> None:
 
 
 @contextlib.contextmanager
-def own_output(quiet: bool = False) -> Iterator[TextIO]:
+def reserve_stdout(quiet: bool = False) -> Iterator[TextIO]:
     """Yield the real stdout, and redirect Airflow's logging to stderr or, if *quiet*, discard it."""
     import logging  # Imported late to keep --help fast.
 

@@ -7,10 +7,10 @@ from pathlib import Path
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 _PACKAGE = "airflow_handoff_sdk"
-_HERE = Path(__file__).resolve().parent
+_PACKAGE_DIR = Path(__file__).resolve().parent
 #: The location in an editable install.
-_SDKS = _HERE.parents[1] / "sdks"
-_BUILT_BY = {"rust": "Cargo.toml", "go": "go.mod"}
+_SDKS_DIR = _PACKAGE_DIR.parents[1] / "sdks"
+_BUILD_FILES = {"rust": "Cargo.toml", "go": "go.mod"}
 
 
 def python_sdk_path() -> Path:
@@ -21,7 +21,9 @@ def python_sdk_path() -> Path:
     :returns: The absolute path of a directory that contains only that package.
     :raises EnvironmentUnfit: If the SDK is missing.
     """
-    return _found(f"{_PACKAGE}/__init__.py", _HERE / "_sdk", _SDKS / "python" / "src")
+    return _find_folder_with_file(
+        f"{_PACKAGE}/__init__.py", _PACKAGE_DIR / "_sdk", _SDKS_DIR / "python" / "src"
+    )
 
 
 def sdk_sources(language: str) -> Path:
@@ -30,10 +32,12 @@ def sdk_sources(language: str) -> Path:
     :param language: ``rust`` or ``go``.
     :raises EnvironmentUnfit: If the SDK is missing.
     """
-    return _found(_BUILT_BY[language], _HERE / "_sdk_sources" / language, _SDKS / language)
+    return _find_folder_with_file(
+        _BUILD_FILES[language], _PACKAGE_DIR / "_sdk_sources" / language, _SDKS_DIR / language
+    )
 
 
-def _found(file: str, *candidates: Path) -> Path:
+def _find_folder_with_file(file: str, *candidates: Path) -> Path:
     for folder in candidates:
         if (folder / file).is_file():
             return folder

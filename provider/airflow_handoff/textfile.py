@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     import yaml
 
-_UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_UTF16_BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 #: The limits of a document: its characters, its nesting, and the characters that YAML aliases add to it.
-MAX_SIZE = 16 * 1024 * 1024
+MAX_DOCUMENT_CHARS = 16 * 1024 * 1024
 MAX_DEPTH = 100
-MAX_ALIASED = 1024 * 1024
+MAX_ALIAS_CHARS = 1024 * 1024
 #: The limit of keys and values in a YAML document, because PyYAML builds only about 100,000 per second.
 MAX_YAML_NODES = 250_000
 _JSON_TOKEN = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"?|[][{}]', re.DOTALL)
@@ -27,7 +27,7 @@ class LimitExceeded(ValueError):
     """Raised when a document is too large, too deeply nested, or expands too far."""
 
 
-def read_written(path: Path) -> str:
+def read_user_text(path: Path) -> str:
     """Read a UTF-8 or UTF-16 file, removing the byte order mark and normalizing line endings.
 
     PowerShell's ``>`` writes UTF-16. No-break spaces are replaced because YAML does not treat them as spaces.
@@ -35,10 +35,10 @@ def read_written(path: Path) -> str:
     :raises OSError: If the file cannot be read or has another encoding.
     """
     with path.open("rb") as file:
-        data = file.read(MAX_SIZE + 1)
-    if len(data) > MAX_SIZE:
-        raise OSError(errno.EFBIG, f"it has more than {MAX_SIZE:,} bytes", str(path))
-    encoding = "utf-16" if data.startswith(_UTF16) else "utf-8-sig"
+        data = file.read(MAX_DOCUMENT_CHARS + 1)
+    if len(data) > MAX_DOCUMENT_CHARS:
+        raise OSError(errno.EFBIG, f"it has more than {MAX_DOCUMENT_CHARS:,} bytes", str(path))
+    encoding = "utf-16" if data.startswith(_UTF16_BOMS) else "utf-8-sig"
     try:
         text = data.decode(encoding)
     except UnicodeDecodeError as error:
@@ -54,11 +54,11 @@ def read_yaml(path: Path) -> Any:
     """
     import yaml
 
-    text = read_written(path)
+    text = read_user_text(path)
     try:
         return load_yaml(text)
     except yaml.YAMLError as error:
-        line, problem = yaml_error(text, error)
+        line, problem = describe_yaml_error(text, error)
         raise OSError(errno.EINVAL, f"invalid YAML on line {line}: {problem}", str(path)) from None
     except ValueError as error:
         raise OSError(errno.EINVAL, f"invalid YAML: {error}", str(path)) from None
@@ -91,21 +91,21 @@ def load_yaml(text: str) -> Any:
     """
     import yaml
 
-    _check_yaml(text)
+    _check_yaml_limits(text)
     try:
-        return yaml.load(text, Loader=safe_loader())  # noqa: S506
+        return yaml.load(text, Loader=get_safe_loader())  # noqa: S506
     except (AttributeError, LookupError, TypeError, OverflowError):  # For example, from "!!bool x".
         raise ValueError("a value does not match its tag") from None
 
 
-def safe_loader() -> Any:
+def get_safe_loader() -> Any:
     """Return PyYAML's safe loader, in C if that is available."""
     import yaml
 
     return getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-def _check_yaml(text: str) -> None:
+def _check_yaml_limits(text: str) -> None:
     """Check the limits on the parser's events, before anything is built.
 
     :raises LimitExceeded: If one is exceeded.
@@ -119,14 +119,14 @@ def _check_yaml(text: str) -> None:
     parents: list[tuple[str | None, int, int]] = [(None, 0, 0)]
     alias_chars = 0
     node_count = 0
-    for event in yaml.parse(text, Loader=safe_loader()):
+    for event in yaml.parse(text, Loader=get_safe_loader()):
         if isinstance(event, yaml.NodeEvent):
             node_count += 1
         if node_count > MAX_YAML_NODES:
             raise LimitExceeded(f"it has more than {MAX_YAML_NODES:,} keys and values")
         if isinstance(event, yaml.CollectionStartEvent):
             parents.append((event.anchor, 1, 1))
-            anchors[event.anchor] = (MAX_ALIASED + 1, 1)  # An alias to an open collection never ends.
+            anchors[event.anchor] = (MAX_ALIAS_CHARS + 1, 1)  # An alias to an open collection never ends.
             _check_depth(len(parents) - 1)
             continue
         if isinstance(event, yaml.CollectionEndEvent):
@@ -140,8 +140,8 @@ def _check_yaml(text: str) -> None:
             size, height = anchors.get(event.anchor, (0, 0))
             _check_depth(len(parents) - 1 + height)
             alias_chars += size
-            if alias_chars > MAX_ALIASED:
-                raise LimitExceeded(f"its aliases expand to more than {MAX_ALIASED:,} characters")
+            if alias_chars > MAX_ALIAS_CHARS:
+                raise LimitExceeded(f"its aliases expand to more than {MAX_ALIAS_CHARS:,} characters")
         else:
             continue
         anchor, parent_size, parent_height = parents[-1]
@@ -149,8 +149,8 @@ def _check_yaml(text: str) -> None:
 
 
 def _check_size(text: str | bytes) -> None:
-    if len(text) > MAX_SIZE:
-        raise LimitExceeded(f"it has more than {MAX_SIZE:,} characters")
+    if len(text) > MAX_DOCUMENT_CHARS:
+        raise LimitExceeded(f"it has more than {MAX_DOCUMENT_CHARS:,} characters")
 
 
 def _check_depth(depth: int) -> None:
@@ -158,7 +158,7 @@ def _check_depth(depth: int) -> None:
         raise LimitExceeded(f"the nesting is too deep; at most {MAX_DEPTH} levels are allowed")
 
 
-def yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
+def describe_yaml_error(text: str, error: yaml.YAMLError) -> tuple[int, str]:
     """Return the line number, starting at 1, and the description of a YAML error."""
     mark = getattr(error, "problem_mark", None)
     line = mark.line if mark else 0

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from airflow.sdk import dag, task
 
-from airflow_handoff._airflow.supervisor.config import newest_schema_version
+from airflow_handoff._airflow.supervisor.config import read_newest_schema_version
 from airflow_handoff.coordinators.arguments import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
 from airflow_handoff.testing.human import Human
@@ -129,7 +129,8 @@ def test_python_task_expands_over_decimals(human: Human, tmp_path: Path) -> None
 
 
 @pytest.mark.skipif(
-    newest_schema_version() < SCHEMA_WITH_ARGUMENTS, reason="before 3.4 Airflow hands programs no arguments"
+    read_newest_schema_version() < SCHEMA_WITH_ARGUMENTS,
+    reason="before 3.4 Airflow hands programs no arguments",
 )
 def test_stub_tasks_run_locally(human: Human, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The program runs as on a worker, and an unmapped queue is reported."""

@@ -17,7 +17,7 @@ from mcp import ClientSession, StdioServerParameters, stdio_client
 from tests.unit.client.scripted_server import ScriptedServer, detail
 
 from airflow_handoff.client.client import HandoffClient
-from airflow_handoff.client.mcp import build
+from airflow_handoff.client.mcp import build_server
 
 PATCHES: list[dict[str, Any]] = []
 
@@ -117,7 +117,9 @@ def test_pending_requests_are_paged_and_filtered() -> None:
     client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(server))
 
     def call(**arguments: Any) -> list[dict[str, Any]]:
-        result = asyncio.run(build(client, allow_answer=False).call_tool("pending_requests", arguments))
+        result = asyncio.run(
+            build_server(client, allow_answer=False).call_tool("pending_requests", arguments)
+        )
         return [json.loads(item.text) for item in result.content]
 
     assert len(call()) == 50
@@ -135,7 +137,9 @@ def test_a_page_is_one_call() -> None:
     server.script("GET", "/handoff/v1/inbox", httpx.Response(200, json=page))
     client = HandoffClient("http://airflow.test", "t", transport=httpx.MockTransport(server))
     arguments = {"mine": True, "limit": 1, "cursor": "first"}
-    (item,) = asyncio.run(build(client, allow_answer=False).call_tool("pending_requests", arguments)).content
+    (item,) = asyncio.run(
+        build_server(client, allow_answer=False).call_tool("pending_requests", arguments)
+    ).content
     assert json.loads(item.text)["next_cursor"] == "second"
     assert [dict(call.url.params) for call in server.calls] == [
         {"mine": "true", "cursor": "first", "limit": "1"}

@@ -7,7 +7,7 @@ import io
 from tests.unit.spreadsheets import read_sheets
 
 
-def entries(run, user="admin", **query):
+def read_entries(run, user="admin", **query):
     """Return all entries, read in pages so short that most requests span several."""
     query, found = {"dag_id": run.dag_id, "full": True, "limit": 2, **query}, []
     while query.get("cursor", "") is not None:
@@ -18,7 +18,7 @@ def entries(run, user="admin", **query):
     return found
 
 
-def download(run, user="admin", **query):
+def download_decisions(run, user="admin", **query):
     """Return the run's rows of the sheet Decisions, and the sheet About."""
     response = run.airflow.call(user, "GET", "/handoff/history/export", params={"dag": run.dag_id, **query})
     assert response.status_code == 200, response.text

@@ -13,34 +13,34 @@ MINUTE = timedelta(minutes=1)
 CALLS = []
 
 
-def pending(airflow, scenario=QUORUM, **arguments):
+def start_pending_run(airflow, scenario=QUORUM, **arguments):
     """Return a run that waits for an answer."""
     run = Run(airflow, scenario, **arguments)
     run.advance()
     return run
 
 
-def counting(airflow, **arguments):
+def start_counting_run(airflow, **arguments):
     """Return a run whose task is about to count ada's approval."""
-    run = pending(airflow, **arguments)
+    run = start_pending_run(airflow, **arguments)
     assert run.answer("ada").status_code == 200
     return run
 
 
-def sent(run, *arguments, **keywords):
+def prepare_answer(run, *arguments, **keywords):
     """Prepare an answer, which runs when its call is resumed."""
     CALLS.append(Call(lambda: run.answer(*arguments, **keywords)))
     return CALLS[-1]
 
 
-def delayed(run, *arguments, **keywords):
+def send_delayed_answer(run, *arguments, **keywords):
     """Send an answer that the server must delay."""
-    call = sent(run, *arguments, **keywords)
+    call = prepare_answer(run, *arguments, **keywords)
     assert not call.resume(), call.result.result().text
     return call
 
 
-def status(call):
+def finish_answer(call):
     """Resume a delayed answer, and return its HTTP status."""
     assert call.resume(), "the answer is still delayed"
     code = call.result.result().status_code

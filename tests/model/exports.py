@@ -13,7 +13,7 @@ LARGE = random.Random(0).randbytes(300_000)
 FILES = {"query.sql": "SELECT 1", "statement.pdf": LARGE}
 
 
-def exported(run, user="admin"):
+def export_sheets(run, user="admin"):
     """Return the sheets of the run's workbook."""
     response = run.airflow.call(user, "GET", "/handoff/history/export", params={"dag": run.dag_id})
     return read_sheets(io.BytesIO(response.content))
@@ -25,18 +25,18 @@ def as_cells(rows):
     return [{name: convert[type(one)](one) for name, one in row.items() if one is not None} for row in rows]
 
 
-def released(sheets):
+def read_released_rows(sheets):
     """Return the released rows, without the columns that the export adds."""
     return [
         {name: one for name, one in row.items() if name.islower()} for row in records(sheets["Released rows"])
     ]
 
 
-def changes(sheets, *columns):
+def read_changes(sheets, *columns):
     """Return these columns of the sheet Changes."""
     return [tuple(map(row.get, columns)) for row in records(sheets["Changes"])]
 
 
-def record_page(run):
+def read_record_page(run):
     """Return the HTML of the request's record."""
     return run.airflow.call("ada", "GET", run.url.replace("/answer", "/record")).text

@@ -6,20 +6,20 @@ import html
 import re
 
 
-def text(markup):
+def strip_markup(markup):
     """Return the text of an HTML fragment."""
     return " ".join(html.unescape(re.sub(r"<[^>]+>", " ", markup)).split())
 
 
-def rows(run, page="history", user="admin", **query):
+def read_list_rows(run, page="history", user="admin", **query):
     """Return the text of the run's rows in a list."""
     response = run.airflow.call(user, "GET", f"/handoff/{page}", params={"dag": run.dag_id, **query})
     assert response.status_code == 200, response.text
     found = re.findall(r"<tr.*?</tr>", response.text, re.DOTALL)
-    return [text(row) for row in found if f"dag_id={run.dag_id}&" in row]
+    return [strip_markup(row) for row in found if f"dag_id={run.dag_id}&" in row]
 
 
-def request_page(run, user="admin"):
+def open_request_page(run, user="admin"):
     """Open the page of the task ``ask``."""
     query = {"dag_id": run.dag_id, "run_id": "R", "task_id": "ask"}
     return run.airflow.call(user, "GET", "/handoff/answer", params=query, follow_redirects=True)

@@ -15,12 +15,12 @@ from dev.invoices import PaymentRun
 from dev.payments import Payments, pay
 from sqlalchemy import update
 
-from airflow_handoff._schema.envelopes import unwrapped
-from airflow_handoff._store.xcoms import read_xcoms
-from airflow_handoff.hitl.delivery.links import signed_link_url
+from airflow_handoff._schema.envelopes import strip_envelopes
+from airflow_handoff._store.xcoms import read_run_xcoms
+from airflow_handoff.hitl.delivery.links import build_signed_link_url
 from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.server.services.signing import link_keys
+from airflow_handoff.server.services.signing import load_link_keys
 
 INVOICES = {"row_key": "invoices.number", "edit": ["invoices.due", "invoices.amount"], "allow_exclude": True}
 
@@ -69,7 +69,7 @@ class Review(Payments):
 
     def xcom(self, key):
         """Return an XCom of the approval as it is stored."""
-        return unwrapped(next(iter(read_xcoms(self.dag_id, "R", key, ["review"]).values()), None))
+        return strip_envelopes(next(iter(read_run_xcoms(self.dag_id, "R", key, ["review"]).values()), None))
 
     def open(self, user, url=None):
         """Open the request's page, or a signed link's if *user* is ``None``."""
@@ -91,8 +91,8 @@ def link(run, user, option=None):
     """Return a signed link."""
     ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
     until = datetime.now(timezone.utc) + timedelta(hours=1)
-    claim = LinkClaim(ti_id, run.request()["digest"], Respondent.of(user), until, option)
-    return signed_link_url("http://testserver", link_keys().sign(claim))
+    claim = LinkClaim(ti_id, run.request()["digest"], Respondent.from_value(user), until, option)
+    return build_signed_link_url("http://testserver", load_link_keys().sign_claim(claim))
 
 
 class Page(HTMLParser):

@@ -33,7 +33,7 @@ def client_of(run, user, before_answer=lambda: None):
 
 def approve(run, monkeypatch, user, *arguments):
     """Run ``handoff approve``."""
-    monkeypatch.setattr(cli, "client_of", lambda _connection: client_of(run, user))
+    monkeypatch.setattr(cli, "create_client", lambda _connection: client_of(run, user))
     server = ["--url", "http://testserver", "--token", "token"]
     return CliRunner().invoke(cli.approve, [f"{run.dag_id}/R/review", *server, *arguments])
 

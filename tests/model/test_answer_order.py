@@ -11,18 +11,18 @@ from airflow.utils.session import create_session
 from sqlalchemy import select
 from tests.model.delayed_answers import (
     MINUTE,
-    counting,
-    delayed,
+    finish_answer,
     no_call_is_left,  # noqa: F401
-    pending,
+    prepare_answer,
     run_once,
-    sent,
-    status,
+    send_delayed_answer,
+    start_counting_run,
+    start_pending_run,
 )
 from tests.model.run import CHANNELS
 from tests.model.scenarios import APPROVAL, CALLBACK, TIMEOUT
 
-from airflow_handoff._store.answers import can_wake
+from airflow_handoff._store.answers import can_resume_with_event
 from airflow_handoff.operators.hitl import Question
 
 
@@ -41,7 +41,7 @@ def impatient(monkeypatch):
 @pytest.mark.parametrize("channel", [one for one in CHANNELS if one != "link"])
 def test_a_late_vote_is_refused(airflow, channel):
     """A signed link expires at the deadline."""
-    run = pending(airflow, APPROVAL, on_timeout="reject")
+    run = start_pending_run(airflow, APPROVAL, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
     response = run.answer("ada", channel=channel)
     assert (response.status_code, "after the deadline" in response.text) == (409, True), response.text
@@ -50,34 +50,37 @@ def test_a_late_vote_is_refused(airflow, channel):
 
 
 def test_late_vote_does_not_wait_for_the_task_that_applies_the_timeout(airflow):
-    run = pending(airflow, APPROVAL, on_timeout="reject")
+    run = start_pending_run(airflow, APPROVAL, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
     assert airflow.schedule(run.dag_id)
-    assert status(sent(run, "ada")) == 409
+    assert finish_answer(prepare_answer(run, "ada")) == 409
 
 
 @pytest.mark.parametrize("channel", ["airflow", "link", "slack"])
 def test_an_approval_cannot_overtake_a_delayed_rejection(airflow, channel):
-    run = counting(airflow)
-    veto, approval = delayed(run, "bob", "Reject", channel=channel), delayed(run, "cleo")
+    run = start_counting_run(airflow)
+    veto, approval = (
+        send_delayed_answer(run, "bob", "Reject", channel=channel),
+        send_delayed_answer(run, "cleo"),
+    )
     run.advance()
     assert not approval.resume()
-    assert (status(veto), status(approval)) == (200, 409)
+    assert (finish_answer(veto), finish_answer(approval)) == (200, 409)
     run.advance()
     assert (run.received, run.state("pay")) == ([], "skipped")
     assert tickets(run) == [("bob", False), ("cleo", False), ("bob", True), ("cleo", True)]
 
 
 def test_answer_that_could_be_stored_at_once_waits_for_a_delayed_one(airflow):
-    run = counting(airflow)
-    veto = delayed(run, "bob", "Reject")
+    run = start_counting_run(airflow)
+    veto = send_delayed_answer(run, "bob", "Reject")
     run.advance()
-    approval = delayed(run, "cleo")
-    assert (status(veto), status(approval)) == (200, 409)
+    approval = send_delayed_answer(run, "cleo")
+    assert (finish_answer(veto), finish_answer(approval)) == (200, 409)
 
 
 def test_answers_that_need_not_wait_take_no_ticket(airflow):
-    run = pending(airflow)
+    run = start_pending_run(airflow)
     run.approve()
     assert (len(run.received), tickets(run)) == (1, [])
 
@@ -85,22 +88,22 @@ def test_answers_that_need_not_wait_take_no_ticket(airflow):
 @pytest.mark.parametrize("user", ["dan", "rita"], ids=["not assigned", "requester"])
 @pytest.mark.full
 def test_user_who_may_not_answer_takes_no_ticket(airflow, user):
-    run = counting(airflow)
-    denied = delayed(run, user, "Reject")
+    run = start_counting_run(airflow)
+    denied = send_delayed_answer(run, user, "Reject")
     run.advance()
     assert (run.answer("bob").status_code, tickets(run)) == (200, [])
-    assert status(denied) == 409
+    assert finish_answer(denied) == 409
 
 
 def test_invalid_answer_releases_its_ticket(airflow):
-    run = counting(airflow)
-    invalid, valid = delayed(run, "bob", "Perhaps"), delayed(run, "cleo")
+    run = start_counting_run(airflow)
+    invalid, valid = send_delayed_answer(run, "bob", "Perhaps"), send_delayed_answer(run, "cleo")
     run.advance()
-    assert (status(invalid), status(valid)) == (400, 200)
+    assert (finish_answer(invalid), finish_answer(valid)) == (400, 200)
 
 
 def test_retry_keeps_its_place(airflow, impatient):
-    run = counting(airflow)
+    run = start_counting_run(airflow)
     assert [run.answer(*one).status_code for one in (("bob", "Reject"), ("cleo",), ("bob", "Reject"))] == [
         425
     ] * 3
@@ -116,8 +119,8 @@ def test_retry_keeps_its_place(airflow, impatient):
 def test_abandoned_ticket_expires_by_the_clock_of_the_database(
     airflow, impatient, monkeypatch, lifetime, expected
 ):
-    monkeypatch.setattr("airflow_handoff.server.services.answers.tickets.RETRY_WITHIN", lifetime)
-    run = counting(airflow)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.tickets.RETRY_WINDOW_SECONDS", lifetime)
+    run = start_counting_run(airflow)
     assert run.answer("bob", "Reject").status_code == 425
     run.advance()
     airflow.clock.shift(timedelta(hours=1))
@@ -126,19 +129,19 @@ def test_abandoned_ticket_expires_by_the_clock_of_the_database(
 
 @pytest.mark.full
 def test_deleted_ticket_is_taken_again(airflow):
-    run = counting(airflow)
-    veto = delayed(run, "bob", "Reject")
+    run = start_counting_run(airflow)
+    veto = send_delayed_answer(run, "bob", "Reject")
     run.delete_audit_log()
-    approval = delayed(run, "cleo")
+    approval = send_delayed_answer(run, "cleo")
     assert not veto.resume()
     run.advance()
     assert not approval.resume()
-    assert (status(veto), status(approval)) == (200, 409)
+    assert (finish_answer(veto), finish_answer(approval)) == (200, 409)
 
 
 @pytest.mark.full
 def test_ticket_of_a_cleared_attempt_holds_no_place(airflow, impatient):
-    run = counting(airflow)
+    run = start_counting_run(airflow)
     assert run.answer("bob", "Reject").status_code == 425
     run.clear()
     run.advance()
@@ -147,50 +150,52 @@ def test_ticket_of_a_cleared_attempt_holds_no_place(airflow, impatient):
 
 @pytest.mark.parametrize("channel", ["rest", "page"])
 def test_vote_in_time_counts_however_late_it_is_processed(airflow, channel):
-    run = counting(airflow, on_timeout="reject")
-    vote = delayed(run, "bob", channel=channel)
+    run = start_counting_run(airflow, on_timeout="reject")
+    vote = send_delayed_answer(run, "bob", channel=channel)
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
-    assert (run.state(), status(vote)) == ("pending", 200)
+    assert (run.state(), finish_answer(vote)) == ("pending", 200)
     run.advance()
     assert len(run.received) == 1
 
 
 @pytest.mark.full
 def test_veto_in_time_prevents_automatic_approval(airflow):
-    run = counting(airflow, on_timeout="auto_approve")
-    veto = delayed(run, "bob", "Reject")
+    run = start_counting_run(airflow, on_timeout="auto_approve")
+    veto = send_delayed_answer(run, "bob", "Reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
-    assert status(veto) == 200
+    assert finish_answer(veto) == 200
     run.advance()
     assert (run.received, run.state("pay")) == ([], "skipped")
 
 
 def test_answer_in_time_replaces_the_defaults_that_airflow_has_applied(airflow):
-    if not can_wake():
+    if not can_resume_with_event():
         pytest.skip("before Airflow 3.3, the API server cannot resume a task on SQLite")
-    run = pending(airflow, APPROVAL, defaults="Approve")
+    run = start_pending_run(airflow, APPROVAL, defaults="Approve")
     assert run.reassign("ada", "dan").status_code == 200
     assert run.state() == "scheduled"
-    veto = delayed(run, "bob", "Reject")
+    veto = send_delayed_answer(run, "bob", "Reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
     run_once(run)
     assert airflow.schedule(run.dag_id)
     assert not veto.resume()
     run.advance()
-    assert status(veto) == 200
+    assert finish_answer(veto) == 200
     run.advance()
     assert (run.received, run.state("pay")) == ([], "skipped")
 
 
 @pytest.mark.full
 def test_timeout_applies_after_the_last_delayed_vote(airflow):
-    run = counting(airflow, required_approvals=2, required_rejections=2, on_timeout="fail", retries=0)
-    vote = delayed(run, "bob", "Reject")
+    run = start_counting_run(
+        airflow, required_approvals=2, required_rejections=2, on_timeout="fail", retries=0
+    )
+    vote = send_delayed_answer(run, "bob", "Reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
-    assert (run.answer("cleo").status_code, status(vote)) == (409, 200)
+    assert (run.answer("cleo").status_code, finish_answer(vote)) == (409, 200)
     airflow.clock.shift(MINUTE)
     run.advance()
     assert run.state() == "failed"
@@ -201,7 +206,7 @@ def test_timeout_applies_after_the_last_delayed_vote(airflow):
 )
 @pytest.mark.full
 def test_only_an_identical_retry_keeps_its_arrival_time(airflow, impatient, option, quantity, expected):
-    run = counting(airflow, on_timeout="reject")
+    run = start_counting_run(airflow, on_timeout="reject")
     assert run.answer("bob", quantity=3).status_code == 425
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
@@ -209,11 +214,11 @@ def test_only_an_identical_retry_keeps_its_arrival_time(airflow, impatient, opti
 
 
 def test_late_vote_waits_without_a_ticket(airflow):
-    run = counting(airflow, on_timeout="reject")
+    run = start_counting_run(airflow, on_timeout="reject")
     airflow.clock.shift(TIMEOUT + MINUTE)
-    vote = delayed(run, "bob")
+    vote = send_delayed_answer(run, "bob")
     run.advance()
-    assert (status(vote), run.state("pay"), tickets(run)) == (409, "skipped", [])
+    assert (finish_answer(vote), run.state("pay"), tickets(run)) == (409, "skipped", [])
     assert "has timed out" in vote.result.result().text
 
 
@@ -224,20 +229,20 @@ def test_vote_counts_if_a_slow_notifier_moves_the_deadline_past_it(airflow):
     def notify(context):
         if slow:
             airflow.clock.shift(3 * MINUTE)
-            waiting.append(delayed(run, "bob", quantity=4, channel="page"))
+            waiting.append(send_delayed_answer(run, "bob", quantity=4, channel="page"))
 
     slow = False
-    run = pending(airflow, notifiers=[notify], response_timeout=2 * MINUTE, on_timeout="reject")
+    run = start_pending_run(airflow, notifiers=[notify], response_timeout=2 * MINUTE, on_timeout="reject")
     slow = True
     assert run.answer("ada", quantity=4).status_code == 200
     run.advance()
-    assert (tickets(run), status(waiting[0])) == ([], 200)
+    assert (tickets(run), finish_answer(waiting[0])) == ([], 200)
 
 
 @pytest.mark.full
 def test_revision_starts_a_new_deadline(airflow):
     revised = Question(subject="Pay less?", options=("Approve", "Reject"))
-    run = pending(airflow, APPROVAL, revise=lambda *_: revised, max_rounds=2)
+    run = start_pending_run(airflow, APPROVAL, revise=lambda *_: revised, max_rounds=2)
     assert run.answer("ada", "Reject").status_code == 200
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
@@ -246,7 +251,7 @@ def test_revision_starts_a_new_deadline(airflow):
 
 @pytest.mark.parametrize("status_", ["success", "progress"])
 def test_late_callback_is_not_accepted(airflow, status_):
-    run = pending(airflow, CALLBACK, retries=0)
+    run = start_pending_run(airflow, CALLBACK, retries=0)
     airflow.clock.shift(TIMEOUT + MINUTE)
     assert run.answer("ada", status_).status_code == 409
     run.advance()
@@ -256,15 +261,15 @@ def test_late_callback_is_not_accepted(airflow, status_):
 @pytest.mark.parametrize("status_", ["success", "progress"])
 @pytest.mark.full
 def test_callback_before_the_deadline_that_progress_has_moved_counts(airflow, status_):
-    run = pending(airflow, CALLBACK, retries=0)
+    run = start_pending_run(airflow, CALLBACK, retries=0)
     airflow.clock.shift(TIMEOUT / 2)
     assert run.answer("ada", "progress").is_success
     airflow.clock.shift(TIMEOUT - MINUTE)
     assert airflow.schedule(run.dag_id), "the first deadline resumes the task"
-    callback = delayed(run, "ada", status_, 5)
+    callback = send_delayed_answer(run, "ada", status_, 5)
     airflow.clock.shift(2 * MINUTE)
     run.advance()
-    assert status(callback) < 300
+    assert finish_answer(callback) < 300
     airflow.clock.shift(MINUTE)
     run.advance()
     assert run.state() == ("success" if status_ == "success" else "pending")
@@ -272,10 +277,10 @@ def test_callback_before_the_deadline_that_progress_has_moved_counts(airflow, st
 
 
 def test_tickets_are_not_in_the_history_the_timeline_or_the_export(airflow):
-    run = counting(airflow)
-    veto, approval = delayed(run, "bob", "Reject"), delayed(run, "cleo")
+    run = start_counting_run(airflow)
+    veto, approval = send_delayed_answer(run, "bob", "Reject"), send_delayed_answer(run, "cleo")
     run.advance()
-    assert (status(veto), status(approval)) == (200, 409)
+    assert (finish_answer(veto), finish_answer(approval)) == (200, 409)
     run.advance()
     urls = (
         f"/handoff/v1/audit?dag_id={run.dag_id}",

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from airflow.sdk import DAG, Param, task
 from tests.model import scenarios
-from tests.model.history_pages import request_page, rows
+from tests.model.history_pages import open_request_page, read_list_rows
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
 
-from airflow_handoff._results.comparison import first_difference
+from airflow_handoff._results.comparison import find_first_mismatch
 from airflow_handoff.decorators import ask, once
 
 pytestmark = pytest.mark.full
@@ -29,8 +29,8 @@ def test_result_with_floats_is_approved_once(airflow, monkeypatch, value):
 @pytest.mark.parametrize("stored", [{"x": 10.7100001}, {"x": "10.71"}, {"x": 10.71, "y": 1}, None])
 def test_only_rounding_is_tolerated(stored):
     value = {"x": 9 * 1.19}
-    assert first_difference(value, stored) is not None
-    assert first_difference(value, {"x": 10.71}) is None
+    assert find_first_mismatch(value, stored) is not None
+    assert find_first_mismatch(value, {"x": 10.71}) is None
 
 
 def test_float_in_form(airflow):
@@ -44,14 +44,16 @@ def test_large_request_can_be_listed_and_answered(airflow):
     run = Run(airflow, QUORUM, params={"supplier": Param(choices[0], enum=choices)})
     searches = ("", "supplier")
     run.approve("ada")
-    assert request_page(run).status_code == 200
+    assert open_request_page(run).status_code == 200
     run.ok("admin", "GET", run.handoff_path)
-    assert all(rows(run, "inbox", "bob", order=order, text=text) for order in ORDERS for text in searches)
+    assert all(
+        read_list_rows(run, "inbox", "bob", order=order, text=text) for order in ORDERS for text in searches
+    )
     run.approve("bob")
     assert run.state("pay") == "success"
-    assert all(rows(run, order=order, text=text) for order in ORDERS for text in searches)
-    assert rows(run, approver="bob", text="supplier")
-    assert request_page(run).status_code == 200
+    assert all(read_list_rows(run, order=order, text=text) for order in ORDERS for text in searches)
+    assert read_list_rows(run, approver="bob", text="supplier")
+    assert open_request_page(run).status_code == 200
 
 
 @pytest.mark.parametrize(
@@ -61,7 +63,7 @@ def test_long_body(airflow, body):
     run = Run(airflow, QUORUM, body=body)
     run.approve()
     assert run.state("pay") == "success"
-    assert "Approved by Ada Example (ada) and Bob Example (bob)" in rows(run)[0]
+    assert "Approved by Ada Example (ada) and Bob Example (bob)" in read_list_rows(run)[0]
 
 
 @pytest.mark.parametrize("channel", ["rest", "page", "airflow"])
@@ -77,10 +79,10 @@ def test_long_answer(airflow, channel):
 def test_emoji_in_filters(airflow):
     run = Run(airflow, APPROVAL, subject="Release 🎉")
     run.advance()
-    assert rows(run, "inbox", "ada", text="🎉")
+    assert read_list_rows(run, "inbox", "ada", text="🎉")
     run.approve()
-    assert rows(run, text="🎉")
-    assert rows(run, dag="🎉") == rows(run, run_id="🎉") == []
+    assert read_list_rows(run, text="🎉")
+    assert read_list_rows(run, dag="🎉") == read_list_rows(run, run_id="🎉") == []
 
 
 def test_large_result_of_once(airflow):

@@ -23,7 +23,9 @@ def test_dag_proves_the_start_check(airflow, request, monkeypatch, has_plugin):
     """Without the plugin the probe starts, so it is not the scheduler that stops it."""
     if not has_plugin:
         request.getfixturevalue("separate_execution_api")
-    monkeypatch.setattr(examination, "examine", lambda progress: [])  # tests/system/test_managed.py runs it.
+    monkeypatch.setattr(
+        examination, "run_all_checks", lambda progress: []
+    )  # tests/system/test_managed.py runs it.
     dag_id = f"doctor_{has_plugin}"
     airflow.deploy(lambda: doctor_dag(dag_id))
     path = f"/api/v2/dags/{dag_id}/dagRuns"
@@ -64,7 +66,7 @@ def test_registration_role_that_may_mark_approvals(airflow, configure_fab, role,
     [(AttributeError("private detail"), "unexpected error"), (ModuleNotFoundError(name="babel"), "babel")],
 )
 def test_error_page_leads_to_the_doctor_which_reports_the_failure(airflow, monkeypatch, error, cause):
-    monkeypatch.setattr(sql, "_match_substring", mock.Mock(side_effect=error))
+    monkeypatch.setattr(sql, "_match_with_ilike", mock.Mock(side_effect=error))
     browser = TestClient(airflow.client.app, raise_server_exceptions=False)
     browser.portal = airflow.client.portal
     monkeypatch.setattr(airflow, "client", browser)

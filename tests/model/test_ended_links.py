@@ -8,11 +8,11 @@ import pytest
 from dev import invoices
 from tests.model.reviews import Review
 
-from airflow_handoff.hitl.delivery.links import signed_link_url
+from airflow_handoff.hitl.delivery.links import build_signed_link_url
 from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages import link as link_page
-from airflow_handoff.server.services.signing import link_keys
+from airflow_handoff.server.services.signing import load_link_keys
 
 RESULT = {"reference": "Confidential reference", "invoices": invoices.rows(3)}
 CONTENT = ("INV-410", RESULT["invoices"][0]["iban"], "Confidential", "statement.txt", "Closing balance")
@@ -31,9 +31,9 @@ def link(run, user):
     ti_id = str(run.airflow.task_instance(run.dag_id, "review").id)
     now = datetime.now(timezone.utc)
     claim = LinkClaim(
-        ti_id, run.request()["digest"], Respondent.of(user), now + timedelta(hours=1), made_at=now
+        ti_id, run.request()["digest"], Respondent.from_value(user), now + timedelta(hours=1), created_at=now
     )
-    return signed_link_url("http://testserver", link_keys().sign(claim))
+    return build_signed_link_url("http://testserver", load_link_keys().sign_claim(claim))
 
 
 def vote(run, user, option="Approve", **data):
@@ -70,7 +70,7 @@ def assert_no_content(run, url, page):
 )
 def test_an_ended_link_shows_no_content(airflow, monkeypatch, last_state):
     """ada's link is used, bob's is revoked, and dan's expires."""
-    monkeypatch.setattr(link_page, "_slow_down", lambda *_: None)
+    monkeypatch.setattr(link_page, "_enforce_rate_limit", lambda *_: None)
     run = Review(airflow, RESULT, **ARGUMENTS)
     urls = {user: link(run, user) for user in ("ada", "bob", "dan")}
     pages = {user: run.open(None, url) for user, url in urls.items()}

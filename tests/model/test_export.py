@@ -14,9 +14,9 @@ from airflow.sdk import DAG, Param, task
 from airflow.utils.session import create_session
 from pydantic import BaseModel, computed_field
 from sqlalchemy import delete, select
-from tests.model.audit_downloads import download, entries
-from tests.model.history_pages import request_page, text
-from tests.model.history_pages import rows as history_rows
+from tests.model.audit_downloads import download_decisions, read_entries
+from tests.model.history_pages import open_request_page, strip_markup
+from tests.model.history_pages import read_list_rows as history_rows
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, TIMEOUT, Scenario
 
@@ -24,7 +24,9 @@ from airflow_handoff.decorators import ask
 
 
 def effects(run, **query):
-    return [(one["decision"], one["who"], one["counted"], one["outcome"]) for one in entries(run, **query)]
+    return [
+        (one["decision"], one["who"], one["counted"], one["outcome"]) for one in read_entries(run, **query)
+    ]
 
 
 def vote(run, user, option="Approve", **body):
@@ -46,7 +48,7 @@ def test_correction_cancels_earlier_votes(airflow):
     assert effects(run) == effects(run, limit=100) == expected
     run.ok("rita", "DELETE", run.path)
     assert effects(run) == expected
-    assert [(one["values"]["quantity"], one["dag_version"]) for one in entries(run)] == [
+    assert [(one["values"]["quantity"], one["dag_version"]) for one in read_entries(run)] == [
         (3, 1),
         (2, 1),
         (2, 1),
@@ -74,7 +76,7 @@ def test_row_of_a_correction_has_the_released_values(airflow):
         task.approval(task_id="ask", edit=True)(_order)()
     run.replace_dag(dag)
     vote(run, "ada", data={"price": "9.90"})
-    assert [(one["requester"], one["values"]) for one in entries(run)] == [
+    assert [(one["requester"], one["values"]) for one in read_entries(run)] == [
         ("rita", {"price": "9.90", "total": "19.80"})
     ]
 
@@ -84,7 +86,7 @@ def test_default_response_has_only_answers_and_no_new_fields(airflow):
     vote(run, "ada")
     airflow.clock.shift(TIMEOUT * 2)
     run.advance()
-    (answer,) = entries(run, full=False)
+    (answer,) = read_entries(run, full=False)
     assert not {"decision", "counted", "outcome", "subject"} & set(answer)
     assert effects(run) == [("answer", "ada", True, "timed_out"), ("timeout", None, True, "timed_out")]
 
@@ -102,7 +104,7 @@ def test_automatic_approval(airflow, arguments, decision, outcome):
     airflow.clock.shift(TIMEOUT * 2)
     run.advance()
     assert effects(run) == [(decision, None, True, outcome)]
-    assert [(one["subject"], one["chosen_options"]) for one in entries(run)] == [("Pay?", ["Approve"])]
+    assert [(one["subject"], one["chosen_options"]) for one in read_entries(run)] == [("Pay?", ["Approve"])]
 
 
 @pytest.mark.parametrize("notifies", [pytest.param(True, marks=pytest.mark.full), False])
@@ -114,8 +116,8 @@ def test_withdrawal(airflow, notifies):
     assert airflow.call("rita", "POST", action, data=values | {"note": "Duplicate"}).status_code == 303
     run.advance()
     assert effects(run) == [("answer", "ada", True, "withdrawn"), ("withdrawal", "rita", True, "withdrawn")]
-    assert (entries(run)[1]["comment"], entries(run)[1]["subject"]) == ("Duplicate", "Pay?")
-    assert len(entries(run, search="pay?")) == 2
+    assert (read_entries(run)[1]["comment"], read_entries(run)[1]["subject"]) == ("Duplicate", "Pay?")
+    assert len(read_entries(run, search="pay?")) == 2
 
 
 @pytest.mark.parametrize("target", ["task", pytest.param("run", marks=pytest.mark.full)])
@@ -143,7 +145,7 @@ def test_mark_success_after_a_rejection(airflow):
     vote(run, "ada", "Reject")
     run.ok("olaf", "PATCH", f"{run.path}/taskInstances/ask", new_state="success")
     assert [one[3] for one in effects(run)] == ["rejected", "marked_success"]
-    rejection, mark = entries(run)
+    rejection, mark = read_entries(run)
     assert (mark["values"], mark["body"]) == (rejection["values"], None)
     page = airflow.call("ada", "GET", f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id=ask").text
     assert "Marked as successful by Olaf Example (olaf)" in page
@@ -175,7 +177,7 @@ def test_vote_counts_after_a_retry(airflow):
     assert effects(run) == [("answer", "ada", True, "pending")]
     vote(run, "bob")
     run.ok("rita", "DELETE", run.path)
-    assert [(one["try_number"], one["counted"]) for one in entries(run)] == [(1, True), (2, True)]
+    assert [(one["try_number"], one["counted"]) for one in read_entries(run)] == [(1, True), (2, True)]
 
 
 def test_callback_has_its_status_and_hash_but_no_payload(airflow):
@@ -183,11 +185,11 @@ def test_callback_has_its_status_and_hash_but_no_payload(airflow):
     run.advance()
     assert airflow.call("ada", "POST", f"{run.handoff_path}/callbacks/ask", content=body).is_success
     run.advance()
-    (entry,) = entries(run)
+    (entry,) = read_entries(run)
     values = {"status": "fatal", "payload_recorded": False, "body_sha256": hashlib.sha256(body).hexdigest()}
     assert (entry["channel"], entry["values"], entry["question"]["values"]) == ("callback", values, values)
     run.ok("rita", "DELETE", run.path)
-    assert "fatal" in text(request_page(run).text)
+    assert "fatal" in strip_markup(open_request_page(run).text)
     with create_session() as session:
         logged = " ".join(filter(None, session.scalars(select(Log.extra).filter_by(dag_id=run.dag_id))))
     assert ("secret-9" in logged, '"status": "success"' in logged) == (False, False)
@@ -195,7 +197,7 @@ def test_callback_has_its_status_and_hash_but_no_payload(airflow):
 
 def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
     """One run is pending, and in another the amount was corrected."""
-    monkeypatch.setattr("airflow_handoff.server.services.audit.history._BATCH", 1)
+    monkeypatch.setattr("airflow_handoff.server.services.audit.history._KEYS_PER_QUERY", 1)
     run = Run(airflow, QUORUM, params={"amount": Param(12005, type="integer")})
     votes = {"R": [("ada", 12005)], "S": [("ada", 12005), ("bob", 12005)], "T": [("cleo", 7), ("bob", 7)]}
     for run_id, given in votes.items():
@@ -214,7 +216,7 @@ def test_download_has_the_requests_of_the_page(airflow, monkeypatch):
             ({"approver": "cleo"}, "TT"),
         ]
         for query, runs in [*searches, ({"approver": "ada ex"}, "SS"), ({"approver": "dan"}, "")]:
-            rows, about = download(run, **query)
+            rows, about = download_decisions(run, **query)
             assert "".join(row["Run"] for row in rows) == runs, (query, is_deleted)
             assert about["Requests"] == len(history_rows(run, **query)) == len(set(runs))
         for run_id in "" if is_deleted else "ST":
@@ -226,7 +228,7 @@ def test_download_has_control_totals(airflow):
     run.advance()
     digest = run.request()["handoff"]["digest"]
     run.approve()
-    rows, about = download(run)
+    rows, about = download_decisions(run)
     with create_session() as session:
         ids = session.scalars(select(Log.id).filter_by(dag_id=run.dag_id, event="handoff_answer")).all()
         oldest = min(session.scalars(select(Log.dttm)))
@@ -239,7 +241,7 @@ def test_download_of_a_cleared_task_keeps_its_votes(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
     run.clear()
-    assert [row["Approver"] for row in download(run)[0]] == ["ada", "bob"]
+    assert [row["Approver"] for row in download_decisions(run)[0]] == ["ada", "bob"]
 
 
 def test_download_without_a_temporary_directory_is_an_error_page(airflow, monkeypatch, tmp_path):
@@ -260,7 +262,10 @@ def test_each_question_of_a_task_has_its_outcome(airflow):
     run.replace_dag(dag)
     vote(run, "ada", "A")
     vote(run, "ada", "B")
-    assert [(one["subject"], one["counted"]) for one in entries(run)] == [("First?", True), ("Second?", True)]
+    assert [(one["subject"], one["counted"]) for one in read_entries(run)] == [
+        ("First?", True),
+        ("Second?", True),
+    ]
 
 
 def test_cells_that_old_entries_cannot_supply_are_empty(airflow):
@@ -270,7 +275,7 @@ def test_cells_that_old_entries_cannot_supply_are_empty(airflow):
         session.execute(delete(Log).where(Log.dag_id == run.dag_id, Log.event != "handoff_answer"))
         entry = session.scalars(select(Log).filter_by(dag_id=run.dag_id)).unique().one()
         entry.extra = json.dumps({"door": "link", "chosen_options": ["Approve"]})
-    ((row,), _) = download(run)
+    ((row,), _) = download_decisions(run)
     assert (row["Approver"], row["Channel"], row["Option"]) == ("ada", "signed link", "Approve")
     assert {row.get(name) for name in ("Subject", "Counted", "Outcome", "Dag version")} == {None}
 
@@ -281,14 +286,14 @@ def test_download_follows_the_history_filters(airflow):
     airflow.clock.shift(timedelta(days=2))
     run.advance()
     today = datetime.now(timezone.utc).date()
-    rows, about = download(run, text="söhne gmbh")
+    rows, about = download_decisions(run, text="söhne gmbh")
     assert [(row["Decision"], row.get("Comment")) for row in rows] == [("answer", "=1/2"), ("timeout", None)]
     assert json.loads(rows[0]["Values"]) == {"supplier": "Müller & Söhne GmbH"}
     assert (about["Search"], "Incomplete" in about) == ("söhne gmbh", False)
     yesterday = today - timedelta(days=1)
-    assert [row["Decision"] for row in download(run, since=yesterday)[0]] == ["answer", "timeout"]
-    assert download(run, until=yesterday)[0] == history_rows(run, until=yesterday) == []
-    assert download(run, text="absent")[0] == []
+    assert [row["Decision"] for row in download_decisions(run, since=yesterday)[0]] == ["answer", "timeout"]
+    assert download_decisions(run, until=yesterday)[0] == history_rows(run, until=yesterday) == []
+    assert download_decisions(run, text="absent")[0] == []
     assert airflow.call("admin", "GET", "/handoff/history/export?since=31.1.2027").status_code == 400
 
 
@@ -300,7 +305,7 @@ def test_result_beside_a_body_is_found_and_exported(airflow):
     run.advance()
     assert len(history_rows(run, "inbox", "ada", text="söhne")) == 1
     vote(run, "ada")
-    (row,), _ = download(run, text="Söhne GmbH")
+    (row,), _ = download_decisions(run, text="Söhne GmbH")
     assert (row["Body"], row["Values"], row["Truncated"]) == (
         "Please check.",
         '{"payee": "Söhne GmbH"}',
@@ -316,7 +321,7 @@ def _payee():
 def test_download_without_audit_permission_says_that_it_is_incomplete(airflow):
     run = Run(airflow, QUORUM)
     run.approve()
-    rows, about = download(run, "bob")
+    rows, about = download_decisions(run, "bob")
     assert [(row["Approver"], row["Counted"]) for row in rows] == [("bob", "yes")]
     assert "Incomplete" in about
 
@@ -326,4 +331,4 @@ def test_search_finds_requests_without_snapshots(airflow, monkeypatch):
     monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "False")
     run = Run(airflow, APPROVAL, subject="Pay Söhne?")
     run.approve()
-    assert [one["subject"] for one in entries(run, search="Söhne")] == [None]
+    assert [one["subject"] for one in read_entries(run, search="Söhne")] == [None]

@@ -14,10 +14,18 @@ from airflow.utils.session import create_session
 from dev import invoices
 from dev.invoices import PaymentRun
 from sqlalchemy import delete, select, update
-from tests.model.audit_downloads import entries
-from tests.model.exports import FILES, LARGE, as_cells, changes, exported, record_page, released
+from tests.model.audit_downloads import read_entries
+from tests.model.exports import (
+    FILES,
+    LARGE,
+    as_cells,
+    export_sheets,
+    read_changes,
+    read_record_page,
+    read_released_rows,
+)
 from tests.model.generated.ledger import LOGS_ATTEMPTS
-from tests.model.history_pages import rows as listed
+from tests.model.history_pages import read_list_rows as listed
 from tests.model.reviews import INVOICES, Review
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
@@ -33,7 +41,7 @@ def both(cli):
 
     def export(run):
         content = cli("audit", "--format=xlsx", "--dag-id", run.dag_id).stdout_bytes
-        return exported(run), read_sheets(io.BytesIO(content))
+        return export_sheets(run), read_sheets(io.BytesIO(content))
 
     return export
 
@@ -84,11 +92,11 @@ def test_retry_exports_the_same_rows_and_changes(airflow, both, crash):
     (paid,) = run.paid
     assert run.call("rita", "DELETE", run.path).is_success
     for sheets in both(run):
-        assert released(sheets) == as_cells(paid.model_dump()["invoices"])
+        assert read_released_rows(sheets) == as_cells(paid.model_dump()["invoices"])
         (decision,) = records(sheets["Decisions"])
         assert (decision["Counted"], decision["Truncated"]) == ("yes", "no")
         assert json.loads(decision["Values"])["total_eur"] == str(paid.total_eur)
-        found = changes(sheets, "Change", "Approver", "Row", "Column", "After")
+        found = read_changes(sheets, "Change", "Approver", "Row", "Column", "After")
         assert found[0] == ("changed", "ada", "INV-4100", "amount", 119)
         assert found[-1] == ("calculated", None, "INV-4100", "vat", 19)
         assert not dict(sheets["About"]).get("Requests without a decision")
@@ -104,7 +112,7 @@ def test_outcome_without_a_result_of_an_earlier_release_uses_the_answer(airflow)
         rewrite(
             entry_id, json.dumps({name: one for name, one in json.loads(extra).items() if name != "question"})
         )
-        (decision,) = records(exported(run)["Decisions"])
+        (decision,) = records(export_sheets(run)["Decisions"])
         assert (decision.get("Released rows"), decision["Truncated"]) == (rows, truncated)
 
 
@@ -119,7 +127,7 @@ def test_rule_that_approves_again_after_a_crash_releases_once(airflow, both):
             "cancelled",
             "approved_by_rule",
         ]
-        assert len(released(sheets)) == 6
+        assert len(read_released_rows(sheets)) == 6
 
 
 @pytest.mark.skipif(not LOGS_ATTEMPTS, reason="a documented limit of the export on Airflow 3.1")
@@ -127,20 +135,20 @@ def test_approval_whose_task_failed_releases_nothing(airflow, both):
     run = table(airflow)
     send(run, "ada", **PATCH)
     die_after_the_outcome(run)
-    assert (run.state("review"), "Released rows" in exported(run)) == ("failed", False)
+    assert (run.state("review"), "Released rows" in export_sheets(run)) == ("failed", False)
     run.clear("review", include_downstream=True)
     run.approve("bob")
     (paid,) = run.paid
     for sheets in both(run):
         assert effects(sheets) == [("ada", "no", "cancelled"), ("bob", "yes", "approved")]
-        assert released(sheets) == as_cells(paid.model_dump()["invoices"])
+        assert read_released_rows(sheets) == as_cells(paid.model_dump()["invoices"])
 
 
 def test_marking_a_finished_approval_as_failed_does_not_hide_its_rows(airflow):
     run = table(airflow)
     run.approve("ada")
     assert run.mark("review", "failed", user="olaf").is_success
-    assert len(released(exported(run))) == len(run.paid[0].invoices)
+    assert len(read_released_rows(export_sheets(run))) == len(run.paid[0].invoices)
 
 
 def test_exclusions_of_an_unread_answer_are_cancelled_by_a_clear(airflow):
@@ -148,25 +156,25 @@ def test_exclusions_of_an_unread_answer_are_cancelled_by_a_clear(airflow):
     send(run, "ada", excluded_rows={"INV-4101": "Paid"})
     run.clear("review")
     run.approve("bob")
-    sheets = exported(run)
-    assert set(changes(sheets, "Approver", "Counted", "Outcome")) == {("ada", "no", "cancelled")}
-    assert len(released(sheets)) == 3
+    sheets = export_sheets(run)
+    assert set(read_changes(sheets, "Approver", "Counted", "Outcome")) == {("ada", "no", "cancelled")}
+    assert len(read_released_rows(sheets)) == 3
 
 
 def test_date_as_until_includes_that_day(airflow):
     run = Run(airflow, APPROVAL)
     run.approve()
-    day = datetime.fromisoformat(entries(run)[0]["when"][:19]).replace(tzinfo=timezone.utc).date()
+    day = datetime.fromisoformat(read_entries(run)[0]["when"][:19]).replace(tzinfo=timezone.utc).date()
     for full in (False, True):
-        assert len(entries(run, since=str(day), until=str(day), full=full)) == 1
-        assert entries(run, until=str(day - timedelta(days=1)), full=full) == []
+        assert len(read_entries(run, since=str(day), until=str(day), full=full)) == 1
+        assert read_entries(run, until=str(day - timedelta(days=1)), full=full) == []
 
 
 @pytest.mark.full
 def test_shortened_subject_is_marked(airflow):
     run = Run(airflow, APPROVAL, subject="Pay " + "x" * 3_000)
     run.approve()
-    (entry,) = entries(run)
+    (entry,) = read_entries(run)
     assert (len(entry["subject"]) < 3_000, entry["truncated"], entry["question"]["truncated"]) == (
         True,
         True,
@@ -182,7 +190,7 @@ def test_answer_that_bypassed_the_plugin_is_reported(airflow, both, configure, s
     for sheets in both(run):
         assert f"{run.dag_id}/review (1)" in dict(sheets["About"])["Incomplete"]
         assert [effect[1:] for effect in effects(sheets)] == [("yes", "approved")]
-        assert released(sheets) == as_cells(run.paid[0].model_dump()["invoices"])
+        assert read_released_rows(sheets) == as_cells(run.paid[0].model_dump()["invoices"])
 
 
 def test_answers_through_the_guarded_endpoint_are_complete(airflow, both):
@@ -197,8 +205,8 @@ def test_outcome_stands_in_for_an_answer_that_was_cleaned(airflow):
     run.approve("ada")
     with create_session() as session:
         session.execute(delete(Log).filter_by(dag_id=run.dag_id, event="handoff_answer"))
-    sheets = exported(run)
-    assert (effects(sheets), len(released(sheets))) == ([("ada", "yes", "approved")], 3)
+    sheets = export_sheets(run)
+    assert (effects(sheets), len(read_released_rows(sheets))) == ([("ada", "yes", "approved")], 3)
 
 
 DAMAGES = {
@@ -226,14 +234,17 @@ def test_unreadable_entry_is_reported_and_the_rest_works(airflow, both, cli, eve
             assert [row["Entry ID"] for row in rows if row["Decision"] == "unreadable"] == [entry_id]
             assert f"entry {entry_id}" in dict(sheets["About"])["Incomplete"]
             if event == "handoff_answer":
-                assert (effects(sheets)[-1], len(released(sheets))) == (("bob", "yes", "approved"), 3)
+                assert (effects(sheets)[-1], len(read_released_rows(sheets))) == (
+                    ("bob", "yes", "approved"),
+                    3,
+                )
             else:
                 assert effects(sheets)[:2] == [("ada", None, None), ("bob", None, None)]
         result = cli("audit", "--dag-id", run.dag_id)
         assert (result.exit_code, f"entry {entry_id}" in result.stderr) == (0, event == "handoff_answer")
         assert run.call("rita", "DELETE", run.path).is_success
         assert "cannot be read" in " ".join(listed(run))
-        assert "cannot be read" in record_page(run)
+        assert "cannot be read" in read_record_page(run)
     finally:
         rewrite(entry_id, extra)
 
@@ -257,7 +268,7 @@ def test_backup_has_everything_that_cleaning_the_log_deletes(airflow, cli, tmp_p
     assert "handoff_handed_over" in {one["event"] for one in saved}
     paid = run.paid[0].model_dump(mode="json")["invoices"]
     assert decision["tables"][0]["rows"] == json.loads(contents["released.json"]) == paid
-    assert (contents["statement.pdf"], len(released(sheets))) == (LARGE, 2)
+    assert (contents["statement.pdf"], len(read_released_rows(sheets))) == (LARGE, 2)
 
     digest = hashlib.sha256(target.read_bytes()).digest()
     assert cli("backup", target).exit_code == cli("backup", tmp_path / "missing" / "b.zip").exit_code == 2
@@ -285,7 +296,7 @@ def test_stored_entries_need_the_audit_permission_and_include_deleted_dags(airfl
         found += [(one["event"], one["dag_id"]) for one in page["entries"]]
         cursor = page["next_cursor"]
     assert (found.count(("handoff_answer", run.dag_id)), found.count(("handoff_delegation", None))) == (2, 1)
-    assert run.dag_id in dict(exported(run)["About"])["Incomplete"]
+    assert run.dag_id in dict(export_sheets(run)["About"])["Incomplete"]
     result = cli("backup", tmp_path / "deleted.zip", "--dag-id", run.dag_id)
     assert (result.exit_code, "deleted Dags" in result.stderr) == (0, True)
     query = {"dag_id": run.dag_id, "full": True}
@@ -300,8 +311,8 @@ def test_secrets_are_masked_in_the_changes_unless_the_dag_exempts_them(airflow):
         airflow, result, row_key="rows.id", edit=["rows.token_count"], allow_exclude=True, not_secret=exempt
     )
     run.approve("ada", row_changes={"a": {"token_count": 7}}, excluded_rows={"b": "Test"})
-    sheets = exported(run)
-    assert changes(sheets, "Row", "Column", "Before", "After") == [
+    sheets = export_sheets(run)
+    assert read_changes(sheets, "Row", "Column", "Before", "After") == [
         ("a", "token_count", 5, 7),
         ("b", "id", "b", None),
         ("b", "api_key", "***", None),

@@ -19,9 +19,17 @@ from dev.invoices import PaymentRun
 from dev.payments import Payments
 from dev.receivers import web_server
 from sqlalchemy import delete
-from tests.model.exports import FILES, LARGE, as_cells, changes, exported, record_page, released
-from tests.model.history_pages import rows as listed
-from tests.model.history_pages import text
+from tests.model.exports import (
+    FILES,
+    LARGE,
+    as_cells,
+    export_sheets,
+    read_changes,
+    read_record_page,
+    read_released_rows,
+)
+from tests.model.history_pages import read_list_rows as listed
+from tests.model.history_pages import strip_markup
 from tests.model.reviews import INVOICES, Review
 from tests.unit.spreadsheets import read_sheets, records
 
@@ -41,11 +49,11 @@ def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, c
     (paid,) = run.paid
     assert run.call("rita", "DELETE", run.path).is_success
     from_cli = read_sheets(io.BytesIO(cli("audit", "--format=xlsx", "--dag-id", run.dag_id).stdout_bytes))
-    for sheets in (exported(run), from_cli):
-        assert released(sheets) == as_cells(paid.model_dump()["invoices"])
-        found = changes(sheets, "Approver", "Change", "Row", "Column", "Before", "After")
+    for sheets in (export_sheets(run), from_cli):
+        assert read_released_rows(sheets) == as_cells(paid.model_dump()["invoices"])
+        found = read_changes(sheets, "Approver", "Change", "Row", "Column", "Before", "After")
         assert ("ada", "changed", 141, "amount", float(old), 12005) in found
-        assert changes(sheets, "Row", "Row label").count((141, "row 140 (INV-4240)")) == 1
+        assert read_changes(sheets, "Row", "Row label").count((141, "row 140 (INV-4240)")) == 1
         assert ("ada", "removed", 3, "amount", float(removed["amount"]), None) in found
         (decision,), about = records(sheets["Decisions"]), dict(sheets["About"])
         assert (json.loads(decision["Values"])["total_eur"], decision["Truncated"]) == (
@@ -54,7 +62,7 @@ def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, c
         )
         assert about["Released rows: rows"] == decision["Released rows"] == 149
         assert [line["Rows"] for line in records(sheets["Releases"])] == [149]
-    assert "INV-4249" in record_page(run)
+    assert "INV-4249" in read_record_page(run)
     assert len(listed(run, text="INV-4249")) == 1
 
 
@@ -66,7 +74,7 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
     }
     run.approve("ada", row_changes=corrections)
     run.approve("bob", excluded_rows={"INV-4106": "=Paid"})
-    timeline = text(airflow.call("cleo", "GET", run.url).text).partition("Timeline")[2]
+    timeline = strip_markup(airflow.call("cleo", "GET", run.url).text).partition("Timeline")[2]
     assert re.search("INV-4200, Amount.*1,200.50.*INV-4106.*excluded: =Paid", timeline)
     run.approve("cleo")
     (paid,) = run.paid
@@ -75,9 +83,9 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
     assert (tmp_path / "statement.pdf").read_bytes() == LARGE
     assert run.call("rita", "DELETE", run.path).is_success
 
-    sheets = exported(run)
-    assert released(sheets) == as_cells(paid.model_dump()["invoices"])
-    found = changes(sheets, "Column", "Before", "After", "Approver", "Change", "Row", "Reason")
+    sheets = export_sheets(run)
+    assert read_released_rows(sheets) == as_cells(paid.model_dump()["invoices"])
+    found = read_changes(sheets, "Column", "Before", "After", "Approver", "Change", "Row", "Reason")
     assert (
         "amount",
         float(proposed.invoices[6].amount),
@@ -91,16 +99,16 @@ def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli,
     total = sum(line["Sum"] for line in records(sheets["Releases"]) if line["Column"] == "amount")
     assert total == pytest.approx(float(sum(one.amount for one in proposed.invoices)) + difference, abs=0.001)
     assert hashlib.sha256(LARGE).hexdigest() in records(sheets["Decisions"])[-1]["Files"]
-    assert len(released(exported(run, "bob"))) == 399
+    assert len(read_released_rows(export_sheets(run, "bob"))) == 399
     assert len(listed(run, text="INV-4499")) == 1
 
-    page = record_page(run)
+    page = read_record_page(run)
     links = {
         label: html.unescape(url)
         for url, label in re.findall(r'href="([^"]*/files/[^"]*)"[^>]*>([^<]*)', page)
     }
     assert list(links) == ["Proposed rows (400) as CSV", "Released rows (399) as CSV", "query.sql"]
-    assert "statement.pdf No longer stored" in text(page)
+    assert "statement.pdf No longer stored" in strip_markup(page)
     content = airflow.call("ada", "GET", links["Released rows (399) as CSV"]).content.decode("utf-8-sig")
     assert [Decimal(row["amount"]) for row in csv.DictReader(io.StringIO(content))] == [
         one.amount for one in paid.invoices
@@ -117,9 +125,9 @@ def test_excluding_a_difference_exports_the_old_values(airflow):
     )
     run = Review(airflow, Question(result=new, before=old), row_key="sku", allow_exclude=True)
     run.approve("ada", excluded_rows={"1": "Too high", "2": "Still sold"})
-    sheets = exported(run)
-    assert released(sheets) == run.paid[0]
-    assert changes(sheets, "Row", "Column", "Before", "After") == [
+    sheets = export_sheets(run)
+    assert read_released_rows(sheets) == run.paid[0]
+    assert read_changes(sheets, "Row", "Column", "Before", "After") == [
         ("1", "price", 7, 5),
         ("2", "sku", None, 2),
         ("2", "price", None, 6),
@@ -139,10 +147,10 @@ def test_rows_are_exported_only_if_they_were_released_and_recorded(airflow, monk
     private = Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES)
     private.approve("ada", excluded_rows={"INV-4100": "Paid"})
     for run in (rejected, cleaned, empty, private):
-        sheets = exported(run)
-        assert ("Released rows" in sheets, changes(sheets)) == (False, [])
+        sheets = export_sheets(run)
+        assert ("Released rows" in sheets, read_changes(sheets)) == (False, [])
         assert dict(sheets["About"]).get("Truncated decisions") == (1 if run is cleaned else None)
-    assert "Released rows" not in record_page(rejected)
+    assert "Released rows" not in read_record_page(rejected)
 
 
 def test_file_needs_access_to_a_request_that_lists_it(airflow, cli, tmp_path):

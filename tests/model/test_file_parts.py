@@ -10,7 +10,7 @@ import pytest
 from airflow.models import xcom
 from airflow.utils.session import create_session
 from sqlalchemy import delete, select
-from tests.model.exports import exported, released
+from tests.model.exports import export_sheets, read_released_rows
 from tests.model.reviews import Review
 
 from airflow_handoff._request import uploads
@@ -81,4 +81,4 @@ def test_a_table_in_parts_is_released_and_kept_for_the_export(airflow):
     run.approve("ada", excluded_rows={"0": "Twice"})
     assert run.paid == [rows[1:]]
     run.call("rita", "DELETE", run.path)
-    assert released(exported(run)) == rows[1:]
+    assert read_released_rows(export_sheets(run)) == rows[1:]

@@ -84,7 +84,7 @@ def test_account_from_another_process_is_recorded_when_it_uses_a_link(airflow, n
     """``airflow users create`` does not run the API server's listener."""
     run = ask(airflow, name)
     (link,) = run.links(name)
-    with mock.patch.object(first_logins, "record"):
+    with mock.patch.object(first_logins, "record_accounts"):
         log_in(airflow, name)
     assert airflow.call(None, "GET", link).status_code == 200
     delete_account(airflow, name)
@@ -131,13 +131,13 @@ def test_delegation_of_an_earlier_release_survives_a_new_link(airflow, name, log
     """Release 0.3.0 recorded no first logins."""
     run = Run(airflow, APPROVAL, assigned_users=["ada"])
     run.advance()
-    with mock.patch.object(first_logins, "record"):
+    with mock.patch.object(first_logins, "record_accounts"):
         run.delegate("ada", name)
         run.advance()
     airflow.clock.shift(timedelta(hours=1))
     if logs_in_before_the_link:
         log_in(airflow, name)
-    first_logins.record([name])
+    first_logins.record_accounts([name])
     if not logs_in_before_the_link:
         log_in(airflow, name)
     assert run.answer(name).status_code == 200

@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import pytest
 from pydantic import BaseModel
-from tests.model.exports import exported, released
+from tests.model.exports import export_sheets, read_released_rows
 from tests.model.reviews import Review
 
 from airflow_handoff.decorators import Question
@@ -181,7 +181,7 @@ def test_downstream_receives_what_the_last_page_showed(airflow, monkeypatch, see
         assert all(isinstance(row[name], type(value)) for name, value in expected.items()), row
     assert {one["key"] for one in run.xcom("excluded")} == history.excluded
     run.call("rita", "DELETE", run.path)
-    in_export = released(exported(run))
+    in_export = read_released_rows(export_sheets(run))
     assert [row.keys() for row in in_export] == [
         {n for n, one in row.items() if one is not None} for row in rows
     ]

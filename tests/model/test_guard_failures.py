@@ -43,7 +43,7 @@ def move_model(monkeypatch):
 
     def unload():
         prefixes = ("airflow_handoff._store", "airflow_handoff._airflow", "airflow_handoff.server")
-        dispatch._load.cache_clear()
+        dispatch._try_import.cache_clear()
         return {name: sys.modules.pop(name) for name in list(sys.modules) if name.startswith(prefixes)}
 
     def move(name):
@@ -83,9 +83,9 @@ def test_dag_with_approvals_runs_without_its_guards_after_a_model_has_moved(airf
 
 def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(airflow, monkeypatch):
     run = Payments(airflow, guarded)
-    monkeypatch.setattr(starts, "dag_version_of", fail)
+    monkeypatch.setattr(starts, "read_effective_dag_version", fail)
     monkeypatch.setattr(fallback, "KNOWN_DAGS", set())
-    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED", Counter())
+    monkeypatch.setattr("airflow_handoff.server.middleware.start_check.UNCHECKED_START_COUNTS", Counter())
     run.answer("ask", "Approve")
     assert (run.state("ask"), run.paid) == ("success", [])
     assert Payments(airflow, unguarded).paid == ["B"]
@@ -95,27 +95,27 @@ def test_error_in_the_check_stops_only_dags_with_approvals_also_after_a_restart(
 
 def test_task_does_not_start_while_the_database_fails(airflow, monkeypatch):
     run = Payments(airflow, guarded)
-    monkeypatch.setattr(starts, "dag_version_of", fail)
+    monkeypatch.setattr(starts, "read_effective_dag_version", fail)
     monkeypatch.setattr(fallback, "KNOWN_DAGS", set())
-    monkeypatch.setattr(fallback, "serialized_dags", fail)
+    monkeypatch.setattr(fallback, "iter_serialized_dags", fail)
     run.answer("ask", "Approve")
     assert (run.state("prepare"), run.paid) == ("failed", [])
 
 
 def test_task_does_not_start_if_no_version_of_its_dag_is_stored(airflow, monkeypatch):
     run = Payments(airflow, guarded)
-    approval_keys._graph_of_version.cache_clear()
-    monkeypatch.setattr(dags, "read_serialized", lambda *_: {})
-    monkeypatch.setattr(fallback, "serialized_dags", lambda _: ())
+    approval_keys._load_cached_graph.cache_clear()
+    monkeypatch.setattr(dags, "read_serialized_dag", lambda *_: {})
+    monkeypatch.setattr(fallback, "iter_serialized_dags", lambda _: ())
     assert run.mark("prepare", user="olaf").status_code == 200
     assert (run.paid, run.state("pay")) == ([], "failed")
     assert Payments(airflow, unguarded).paid == ["B"]
 
 
 def test_unknown_dag_format_stops_only_dags_with_approvals(airflow, monkeypatch):
-    run, read = Payments(airflow, guarded), dags.read_serialized
-    approval_keys._graph_of_version.cache_clear()
-    monkeypatch.setattr(dags, "read_serialized", lambda *key: {**read(*key), "__version": 4})
+    run, read = Payments(airflow, guarded), dags.read_serialized_dag
+    approval_keys._load_cached_graph.cache_clear()
+    monkeypatch.setattr(dags, "read_serialized_dag", lambda *key: {**read(*key), "__version": 4})
     assert (run.clear("total").status_code, run.mark("ask").status_code) == (503, 503)
     assert (run.mark("prepare", user="olaf").status_code, run.paid) == (200, [])
     assert Payments(airflow, unguarded).paid == ["B"]
@@ -135,7 +135,7 @@ def test_users_are_authenticated_again_only_for_handoff_tasks(airflow, monkeypat
     configure("guard_mark_success", "False")
     configure("guard_partial_clears", "False")
     ours, other = Payments(airflow, guarded), Payments(airflow, unguarded)
-    monkeypatch.setattr(apiserver, "authenticated_user", fail)
+    monkeypatch.setattr(apiserver, "authenticate_request", fail)
     responses = [other.clear("pay"), other.mark("pay", "failed"), ours.clear("total"), ours.mark("prepare")]
     assert [one.status_code for one in responses] == [200] * 4
 

@@ -10,7 +10,7 @@ from airflow.providers.fab.auth_manager.models import Role
 from airflow.sdk import Param
 from airflow.utils.session import create_session
 from sqlalchemy import select
-from tests.model.history_pages import request_page, rows, text
+from tests.model.history_pages import open_request_page, read_list_rows, strip_markup
 from tests.model.reviews import Review
 from tests.model.run import Forms, Run
 from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT, Scenario
@@ -31,9 +31,9 @@ def deleted(airflow):
 def test_lists_all_approvers(airflow):
     run = Run(airflow, QUORUM)
     run.approve("ada")
-    assert rows(run) == []
+    assert read_list_rows(run) == []
     run.approve("bob")
-    (row,) = rows(run)
+    (row,) = read_list_rows(run)
     assert "Approved by Ada Example (ada) and Bob Example (bob)" in row
 
 
@@ -42,7 +42,10 @@ def test_lists_name_delegates_and_the_reader(airflow):
     run.delegate("cleo", "dan")
     run.approve("dan", "bob")
     approved = "Approved by Dan Example (dan) for Cleo Example (cleo) and"
-    (mine,), (closed,) = rows(run, "inbox", "rita", view="asked"), rows(run, user="bob", approver="cleo")
+    (mine,), (closed,) = (
+        read_list_rows(run, "inbox", "rita", view="asked"),
+        read_list_rows(run, user="bob", approver="cleo"),
+    )
     assert f"{approved} Bob Example (bob)" in mine
     assert f"{approved} you" in closed
     assert len(closed) < 500
@@ -53,7 +56,7 @@ def test_cancelled_vote_is_not_marked_as_approved(airflow):
     run.approve("ada")
     run.answer("bob", quantity=5)
     run.advance()
-    assert re.findall(r'<li class="(approved|void)"', request_page(run).text) == ["void", "approved"]
+    assert re.findall(r'<li class="(approved|void)"', open_request_page(run).text) == ["void", "approved"]
 
 
 def test_rejection_does_not_hide_earlier_approval(airflow):
@@ -61,18 +64,18 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
     run.approve("ada")
     run.answer("bob", "Reject")
     run.advance()
-    (row,) = rows(run)
+    (row,) = read_list_rows(run)
     assert "Rejected by Bob Example (bob)" in row
     assert "(ada) approved" in row
 
 
 def test_record_survives_run_deletion(deleted):
-    (row,) = rows(deleted)
+    (row,) = read_list_rows(deleted)
     assert all(part in row for part in ("Pay Müller?", "Approved by Ada Example (ada) and Bob Example (bob)"))
     assert (
         "rita" in row.lower()
     )  # Airflow records the display name or the username, depending on its version.
-    page = text(request_page(deleted).text)
+    page = strip_markup(open_request_page(deleted).text)
     assert all(part in page for part in ("was deleted", "Invoice 17", "(ada) approved", "Quantity 3"))
     assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text
     audit = deleted.ok("admin", "GET", f"/handoff/v1/audit?dag_id={deleted.dag_id}")
@@ -81,8 +84,8 @@ def test_record_survives_run_deletion(deleted):
 
 def test_deleted_run_can_be_searched_and_sorted(deleted):
     for order in ("newest", "oldest", "dag", "subject"):
-        assert len(rows(deleted, text="müller invoice", order=order)) == 1
-    assert rows(deleted, text="absent") == []
+        assert len(read_list_rows(deleted, text="müller invoice", order=order)) == 1
+    assert read_list_rows(deleted, text="absent") == []
 
 
 @pytest.mark.parametrize(("body", "matches"), [(None, 0), ("Invoice 17", 0), ("Body is null", 1)])
@@ -90,19 +93,19 @@ def test_search_ignores_json_syntax_in_the_audit_log(airflow, body, matches):
     run = Run(airflow, APPROVAL, body=body)
     run.approve()
     run.ok("rita", "DELETE", run.path)
-    assert [len(rows(run, text=word)) for word in ("pay", "Body", "null")] == [1, matches, matches]
+    assert [len(read_list_rows(run, text=word)) for word in ("pay", "Body", "null")] == [1, matches, matches]
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_search_finds_form_values(airflow, is_deleted):
     run = Run(airflow, APPROVAL, params={"supplier": Param("Müller & Söhne GmbH", type="string")})
     run.advance()
-    assert len(rows(run, "inbox", "ada", text="Söhne GmbH")) == 1
+    assert len(read_list_rows(run, "inbox", "ada", text="Söhne GmbH")) == 1
     run.approve()
     if is_deleted:
         run.ok("rita", "DELETE", run.path)
     words = ("Söhne GmbH", "SÖHNE", "müller", "Töchter", "string", "value")
-    assert [len(rows(run, text=word)) for word in words] == [1, 1, 1, 0, 0, 0]
+    assert [len(read_list_rows(run, text=word)) for word in words] == [1, 1, 1, 0, 0, 0]
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
@@ -115,7 +118,7 @@ def test_date_range_can_be_widened(airflow, is_deleted):
     airflow.clock.shift(timedelta(days=32))
     before = day - timedelta(days=2)
     ranges = [{}, {"since": ""}, {"since": before, "until": day}, {"until": before}, {"run_id": "R"}]
-    assert [len(rows(run, **one)) for one in ranges] == [0, 1, 1, 0, 1]
+    assert [len(read_list_rows(run, **one)) for one in ranges] == [0, 1, 1, 0, 1]
     response = airflow.call("admin", "GET", "/handoff/history", params={"since": day, "until": before})
     assert (response.status_code, f'value="{before}"' in response.text) == (400, True)
 
@@ -127,7 +130,7 @@ def test_body_that_resembles_a_callback_is_recorded_in_full(airflow, option, phr
     run = Run(airflow, Scenario("HITLOperator", option, None), body=f"{phrase} Pay 9,000.50 EUR")
     run.approve()
     run.ok("rita", "DELETE", run.path)
-    assert "Pay 9,000.50 EUR" in request_page(run).text
+    assert "Pay 9,000.50 EUR" in open_request_page(run).text
 
 
 def test_record_requires_access_to_the_dag(airflow, deleted):
@@ -136,7 +139,7 @@ def test_record_requires_access_to_the_dag(airflow, deleted):
         permissions = [one for one in viewer.permissions if not one.resource.name.startswith("DAG")]
         session.add(Role(name="No Dags", permissions=permissions))
     airflow.user_ids["outsider"] = airflow.add_user("outsider", "No Dags")
-    assert rows(deleted, user="outsider") == []
+    assert read_list_rows(deleted, user="outsider") == []
     url = f"/handoff/record?dag_id={deleted.dag_id}&run_id=R&task_id=ask"
     assert airflow.call("outsider", "GET", url).status_code == 403
 
@@ -146,11 +149,11 @@ def test_attempts_are_listed_separately(airflow, restart):
     run = Run(airflow, APPROVAL)
     run.approve("ada")
     restart(run)
-    assert len(rows(run)) == 1
+    assert len(read_list_rows(run)) == 1
     run.advance()
     run.answer("bob", "Reject")
     run.advance()
-    latest, first = rows(run)
+    latest, first = read_list_rows(run)
     assert "Rejected by Bob Example (bob)" in latest
     assert "ada" not in latest
     assert "Approved by Ada Example (ada)" in first
@@ -162,11 +165,11 @@ def test_lists_reassignment_and_withdrawal(airflow):
     assert run.reassign("ada", "dan").is_success
     run.advance()
     action, values = next(
-        form for form in Forms(request_page(run, "rita").text).forms if "withdraw" in form[0]
+        form for form in Forms(open_request_page(run, "rita").text).forms if "withdraw" in form[0]
     )
     assert airflow.call("rita", "POST", action, data=values | {"note": "Duplicate"}).status_code == 303
     run.advance()
-    (row,) = rows(run)
+    (row,) = read_list_rows(run)
     assert "Withdrawn by Rita Example (rita)" in row
     assert "Reassigned to Dan Example (dan) by you" in row
 
@@ -177,14 +180,14 @@ def test_lists_timeout(airflow, defaults, status):
     run.advance()
     airflow.clock.shift(TIMEOUT * 2)
     run.advance()
-    (row,) = rows(run)
+    (row,) = read_list_rows(run)
     assert status in row
 
 
 def test_lists_automatic_approval(airflow):
     run = Run(airflow, Scenario("task.approval", "Approve"), approve_if=lambda result: True)
     run.advance()
-    (row,) = rows(run)
+    (row,) = read_list_rows(run)
     assert "Pay?" in row
     assert "approved" in row.lower()
 
@@ -194,8 +197,8 @@ def test_quorum_in_paused_dag_stays_in_the_inbox(airflow):
     run.advance()
     run.ok("admin", "PATCH", f"/api/v2/dags/{run.dag_id}", is_paused=True)
     assert run.answer("ada").is_success
-    assert len(rows(run, "inbox", "bob")) == 1
-    assert rows(run, "inbox", "ada") == rows(run) == []
+    assert len(read_list_rows(run, "inbox", "bob")) == 1
+    assert read_list_rows(run, "inbox", "ada") == read_list_rows(run) == []
 
 
 @pytest.mark.parametrize("order", ["newest", "oldest", "dag", "subject"])
@@ -218,4 +221,4 @@ def test_capped_pages_interleave_existing_and_deleted_runs(airflow, monkeypatch,
 def test_search_ignores_the_hidden_fields_of_a_table(airflow):
     run = Review(airflow, [{"id": "N1", "amount": 5}], row_key="id", edit=True, allow_exclude=True)
     words = ("January", "correct", "excluded", "row_changes")
-    assert [len(rows(run, "inbox", "ada", text=word)) for word in words] == [1, 0, 0, 0]
+    assert [len(read_list_rows(run, "inbox", "ada", text=word)) for word in words] == [1, 0, 0, 0]

@@ -17,7 +17,7 @@ from dev.payments import Payments, pay, step
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
-from airflow_handoff.doctor.examination import examine
+from airflow_handoff.doctor.examination import run_all_checks
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators import hitl
 
@@ -150,7 +150,7 @@ def test_backfill_of_another_dag_creates_its_runs(airflow):
 
 
 def test_doctor_finds_every_feature_working(airflow):
-    findings = examine(probing=False)
+    findings = run_all_checks(probing=False)
     incompatible = ("airflow-incompatible", "feature-broken", "provider-broken", "unreviewed-route")
     assert [finding for finding in findings if finding.check in incompatible] == []
     working = {finding.subject for finding in findings if finding.check == "feature-works"}

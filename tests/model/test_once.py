@@ -9,7 +9,7 @@ from airflow.sdk import DAG, task
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
-from airflow_handoff._airflow.plugin_calls import last_cleared_try
+from airflow_handoff._airflow.plugin_calls import compute_last_cleared_try
 from airflow_handoff._store import attempts, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT as HAS_STATE_STORE
 from airflow_handoff.decorators import ask, once
@@ -66,8 +66,8 @@ def test_definitions_of_the_last_clear_agree(airflow, history, tries, calls):
         {"retry": lambda: run.answer("ada"), "clear": run.clear, "recreate": run.recreate}[action]()
         run.advance(kill_after=1 if action == "retry" else None)
     ti = airflow.task_instance(run.dag_id, "ask")
-    on_server = len(attempts.read(records.read_attempt(str(ti.id))).current)
-    assert (on_server, ti.try_number - last_cleared_try(ti, 1), len(charges)) == (tries, tries, calls)
+    on_server = len(attempts.read_attempts(records.read_attempt(str(ti.id))).current)
+    assert (on_server, ti.try_number - compute_last_cleared_try(ti, 1), len(charges)) == (tries, tries, calls)
 
 
 @pytest.mark.parametrize("rule", [{"approve_if": True}, {"policy": ApprovalPolicy(on_timeout="default")}])

@@ -11,7 +11,7 @@ from tests.model.run import Forms, Run
 from tests.model.scenarios import QUORUM, Scenario
 
 from airflow_handoff._store import records
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 APPROVAL = Scenario("ApprovalOperator", "Approve", "Reject")
 
@@ -87,12 +87,12 @@ def test_page_waits_for_a_correction_that_is_being_stored(airflow, monkeypatch):
     """The first read finds the task running with its previous state, and the vote already cleared."""
     run = Run(airflow, QUORUM)
     run.advance()
-    before = OpenRequest.of(records.read_attempt(str(airflow.task_instance(run.dag_id, "ask").id)))
+    before = StoredRequest.from_record(records.read_attempt(str(airflow.task_instance(run.dag_id, "ask").id)))
     run.answer("ada", quantity=5)
     run.advance()
     action, values = Forms(page(run, "bob")).forms[0]
-    stale, read = [OpenRequest(replace(before.record, state="running"), before.state)], OpenRequest.at
-    monkeypatch.setattr(OpenRequest, "at", lambda *where: stale.pop() if stale else read(*where))
+    stale, read = [StoredRequest(replace(before.record, state="running"), before.state)], StoredRequest.load
+    monkeypatch.setattr(StoredRequest, "load", lambda *where: stale.pop() if stale else read(*where))
     assert airflow.call("bob", "POST", action, data=values | {"option": "Approve"}).status_code == 303
     run.advance()
     assert run.received == [{"quantity": 5}]

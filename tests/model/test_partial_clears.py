@@ -81,11 +81,11 @@ def test_task_that_failed_before_the_request_opened_can_be_retried(airflow):
 
 @pytest.mark.parametrize("has_latest", [True, False])
 def test_missing_serialized_dag_does_not_allow_the_clear(airflow, monkeypatch, has_latest):
-    run, read = Payments(airflow, quoting()), dags.read_serialized
-    approval_keys._graph_of_version.cache_clear()
+    run, read = Payments(airflow, quoting()), dags.read_serialized_dag
+    approval_keys._load_cached_graph.cache_clear()
     monkeypatch.setattr(
         dags,
-        "read_serialized",
+        "read_serialized_dag",
         lambda dag_id, version: read(dag_id, None) if has_latest and not version else {},
     )
     response = run.clear("total")

@@ -13,7 +13,7 @@ from airflow.utils.session import create_session
 from sqlalchemy import select, update
 
 from airflow_handoff._store import requesters
-from airflow_handoff._store.sql import fetch
+from airflow_handoff._store.sql import fetch_rows
 from airflow_handoff.operators.hitl import ApprovalOperator
 
 DAY = "2026-01-01T00:00:00Z"
@@ -109,9 +109,12 @@ def test_only_airflow_ends_its_savepoint(airflow, end, usernames):
     dag_id = deploy(airflow)
 
     def has_requests(*_):
-        return bool(fetch(select(DagRun.id).filter_by(dag_id=dag_id)))
+        return bool(fetch_rows(select(DagRun.id).filter_by(dag_id=dag_id)))
 
-    with requesters.recording(lambda: {"username": "ada"}, has_requests), create_session(False) as session:
+    with (
+        requesters.record_requesters(lambda: {"username": "ada"}, has_requests),
+        create_session(False) as session,
+    ):
         savepoint = session.begin_nested()
         session.add(DagRun(dag_id=dag_id, run_id="R", run_type="manual"))
         session.flush()

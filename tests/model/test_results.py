@@ -22,7 +22,7 @@ from tests.results import Invoice, Line, missing, text_of
 from airflow_handoff.client import mcp, present
 from airflow_handoff.client.request import Request
 from airflow_handoff.decorators import Question
-from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, as_html
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, render_html
 from airflow_handoff.notifications.slack import RequestSlackMessage
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.notifications.teams import RequestTeamsMessage
@@ -110,11 +110,11 @@ class Approval(Payments):
         """Return the text of each channel that requires a login."""
         request = Request.from_detail(self.row())
         capsys.readouterr()
-        present.detail(request, "")
+        present.print_request_details(request, "")
         return {
             "CLI": capsys.readouterr().out,
-            "MCP": mcp._entry(request, "")["body_text"],
-            "Airflow UI": text_of(as_html(request.body)),
+            "MCP": mcp._dump_request_with_text(request, "")["body_text"],
+            "Airflow UI": text_of(render_html(request.body)),
             "page": self.page(),
         }
 

@@ -7,21 +7,21 @@ import re
 from datetime import datetime
 
 import pytest
-from tests.model.audit_downloads import download
+from tests.model.audit_downloads import download_decisions
 from tests.model.delayed_answers import (  # noqa: F401
     MINUTE,
-    counting,
-    delayed,
+    finish_answer,
     no_call_is_left,
-    pending,
     run_once,
-    status,
+    send_delayed_answer,
+    start_counting_run,
+    start_pending_run,
 )
 from tests.model.reviews import Review
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, TIMEOUT
 
-from airflow_handoff._store.answers import can_wake
+from airflow_handoff._store.answers import can_resume_with_event
 
 pytestmark = pytest.mark.full
 
@@ -52,7 +52,7 @@ def messages(airflow):
 @pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
 def test_a_retried_vote_keeps_its_place_and_input(airflow, channel, user):
     """The retry keeps its place and its input."""
-    run = counting(airflow)
+    run = start_counting_run(airflow)
     page = send_again(airflow, user, run.answer("bob", "Reject", 77, channel))
     assert ('value="77"' in page.text, "was not saved" in page.text) == (True, False)
     run.advance()
@@ -61,7 +61,7 @@ def test_a_retried_vote_keeps_its_place_and_input(airflow, channel, user):
 
 
 def test_expired_link_can_retry_only_its_delayed_answer(airflow):
-    run = counting(airflow, response_timeout=10 * MINUTE, on_timeout="reject")
+    run = start_counting_run(airflow, response_timeout=10 * MINUTE, on_timeout="reject")
     page = run.answer("bob", channel="link")
     airflow.clock.shift(11 * MINUTE)
     run.advance()
@@ -72,9 +72,9 @@ def test_expired_link_can_retry_only_its_delayed_answer(airflow):
 
 
 def test_page_retries_while_airflow_has_applied_the_defaults(airflow):
-    if not can_wake():
+    if not can_resume_with_event():
         pytest.skip("before Airflow 3.3, the API server cannot resume a task on SQLite")
-    run = pending(airflow, APPROVAL, defaults="Approve", response_timeout=10 * MINUTE)
+    run = start_pending_run(airflow, APPROVAL, defaults="Approve", response_timeout=10 * MINUTE)
     assert run.reassign("ada", "dan").status_code == 200
     page = run.answer("bob", "Reject", channel="page")
     airflow.clock.shift(11 * MINUTE)
@@ -89,7 +89,7 @@ def test_page_retries_while_airflow_has_applied_the_defaults(airflow):
 
 @pytest.mark.parametrize(("channel", "user", "expected"), [("page", "bob", 409), ("link", None, 410)])
 def test_retry_does_not_approve_a_correction(airflow, channel, user, expected):
-    run = counting(airflow, required_approvals=3)
+    run = start_counting_run(airflow, required_approvals=3)
     assert run.answer("cleo", quantity=4).status_code == 425
     page = run.answer("bob", channel=channel)
     run.advance()
@@ -102,8 +102,8 @@ def test_retry_does_not_approve_a_correction(airflow, channel, user, expected):
 @pytest.mark.parametrize(("channel", "user"), [("page", "bob"), ("link", None)])
 @pytest.mark.parametrize("event", ["cleared", "decided"])
 def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, channel, user, event):
-    monkeypatch.setattr("airflow_handoff.server.services.answers.tickets.RETRY_WITHIN", 0)
-    run = counting(airflow)
+    monkeypatch.setattr("airflow_handoff.server.services.answers.tickets.RETRY_WINDOW_SECONDS", 0)
+    run = start_counting_run(airflow)
     page = run.answer("bob", "Reject", channel=channel)
     run.clear() if event == "cleared" else run.approve("cleo")
     text = send_again(airflow, user, page, comment=["Wrong account"]).text
@@ -111,14 +111,14 @@ def test_retry_that_fails_says_so_and_repeats_the_input(airflow, monkeypatch, ch
 
 
 def test_timeline_shows_when_a_delayed_vote_was_sent(airflow):
-    run = counting(airflow)
+    run = start_counting_run(airflow)
     page = run.answer("bob", channel="page")
     airflow.clock.shift(5 * MINUTE)
     run.advance()
     closed = airflow.call("bob", "GET", send_again(airflow, "bob", page).headers["location"]).text
     ((sent, saved),) = re.findall(r'sent <time datetime="([^"]+)".*? saved <time datetime="([^"]+)"', closed)
     assert 5 * MINUTE < datetime.fromisoformat(saved) - datetime.fromisoformat(sent) < 6 * MINUTE
-    row = download(run, since="")[0][-1]
+    row = download_decisions(run, since="")[0][-1]
     assert (row["Approver"], int((row["Time (UTC)"] - row["Sent (UTC)"]) * 24 * 60)) == ("bob", 5)
 
 
@@ -138,34 +138,34 @@ def test_retry_keeps_the_draft_of_a_table(airflow):
 
 
 def test_slack_says_once_that_the_answer_is_not_saved_yet_and_then_saves_it(airflow):
-    run = counting(airflow)
-    vote = delayed(run, "bob", channel="slack")
+    run = start_counting_run(airflow)
+    vote = send_delayed_answer(run, "bob", channel="slack")
     assert not vote.resume()
     (interim,) = messages(airflow)
     assert interim.startswith("Your answer is not saved yet. Another vote is being counted.")
     airflow.clock.shift(TIMEOUT + MINUTE)
     run.advance()
-    assert status(vote) == 200
+    assert finish_answer(vote) == 200
     run.advance()
     assert len(run.received) == 1
 
 
 def test_slack_does_not_approve_a_correction_that_is_made_while_it_retries(airflow):
-    run = counting(airflow, required_approvals=3)
-    correction = delayed(run, "cleo", quantity=4, channel="slack")
+    run = start_counting_run(airflow, required_approvals=3)
+    correction = send_delayed_answer(run, "cleo", quantity=4, channel="slack")
     messages(airflow)
-    vote = delayed(run, "bob", channel="slack")
+    vote = send_delayed_answer(run, "bob", channel="slack")
     messages(airflow)
     run.advance()
-    assert status(correction) == 200
+    assert finish_answer(correction) == 200
     run.advance()
-    assert status(vote) == 409
+    assert finish_answer(vote) == 409
     assert "was not saved" in vote.result.result().text
     assert run.voters() == ["cleo"]
 
 
 def test_bulk_answer_sends_only_the_delayed_ones_again_and_reports_all(airflow):
-    busy = counting(airflow, params={})
+    busy = start_counting_run(airflow, params={})
     ready = Run(airflow, QUORUM, params={})
     ready.advance()
     boxes = [

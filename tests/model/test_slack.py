@@ -10,7 +10,7 @@ from dev.slack_workspace import TEAM, signed
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
 
-from airflow_handoff._airflow.slack import _connect
+from airflow_handoff._airflow.slack import _authenticate_client
 from airflow_handoff.notifications.slack import RequestSlackMessage
 
 CHANNEL = "#approvals"
@@ -98,7 +98,7 @@ def test_replays_and_outdated_messages_change_nothing(run, slack):
 
 def test_a_failed_write_is_not_reported_as_saved(run, slack, monkeypatch):
     """Success is reported only after the commit."""
-    monkeypatch.setattr("airflow_handoff._store.answers.write", lambda *_: 1 / 0)
+    monkeypatch.setattr("airflow_handoff._store.answers.store_answers", lambda *_: 1 / 0)
     assert "could not confirm" in slack.answer("UADA", CHANNEL, "Approve")
 
 
@@ -163,11 +163,11 @@ def test_unsupported_request_links_to_the_page(airflow, slack, arguments):
 def test_click_in_an_organization_wide_app(run, slack, monkeypatch):
     """Slack sends no workspace with it."""
     monkeypatch.setattr(slack, "organization", {"enterprise_id": "E1", "is_enterprise_install": True})
-    _connect.cache_clear()
+    _authenticate_client.cache_clear()
     for organization, expected in (("E2", "not saved"), ("E1", "Answer saved")):
         ids = {"team": None, "is_enterprise_install": True, "enterprise": {"id": organization}}
         assert expected in slack.deliver(slack.click("UADA", slack.buttons(CHANNEL)["Approve"]) | ids)["text"]
-    _connect.cache_clear()
+    _authenticate_client.cache_clear()
 
 
 def test_modal_from_the_other_side_of_a_connect_channel(run, slack):

@@ -50,7 +50,7 @@ def looped():
 @pytest.fixture(params=[True, False], ids=["skipping", "start check alone"])
 def skips(request, monkeypatch):
     if not request.param:
-        monkeypatch.setattr(skipping, "skip", lambda *args, **kwargs: None)
+        monkeypatch.setattr(skipping, "skip_tasks", lambda *args, **kwargs: None)
     return request.param
 
 
@@ -354,8 +354,8 @@ def test_rejected_first_item_does_not_get_past_an_empty_operator(airflow):
 
 def test_missing_serialized_dag_does_not_count_as_having_no_approval(airflow, monkeypatch):
     run = Payments(airflow, chain)
-    approval_keys._graph_of_version.cache_clear()
-    monkeypatch.setattr("airflow_handoff._store.dags.read_serialized", lambda *_: {})
+    approval_keys._load_cached_graph.cache_clear()
+    monkeypatch.setattr("airflow_handoff._store.dags.read_serialized_dag", lambda *_: {})
     assert run.mark("prepare", user="olaf").status_code == 200
     assert (run.paid, run.state("pay")) == ([], "failed")
 

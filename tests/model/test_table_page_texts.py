@@ -127,7 +127,7 @@ def test_the_terminal_offers_the_options_that_keep_earlier_corrections(airflow, 
     run = Review(airflow, ROWS, **TABLE, **TWO)
     request = Request.from_detail(airflow.call("ada", "GET", f"{run.api}/requests/review").json())
     capsys.readouterr()
-    present.detail(request, "http://airflow.example")
+    present.print_request_details(request, "http://airflow.example")
     text = capsys.readouterr().out
     assert "Editable columns: due, amount\n  --exclude ROW REASON" in text
     assert ("--set" in text, text.count("0 of 2")) == (False, 1)

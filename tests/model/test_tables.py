@@ -23,7 +23,7 @@ from airflow_handoff.compat import secrets
 from airflow_handoff.compat.masking import Masker
 from airflow_handoff.decorators import Question
 from airflow_handoff.hitl import state as states
-from airflow_handoff.hitl.files import packed
+from airflow_handoff.hitl.files import pack_content
 from airflow_handoff.operators import taskflow
 
 EVIL = "</textarea><script>alert(1)</script>\"'=1+1"
@@ -190,7 +190,8 @@ def test_the_server_refuses_unknown_rows_and_read_only_columns(airflow):
 def test_the_task_refuses_them_too(airflow, monkeypatch):
     """Airflow's endpoint can store an answer without the server's check."""
     monkeypatch.setattr(
-        "airflow_handoff.server.services.answers.tables.checked", lambda _record, _state, answer: answer
+        "airflow_handoff.server.services.answers.tables.validate_corrections",
+        lambda _record, _state, answer: answer,
     )
     run = payments(airflow, 3)
     run.approve("ada", row_changes={"INV-4100": {"iban": "DE1", "amount": "7.00"}, "INV-1": {"amount": "1"}})
@@ -221,7 +222,7 @@ def test_an_earlier_request_keeps_its_digest_and_votes_across_a_retry(airflow, m
     with monkeypatch.context() as earlier:
         earlier.setattr(
             states.RequestState,
-            "_content_digest",
+            "_compute_content_digest",
             lambda self: states.digests.of_question(self.question, self.held),
         )
         run = Review(airflow, {"amount": 5}, edit=["amount"], required_approvals=2, retries=1, retry_delay=0)
@@ -240,7 +241,7 @@ def test_the_digest_covers_values_and_files_but_not_the_layout(airflow, monkeypa
 
     rows, key = invoices.rows(2), {"row_key": "number"}
     plain = digest(rows)
-    monkeypatch.setattr(taskflow, "rendered", lambda *_: "Another layout")
+    monkeypatch.setattr(taskflow, "render_result", lambda *_: "Another layout")
     assert digest(rows) == plain
     others = [digest(Question(result=rows, before=rows[:count]), **key) for count in (1, 2)]
     others += [digest(rows, attachments=files) for files in ({"a": "1"}, {"a": "2"}, {"b": "1"})]
@@ -316,7 +317,7 @@ def test_a_missing_file_allows_only_a_rejection(airflow):
     large = os.urandom(300_000)
     run = payments(airflow, 3, attachments={"small.txt": "original", "large.bin": large})
     assert run.open("ada").press("Download large.bin").response.content == large
-    run.replace_xcoms("handoff_file_", {"data": packed(b"forged")})
+    run.replace_xcoms("handoff_file_", {"data": pack_content(b"forged")})
     page = run.open("ada")
     assert ("original" in page.text, "forged" in page.text, len(page.table())) == (True, False, 3)
     assert f"{hashlib.sha256(large).hexdigest()}) is no longer stored" in page.text

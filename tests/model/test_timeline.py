@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import DAG, task
-from tests.model.history_pages import rows, text
+from tests.model.history_pages import read_list_rows, strip_markup
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM, TIMEOUT
 
@@ -25,7 +25,7 @@ def page(run, user="rita", task_id="ask", zone="UTC", index=-1):
 def events(markup):
     """Return the timeline's answers, without their times."""
     side = re.sub(r"<time.*?</time>", "", markup.partition("<h2>Timeline")[2])
-    return [text(item) for item in re.findall(r"<li.*?</li>", side, re.DOTALL)][1:]
+    return [strip_markup(item) for item in re.findall(r"<li.*?</li>", side, re.DOTALL)][1:]
 
 
 def vote(run, user, approved=True, task_id="ask", **body):
@@ -56,7 +56,9 @@ def test_closed_request_keeps_its_votes(airflow, suffix):
 
 def test_vote_that_the_task_refuses_is_marked_at_once(airflow, monkeypatch):
     run = Run(airflow, QUORUM)
-    monkeypatch.setattr("airflow_handoff._request.runner.RequestRunner._answer_errors", lambda *_: ["No."])
+    monkeypatch.setattr(
+        "airflow_handoff._request.runner.RequestRunner._find_answer_errors", lambda *_: ["No."]
+    )
     vote(run, "ada")
     assert [("not counted" in one, "invalid" in one) for one in events(page(run))] == [
         (True, False),
@@ -75,7 +77,7 @@ def test_times_are_in_one_zone(airflow):
     run = Run(airflow, QUORUM, escalation=steps)
     vote(run, "ada")
     for user, phrase in [("ada", "You approved"), ("dan", "in about 3 hours")]:
-        shown = text(page(run, user, zone="Asia/Tokyo"))
+        shown = strip_markup(page(run, user, zone="Asia/Tokyo"))
         assert (phrase in shown, "JST" in shown, "UTC" in shown) == (True, True, False)
 
 
@@ -88,7 +90,9 @@ def test_status_names_only_the_missing_group(airflow):
     taken = run.ok("cleo", "POST", f"{run.handoff_path}/approve/ask", approved=True)
     assert taken["progress"].startswith("2 of 2")
     run.advance()
-    assert "Approved by Ada Example (ada), Dan Example (dan) and Cleo Example (cleo)" in rows(run)[0]
+    assert (
+        "Approved by Ada Example (ada), Dan Example (dan) and Cleo Example (cleo)" in read_list_rows(run)[0]
+    )
 
 
 def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
@@ -101,13 +105,13 @@ def test_later_stage_shows_earlier_approvals(airflow, monkeypatch):
     vote(run, "ada", task_id="manager", comment="only after the credit note")
     link = run.links("bob")[-1]
     for markup in (page(run, "bob", "cfo"), airflow.call(None, "GET", link).text):
-        before_form = text(markup.partition('name="option"')[0])
+        before_form = strip_markup(markup.partition('name="option"')[0])
         assert all(
             part in before_form
             for part in ("Manager?", "Approved by Ada Example (ada)", "only after the credit note")
         )
     with monkeypatch.context() as patch:
-        patch.setattr("airflow_handoff._airflow.accounts.account", lambda *_: None)
+        patch.setattr("airflow_handoff._airflow.accounts.load_active_user", lambda *_: None)
         without_account = airflow.call(None, "GET", link).text
     assert ("1 earlier request" in without_account, "credit note" in without_account) == (True, False)
     vote(run, "bob", task_id="cfo")
@@ -148,7 +152,7 @@ def test_vote_that_cannot_be_saved_keeps_its_input(airflow, monkeypatch, paused,
         True,
         True,
     )
-    monkeypatch.setattr("airflow_handoff.server.slack.interactions.RETRY_FOR", 0)
+    monkeypatch.setattr("airflow_handoff.server.slack.interactions.MAX_RETRY_SECONDS", 0)
     in_slack = run.answer("bob", quantity=77, channel="slack").text
     assert ("was not saved" in in_slack, "Quantity: 77" in in_slack) == (True, True), in_slack
 

@@ -25,8 +25,8 @@ from airflow_handoff.hitl import verdict
 from airflow_handoff.hitl.policy import EscalationStep, Group
 from airflow_handoff.hitl.question import Answer, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import progress
-from airflow_handoff.notifications.builder import readers
+from airflow_handoff.hitl.votes import compute_progress
+from airflow_handoff.notifications.builder import find_recipients
 from airflow_handoff.operators import hitl
 
 OPERATORS = {
@@ -127,7 +127,9 @@ def operator(case: Mapping[str, Any], notified: list[str] | None = None) -> Any:
         ask["params"] = {name: _param(dict(field)) for name, field in ask["params"].items()}
     if notified is not None and "tells" in case:
         names = ("notifiers", "answered_notifiers", "timeout_notifiers")
-        ask |= dict.fromkeys(names, lambda context: notified.extend(one.name for one in readers(context)))
+        ask |= dict.fromkeys(
+            names, lambda context: notified.extend(one.name for one in find_recipients(context))
+        )
     with DAG("d"):
         return cls(**{"task_id": "ask", "subject": "Go?", **ask})
 
@@ -163,24 +165,24 @@ def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
             person = Respondent(id=step.who, name=step.who)
             answer = step.answer.model_copy(update={"respondent": person, "responded_at": now})
         if step.expected.get("by") == "api-server":
-            yield Turn(step, state, answer, verdict.Refused((), because="person"), state)
+            yield Turn(step, state, answer, verdict.Refused((), cause="person"), state)
             continue
-        decided = verdict.decide(state, answer, now)
+        decided = verdict.evaluate_event(state, answer, now)
         assert word(state, decided) == step.expected["is"], decided
         if isinstance(decided, verdict.Refused):
             decided = replace(decided, answer=answer)
             assert step.expected["says"] in " ".join(decided.reasons)
-            assert decided.because == step.expected.get("because", "answer")
+            assert decided.cause == step.expected.get("because", "answer")
         if answer is None:
-            due = verdict.next_timer(state)
+            due = verdict.find_next_timer(state)
             assert isinstance(decided, verdict.Wait) is (due is None or due > now), due
         if isinstance(decided, verdict.Revised):
             asked = revise(None, decided.vote.comment).model_copy(
                 update={"assigned_users": state.question.assigned_users}
             )
             decided = replace(decided, question=asked)
-        becomes = verdict.after(state, decided, now)
-        found = progress(becomes)
+        becomes = verdict.apply_decision(state, decided, now)
+        found = compute_progress(becomes)
         if "progress" in step.expected:
             assert found is not None
             assert found.sentence == step.expected["progress"]

@@ -21,11 +21,11 @@ import uvicorn
 from dev import rows
 from dev.processes import free_port
 
-from airflow_handoff._request.arguments import form_fields
-from airflow_handoff._results.corrections import correction_params
+from airflow_handoff._request.arguments import build_form_fields
+from airflow_handoff._results.corrections import build_correction_params
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL
-from airflow_handoff.hitl.fields.rendering import of_value
+from airflow_handoff.hitl.fields.rendering import render_value
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
 from tests.system.keys import LINK_KEY
@@ -133,7 +133,7 @@ def invoice() -> None:
     )
     ask(
         *("supplier", "Pay invoice 2027-018 from Holm & Sons"),
-        form=form_fields(correction_params({**result, "line_items": lines}, True)),
+        form=build_form_fields(build_correction_params({**result, "line_items": lines}, True)),
         votes=(vote,),
         policy=Rules(required_approvals=2, first=(ADA, ALICE)),
         assigned_users=(ADA, ALICE),
@@ -142,7 +142,7 @@ def invoice() -> None:
     ask(
         "arabic",
         "هل توافق على دفع 1200 EUR للمورد؟",
-        body=of_value({"beneficiary_account": iban, "amount": 1200}, CANONICAL),
+        body=render_value({"beneficiary_account": iban, "amount": 1200}, CANONICAL),
     )
 
 
@@ -219,8 +219,8 @@ def main() -> None:
             for name in ("quarterly", "yearly")
         },
         "evil": f"{url}/handoff/answer?{urlencode({'run_id': RUN})}&dag_id=evil&task_id=evil",
-        "approval_link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(approval)}",
-        "link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(claim)}",
+        "approval_link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign_claim(approval)}",
+        "link": f"{url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign_claim(claim)}",
     }
     print(json.dumps(reported), flush=True)  # noqa: T201 - it is how it speaks
     sys.stdin.read()

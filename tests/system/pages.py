@@ -52,7 +52,7 @@ def link_of(run: Any, task_id: str, **changed: Any) -> str:
         "expires_at": datetime.now(timezone.utc) + timedelta(hours=1),
         **changed,
     }
-    return f"{run.stack.url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign(LinkClaim(**facts))}"
+    return f"{run.stack.url}/handoff/link?token={LinkKeys.parse(LINK_KEY).sign_claim(LinkClaim(**facts))}"
 
 
 def keep(browser: Browser, name: str, height: int | None = None) -> None:

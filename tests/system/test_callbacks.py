@@ -31,7 +31,7 @@ SCRIPT = next(
 def secret_of(run: Any, key: str) -> str:
     """Return the secret that the Dag would send."""
     keys = LinkKeys.parse(run.stack.env["AIRFLOW__HANDOFF__SECRET_KEY"])
-    return callback.secret_of(keys, Address(DAG, run.run_id, key))
+    return callback.create_sender_secret(keys, Address(DAG, run.run_id, key))
 
 
 def post(run: Any, key: str, status: str, payload: Any = None, message: str = "", once: str = "") -> Any:

@@ -171,7 +171,7 @@ class Babbler:
             self.waiting = self.waiting + 1 if self.run._session._frames.pending else 0
             if self.waiting > 3:  # for the rest of a frame that claims hundreds of megabytes
                 self.run.comm(b"")
-        if self.stops or self.run.reported:
+        if self.stops or self.run.report_body:
             assert self.stops <= 1, self.said
             self.run.comm(b"")
             self.run.logs(b"")

@@ -10,7 +10,7 @@ import shutil
 import pytest
 from dev.node import NODE
 
-from airflow_handoff.conformance.session import conform
+from airflow_handoff.conformance.session import run_conformance_suite
 from tests.system.coordinator_settings import CACHE, ROOT, SOURCES
 from tests.system.languages import available, run
 
@@ -44,8 +44,10 @@ def test_the_discrepancies_of_the_npm_sdk_are_those_of_the_page():
     bundle, manifest = work / "out" / "bundle.mjs", work / "claims.json"
     readme = work / "node_modules" / "apache-airflow-ts-sdk" / "README.md"
     manifest.write_text(json.dumps(claims_of(readme.read_text(encoding="utf-8"))))
-    report = conform([str(NODE), str(bundle)], manifest=manifest, bundle=bundle, schema="2026-06-16")
-    seen = {one.result.case.name for one in report.red}
+    report = run_conformance_suite(
+        [str(NODE), str(bundle)], manifest=manifest, bundle=bundle, schema="2026-06-16"
+    )
+    seen = {one.result.case.name for one in report.failures}
     page = (ROOT / "docs" / "language-sdks/third-party-sdks.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| `[\w-]+` \|.*\| (.*) \|$", page, re.M)
     assert seen == {name for row in rows for name in re.findall(r"`([\w/-]+)`", row)}

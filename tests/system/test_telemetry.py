@@ -75,9 +75,9 @@ def post(run: Any, key: str, status: str, payload: Any = None) -> int:
     """Post to a callback with a signature; return the status."""
     body = json.dumps({"status": status, "payload": payload, "message": f"{MARKER} message"}).encode()
     once = f"{MARKER} {key} {status}"
-    secret = callback.secret_of(LinkKeys.parse(LINK_KEY), Address(run.dag_id, run.run_id, key))
+    secret = callback.create_sender_secret(LinkKeys.parse(LINK_KEY), Address(run.dag_id, run.run_id, key))
     headers = {
-        "Handoff-Signature": callback.sign(secret, body, int(time.time()), once),
+        "Handoff-Signature": callback.sign_body(secret, body, int(time.time()), once),
         "Idempotency-Key": once,
     }
     url = f"{run.stack.url}{run.route}/callbacks/{key}"

@@ -80,7 +80,7 @@ def test_mcp_error_names_all_missing_packages(monkeypatch):
 
 def test_a_dag_is_not_tested_without_airflow(monkeypatch, tmp_path):
     """`handoff test` says what to install, as `handoff doctor` does."""
-    monkeypatch.setattr("airflow_handoff.compat.versions.installed_airflow", lambda: None)
+    monkeypatch.setattr("airflow_handoff.compat.versions.get_airflow_version", lambda: None)
     done = CliRunner().invoke(cli.handoff, ["test", str(tmp_path / "dag.py")])
     assert done.exit_code == 2
     assert "handoff test needs Apache Airflow 3.1 or later" in done.output

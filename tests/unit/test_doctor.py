@@ -27,7 +27,7 @@ from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.doctor import deployment, examination
 from airflow_handoff.doctor.cli import doctor
 from airflow_handoff.doctor.deployment import Stub
-from airflow_handoff.doctor.examination import examine
+from airflow_handoff.doctor.examination import run_all_checks
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.exceptions import HandoffError
 
@@ -42,7 +42,7 @@ HEAD = (ROOT / "tests" / "runtimes" / "kit.py").read_text()
 def _apart(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example.org")
-    monkeypatch.setattr(deployment, "used_queues", dict)
+    monkeypatch.setattr(deployment, "read_stubs_by_queue", dict)
     # These are slow, and do not depend on the configuration. tests/model/test_installation.py runs them.
     monkeypatch.setattr(examination, "check_imports", list)
     monkeypatch.setattr(examination.patches, "check_patches", list)
@@ -64,7 +64,7 @@ def configure(monkeypatch):
 
 def found(check, **options):
     """Return the only finding of a check; it says what to do."""
-    findings = examine(**options)
+    findings = run_all_checks(**options)
     (one,) = [one for one in findings if one.check == check]
     assert one.level == "ok" or one.advice, one
     return one
@@ -100,7 +100,7 @@ def test_broken_coordinator(configure, spec, check, said):
     one = (
         found(check, probing=False)
         if check != "no-root"
-        else next(f for f in examine(probing=False) if f.check == check)
+        else next(f for f in run_all_checks(probing=False) if f.check == check)
     )
     assert said in one.said
     assert "'mine'" in one.subject or one.subject == "mine"
@@ -110,7 +110,7 @@ def test_a_misspelled_queue_is_reported(configure, monkeypatch):
     """Covers an unmapped queue and a queue with an unknown coordinator."""
     configure({"java": entry(PYTHON, module="m")}, {"java": "java", "other": "jva"})
     monkeypatch.setattr(
-        deployment, "used_queues", lambda: {"jva": [Stub("d", "t")], "java": [Stub("d", "u")]}
+        deployment, "read_stubs_by_queue", lambda: {"jva": [Stub("d", "t")], "java": [Stub("d", "u")]}
     )
     one = found("misspelt-queue", probing=False)
     assert "(d.t); did you mean 'java'?" in one.said
@@ -122,8 +122,8 @@ def test_stub_tasks_without_a_program_are_reported(configure, monkeypatch, tmp_p
     executable(tmp_path / "prices", "prices")
     configure({"c": entry(EXECUTABLE, executables_root=str(tmp_path))}, {"c": "c"})
     used = [Stub("prices", "one", ["outlets"]), Stub("prices", "tow"), Stub("price", "one")]
-    monkeypatch.setattr(deployment, "used_queues", lambda: {"c": used})
-    reported = {one.subject: one.said for one in examine(probing=False) if one.check == "no-program"}
+    monkeypatch.setattr(deployment, "read_stubs_by_queue", lambda: {"c": used})
+    reported = {one.subject: one.said for one in run_all_checks(probing=False) if one.check == "no-program"}
     assert reported == {
         "prices.tow": "the Dag's bundle does not contain this task; did you mean 'two'?",
         "price.one": "no bundle contains this Dag; did you mean 'prices'?",
@@ -149,8 +149,8 @@ def test_xcom_backend_with_stub_tasks(configure, monkeypatch, tmp_path):
         ("airflow.sdk.execution_time.xcom.BaseXCom", others, []),
     ):
         monkeypatch.setenv("AIRFLOW__CORE__XCOM_BACKEND", backend)
-        monkeypatch.setattr(deployment, "used_queues", used.copy)
-        findings = [one for one in examine(probing=False) if one.check == "xcom-backend"]
+        monkeypatch.setattr(deployment, "read_stubs_by_queue", used.copy)
+        findings = [one for one in run_all_checks(probing=False) if one.check == "xcom-backend"]
         assert [one.level for one in findings if backend in one.said] == expected
 
 
@@ -263,7 +263,7 @@ def test_keys_numbers_and_address(configure, monkeypatch):
     assert "got 7" in found("short-key", probing=False).said
     assert "settle_seconds is 'soon'" in found("setting", probing=False).said
     found("base-url", probing=False)
-    assert "hunter2" not in str(examine(probing=False))
+    assert "hunter2" not in str(run_all_checks(probing=False))
 
 
 @pytest.mark.parametrize("name", ["guards", "guard_mark_success", "ui_details"])
@@ -288,8 +288,10 @@ def test_the_command(configure, tmp_path, monkeypatch):
     assert done.exit_code == 1
     assert "misspelt-class" in done.output
     assert "-> correct the entry" in done.output
-    look = examination.examine
-    monkeypatch.setattr(examination, "examine", lambda **how: sys.stdout.write("logged") and look(**how))
+    look = examination.run_all_checks
+    monkeypatch.setattr(
+        examination, "run_all_checks", lambda **how: sys.stdout.write("logged") and look(**how)
+    )
     data = json.loads(CliRunner().invoke(doctor, ["--no-probe", "--json"]).stdout)
     assert data["errors"] == 1
     assert os.environ["AIRFLOW__SDK__COORDINATORS"]
@@ -297,7 +299,7 @@ def test_the_command(configure, tmp_path, monkeypatch):
 
 def test_overly_broad_root_is_not_scanned(configure, tmp_path, monkeypatch):
     """Scanning ``/`` would take minutes."""
-    monkeypatch.setattr("airflow_handoff.doctor.runtimes.MOST_ENTRIES", 3)
+    monkeypatch.setattr("airflow_handoff.doctor.runtimes.MAX_ROOT_ENTRIES", 3)
     (tmp_path / "deep" / "deeper").mkdir(parents=True)
     for number in range(3):
         (tmp_path / "deep" / "deeper" / str(number)).touch()
@@ -321,7 +323,7 @@ def test_queues_that_cannot_be_read(configure, monkeypatch):
         raise OSError("no database")
 
     configure({"mine": entry(PYTHON, module="m")})
-    monkeypatch.setattr(deployment, "used_queues", unreachable)
+    monkeypatch.setattr(deployment, "read_stubs_by_queue", unreachable)
     assert found("queues-unread", probing=False).level == "warning"
     assert found("coordinator", probing=False).level == "ok"
 
@@ -330,10 +332,10 @@ def test_incompatible_versions(configure, monkeypatch):
     """Airflow 3.2 does not start with a newer fastapi; the plugin is not installed where this runs."""
     configure({})
     monkeypatch.setattr(
-        deployment, "versions", lambda: {"apache-airflow-core": "3.2.2", "fastapi": "0.137.1"}
+        deployment, "read_versions", lambda: {"apache-airflow-core": "3.2.2", "fastapi": "0.137.1"}
     )
     assert "does not start with fastapi 0.137.1" in found("version-limit", probing=False).said
-    monkeypatch.setattr(deployment, "plugin_registered", lambda: False)
+    monkeypatch.setattr(deployment, "is_plugin_registered", lambda: False)
     assert found("no-plugin", probing=False).level == "error"
 
 
@@ -413,7 +415,7 @@ while True:
 def test_an_orphaned_child_process_is_reported(configure, tmp_path):
     """An orphaned child process is reported until it is killed."""
     configure({})
-    assert not [one for one in examine(probing=False) if one.check == "left-behind"]
+    assert not [one for one in run_all_checks(probing=False) if one.check == "left-behind"]
     said = tmp_path / "pids"
     task = subprocess.Popen([sys.executable, "-c", HOSTED, str(said)])
     while not said.exists():
@@ -440,7 +442,7 @@ def test_default_base_url_is_a_warning_only_with_signed_links(monkeypatch, url, 
     """The quick start uses Airflow's defaults."""
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", url)
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", key)
-    assert [one.level for one in examination.server() if one.check == "base-url"] == [level]
+    assert [one.level for one in examination.check_server() if one.check == "base-url"] == [level]
 
 
 def test_output_has_only_findings(monkeypatch, recwarn):
@@ -450,7 +452,7 @@ def test_output_has_only_findings(monkeypatch, recwarn):
         warnings.warn("deprecated", stacklevel=1)
         return [Finding("base-url", "warning", "subject", "said")]
 
-    monkeypatch.setattr(examination, "examine", examine)
+    monkeypatch.setattr(examination, "run_all_checks", examine)
     assert CliRunner().invoke(doctor).output.endswith("0 errors, 1 warning.\n")
     assert "deprecated" not in [str(one.message) for one in recwarn]
 
@@ -476,7 +478,7 @@ def test_documented_codes_exist():
 def test_disabled_guard_is_a_warning(monkeypatch, setting, subjects):
     """The other guards stay enabled. The health endpoint runs this check too."""
     monkeypatch.setenv(f"AIRFLOW__HANDOFF__{setting.upper()}", "False")
-    assert [(one.level, one.subject) for one in examination.server() if one.check == "guard-off"] == [
+    assert [(one.level, one.subject) for one in examination.check_server() if one.check == "guard-off"] == [
         ("warning", subject) for subject in subjects
     ]
 
@@ -488,7 +490,9 @@ def test_guards_are_checked_with_a_small_dag(monkeypatch, change):
 
     def found():
         return [
-            (one.level, one.subject) for one in examination.server() if one.check == "airflow-incompatible"
+            (one.level, one.subject)
+            for one in examination.check_server()
+            if one.check == "airflow-incompatible"
         ]
 
     assert found() == []

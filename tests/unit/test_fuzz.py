@@ -25,10 +25,15 @@ import pytest
 from tests.unit.bundles.artifacts import jar, layout_bundle, metadata, write_node
 from tests.unit.wire.vectors import ALL, VECTORS, read
 
-from airflow_handoff.bundles.footer import read_footer, read_verified, write_tail
+from airflow_handoff.bundles.footer import build_bundle_tail, read_footer, read_verified_manifest
 from airflow_handoff.bundles.jar import parse_main_section, read_jar
 from airflow_handoff.bundles.metadata import InvalidBundle, parse_manifest, write_manifest
-from airflow_handoff.bundles.script import NODE_LAYOUT, PYTHON_MANIFEST, read_node, read_python
+from airflow_handoff.bundles.script import (
+    NODE_LAYOUT_PREFIX,
+    PYTHON_MANIFEST_PREFIX,
+    read_node_manifest,
+    read_python_manifest,
+)
 from airflow_handoff.capabilities.config import read_config
 from airflow_handoff.capabilities.evidence import Evidence, Proof, evidence_text, parse_evidence
 from airflow_handoff.capabilities.features import parse_runs
@@ -141,12 +146,12 @@ def read_packed(rng: random.Random, data: bytes) -> None:
     stream = io.BytesIO(data)
     footer = read_footer(stream, len(data))
     if footer:
-        read_verified(stream, footer)
+        read_verified_manifest(stream, footer)
 
 
 def read_link(rng: random.Random, token: bytes) -> None:
     """Read a signed link: only the one that was signed is taken."""
-    KEYS.read(token.decode("latin-1"), datetime(2026, 1, 1, tzinfo=timezone.utc))
+    KEYS.verify_token(token.decode("latin-1"), datetime(2026, 1, 1, tzinfo=timezone.utc))
     assert token == TOKEN
 
 
@@ -178,12 +183,12 @@ EVIDENCE = evidence_text(
 ).encode()
 RUNS = b'{"format": 1, "features": {"a": {"3.4": {"airflow": "3.4.0", "passed": ["b"], "failed": []}}}}'
 KEYS = LinkKeys(("a key of tests only",))
-TOKEN = KEYS.sign(
+TOKEN = KEYS.sign_claim(
     LinkClaim("ti", "digest", Respondent(id="ada", name="Ada"), datetime(2027, 1, 1, tzinfo=timezone.utc))
 ).encode()
 MANIFEST = write_manifest(metadata("d", task_options={"one": {"execution_timeout": 2.5}}))
 _BINARY = b"#!/bin/sh\nexit 0\n"
-PACKED = _BINARY + write_tail(hashlib.sha256(_BINARY).digest(), metadata("d"), b"source\n")
+PACKED = _BINARY + build_bundle_tail(hashlib.sha256(_BINARY).digest(), metadata("d"), b"source\n")
 JSON = {"sdk": {"supervisor_schema_version": "2026-06-16"}, "dags": {"d": ["one"]}}
 #: A source that would end far behind the file.
 FAR = re.sub(
@@ -203,24 +208,27 @@ PARSERS: dict[
     "jar-manifest": ([b"A: b\r\n c\r\n\r\nName: x\r\n"], lambda _, data: parse_main_section(data), ()),
     "node": (
         [write_node(MANIFEST, b"1;"), layout_bundle(JSON, {"a.ts": b"1;"}, b"2;")],
-        lambda _, data: read_node(io.BytesIO(data)),
+        lambda _, data: read_node_manifest(io.BytesIO(data)),
         InvalidBundle,
     ),
     "token": ([TOKEN], read_link, InvalidLink),
     "python": (
-        [PYTHON_MANIFEST + text + b"\n" for text in (json.dumps(JSON).encode(), base64.b64encode(MANIFEST))],
-        lambda _, data: read_python(io.BytesIO(data)),
+        [
+            PYTHON_MANIFEST_PREFIX + text + b"\n"
+            for text in (json.dumps(JSON).encode(), base64.b64encode(MANIFEST))
+        ],
+        lambda _, data: read_python_manifest(io.BytesIO(data)),
         InvalidBundle,
     ),
     "callback-signature": (
-        [callback.sign(callback.secret_of(KEYS, ADDRESS), b"{}", 1000).encode()],
-        as_text(lambda text: callback.verify(KEYS, ADDRESS, text, b"{}", 1000)),
+        [callback.sign_body(callback.create_sender_secret(KEYS, ADDRESS), b"{}", 1000).encode()],
+        as_text(lambda text: callback.verify_signature(KEYS, ADDRESS, text, b"{}", 1000)),
         callback.InvalidSignature,
     ),
     "request-name": ([b"d/r%2F1/t/12/iteration=345", b"d/r/t"], as_text(RequestRef.parse), InvalidUse),
     "time": (
         [b"2026-12-24", b"0001-01-01T00:00+01:00", b"9999-12-31T23:59Z", b"1798000000.5"],
-        as_text(lambda text: RangeBound(last=True).convert(text, None, None)),
+        as_text(lambda text: RangeBound(end_of_day=True).convert(text, None, None)),
         click.BadParameter,
     ),
     "version": ([b"v1.20.300-beta.345+build", b"1.0.0rc1"], as_text(parse_version), ()),
@@ -265,8 +273,12 @@ def test_parsers_raise_only_their_own_errors(name: str) -> None:
         (parse_manifest, MANIFEST + b"#" * 2**20, "at most 1048576 bytes"),
         (parse_manifest, b"dags: " + b"[" * 9999, "nesting"),
         (lambda data: read_jar(io.BytesIO(data)), jar({"A": "x" * 2**20}), "at most 1048576 bytes"),
-        (lambda data: read_node(io.BytesIO(data)), NODE_LAYOUT + b"[" * 2**21, "at most 1048576 bytes"),
-        (lambda data: read_node(io.BytesIO(data)), FAR, "does not reach to the end of the file"),
+        (
+            lambda data: read_node_manifest(io.BytesIO(data)),
+            NODE_LAYOUT_PREFIX + b"[" * 2**21,
+            "at most 1048576 bytes",
+        ),
+        (lambda data: read_node_manifest(io.BytesIO(data)), FAR, "does not reach to the end of the file"),
     ],
 )
 def test_size_and_depth_limits(read: Callable[[bytes], Any], data: bytes, says: str) -> None:

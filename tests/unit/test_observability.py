@@ -29,10 +29,10 @@ METRICS = {
     answers.WAITED: ("histogram", ["kind"]),
     answers.REFUSED: ("counter", ["reason"]),
     answers.HELD: ("counter", ["why"]),
-    requests.ENDED: ("counter", ["kind", "outcome"]),
-    requests.UNDELIVERED: ("counter", ["kind"]),
-    programs.ENDED: ("counter", ["coordinator", "state"]),
-    programs.LAUNCH: ("histogram", ["coordinator"]),
+    requests.FINISHED_METRIC: ("counter", ["kind", "outcome"]),
+    requests.UNDELIVERED_METRIC: ("counter", ["kind"]),
+    programs.RUN_COUNT_METRIC: ("counter", ["coordinator", "state"]),
+    programs.LAUNCH_TIME_METRIC: ("histogram", ["coordinator"]),
 }
 
 
@@ -52,11 +52,13 @@ def test_the_table_lists_each_event() -> None:
 def test_a_request_for_changes_is_counted_as_such(monkeypatch) -> None:
     """It does not close the request."""
     sent: list[dict[str, str]] = []
-    monkeypatch.setattr(metrics, "incr", lambda name, tags: sent.append(tags))
+    monkeypatch.setattr(metrics, "increment_counter", lambda name, tags: sent.append(tags))
     vote = Vote(chosen_options=("Reject",))
     request = SimpleNamespace(state=None, record=SimpleNamespace(row=None))
     for decided in (Counted(vote, (vote,)), Rejected(vote, (vote,)), Revised(vote, (vote,))):
-        answers.accepted(request, SimpleNamespace(channel="page", chosen_options=("Reject",)), decided)
+        answers.count_accepted_answer(
+            request, SimpleNamespace(channel="page", chosen_options=("Reject",)), decided
+        )
     assert [tags["outcome"] for tags in sent] == ["voted", "rejected", "revised"]
 
 
@@ -108,12 +110,12 @@ def test_backends_with_and_without_tags(
 ) -> None:
     """A backend with tags sums the parts itself; plain StatsD gets a total and parts by their names."""
     recorder = Recorder()
-    monkeypatch.setattr(metrics, "are_on", lambda: True)
-    monkeypatch.setattr(metrics, "_stats", lambda: recorder)
-    monkeypatch.setattr(metrics, "_tagged", lambda: tagged)
-    metrics.incr("n", {"a": "x.y", "b": "z z"})
-    metrics.gauge("g", 1, {})
-    metrics.gauge("g", 1, {"a": "x"})
+    monkeypatch.setattr(metrics, "is_enabled", lambda: True)
+    monkeypatch.setattr(metrics, "_get_stats_client", lambda: recorder)
+    monkeypatch.setattr(metrics, "_supports_tags", lambda: tagged)
+    metrics.increment_counter("n", {"a": "x.y", "b": "z z"})
+    metrics.set_gauge("g", 1, {})
+    metrics.set_gauge("g", 1, {"a": "x"})
     assert recorder.sent == sent
 
 
@@ -125,7 +127,7 @@ def test_telemetry_errors_are_contained(
     def broken() -> Any:
         raise OSError("no network")
 
-    monkeypatch.setattr(metrics, "are_on", lambda: True)
-    monkeypatch.setattr(metrics, "_stats", broken)
-    metrics.incr("n", {})
+    monkeypatch.setattr(metrics, "is_enabled", lambda: True)
+    monkeypatch.setattr(metrics, "_get_stats_client", broken)
+    metrics.increment_counter("n", {})
     assert "could not be sent" in caplog.text

@@ -17,7 +17,7 @@ from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff import workbook
 from airflow_handoff.hitl.export import COLUMNS, AuditSum
-from airflow_handoff.hitl.tables.sums import AmountColumn, Group, sum_column
+from airflow_handoff.hitl.tables.sums import AmountColumn, SumGroup, sum_column
 from airflow_handoff.workbook import sheets
 
 TEXTS = [
@@ -30,8 +30,8 @@ COMMENT = list(COLUMNS).index("comment")
 
 def written(texts: list[str]) -> io.BytesIO:
     """Return a workbook with one comment per row."""
-    with workbook.writing(file := io.BytesIO()) as book:
-        book.add({"when": "2027-01-31T09:30:15.900+01:00", "comment": text} for text in texts)
+    with workbook.open_audit_workbook(file := io.BytesIO()) as book:
+        book.add_decisions({"when": "2027-01-31T09:30:15.900+01:00", "comment": text} for text in texts)
     return file
 
 
@@ -65,7 +65,7 @@ def test_spreadsheet_program_shows_the_same_text(tmp_path: Path) -> None:
 def test_oversized_cell_is_marked(text: str) -> None:
     """Excel would refuse to open the file."""
     (cell,) = comments(written([text]))
-    assert len(cell.encode("utf-16-le")) <= 2 * sheets.MAX_CELL
+    assert len(cell.encode("utf-16-le")) <= 2 * sheets.MAX_CELL_CODE_UNITS
     assert (cell[:100], "Truncated" in cell) == (text[:100], True)
 
 
@@ -79,7 +79,7 @@ def test_rows_continue_on_another_sheet(monkeypatch: pytest.MonkeyPatch) -> None
 def test_failure_leaves_no_output_and_no_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A partial export must not look complete."""
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
-    with pytest.raises(KeyError), workbook.writing(file := io.BytesIO()):
+    with pytest.raises(KeyError), workbook.open_audit_workbook(file := io.BytesIO()):
         raise KeyError
     assert (file.getvalue(), list(tmp_path.iterdir())) == (b"", [])
 
@@ -88,9 +88,9 @@ def released(columns: dict[str, str | None], rows: list[dict[str, Any]], sums: d
     """Return a workbook with one decision that released *rows*."""
     totals = [AuditSum(column=name, sum=total).model_dump() for name, total in sums.items()]
     table = {"field": "invoices", "columns": columns, "rows": rows, "sums": totals}
-    with workbook.writing(file := io.BytesIO()) as book:
-        book.add([{"id": 1, "subject": "Pay?", "outcome": "approved", "tables": [table]}])
-        book.describe({}, [])
+    with workbook.open_audit_workbook(file := io.BytesIO()) as book:
+        book.add_decisions([{"id": 1, "subject": "Pay?", "outcome": "approved", "tables": [table]}])
+        book.add_about_sheet({}, [])
     return file
 
 
@@ -103,14 +103,14 @@ def test_control_total_keeps_its_digits(total: str, cell: Any) -> None:
 
 def test_a_signed_number_is_not_a_formula_in_csv() -> None:
     """An apostrophe would keep it out of a spreadsheet's sum."""
-    assert [workbook.csv_text(text) for text in ("-12.50", "+5", "-1+1")] == ["-12.50", "+5", "'-1+1"]
+    assert [workbook.escape_formulas(text) for text in ("-12.50", "+5", "-1+1")] == ["-12.50", "+5", "'-1+1"]
 
 
 def test_rows_keep_their_types_in_a_plain_workbook() -> None:
     """A nested value becomes JSON text, and so does a date that spreadsheets lack."""
     columns = {"amount": "decimal", "due": "date", "born": "date", "tags": None, "code": None}
     row = {"amount": "12.50", "due": "2027-01-31", "born": "1899-12-31", "tags": ["ä", 1], "code": "0018"}
-    assert read_sheets(io.BytesIO(workbook.as_xlsx(columns, [row]))) == {
+    assert read_sheets(io.BytesIO(workbook.render_xlsx(columns, [row]))) == {
         "Rows": [list(columns), [12.5, 46418, "1899-12-31", '["ä", 1]', "0018"]]
     }
 
@@ -122,7 +122,9 @@ def test_rows_keep_their_types_in_a_plain_workbook() -> None:
 def test_sums_of_libreoffice_equal_the_control_totals(tmp_path: Path) -> None:
     """LibreOffice converts the export to its own format, in which formulas are easy to add."""
     rows = invoices.payment_run(2_000).model_dump(mode="json")["invoices"]
-    sums = {name: str(sum_column(AmountColumn(name), rows).by_group[Group()]) for name in ("amount", "vat")}
+    sums = {
+        name: str(sum_column(AmountColumn(name), rows).by_group[SumGroup()]) for name in ("amount", "vat")
+    }
     formats = {"amount": "decimal", "vat": "decimal", "due": "date"}
     file = released({name: formats.get(name) for name in rows[0]}, rows, sums)
     (tmp_path / "export.xlsx").write_bytes(file.getvalue())

@@ -16,14 +16,14 @@ from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES
 
 log = logging.getLogger(__name__)
 
-_FAB = "airflow.providers.fab.auth_manager."
-_KEYCLOAK = "airflow.providers.keycloak."
+_FAB_MODULE_PREFIX = "airflow.providers.fab.auth_manager."
+_KEYCLOAK_MODULE_PREFIX = "airflow.providers.keycloak."
 #: Auth managers of managed services that extend FAB under another name.
 _FAB_SUBCLASSES = (".ComposerAuthManager",)
 _AUTH_REMOTE_USER = 3
 
 
-class NoAccount(LookupError):
+class AccountNotFound(LookupError):
     """Raised when no active account has an ID, username or email address.
 
     :param certain: False if the user may still get an account at their first login, or if a custom auth
@@ -44,20 +44,20 @@ class Account(NamedTuple):
     email: str = ""
 
     @classmethod
-    def of(cls, user: Any) -> Account:
+    def from_user(cls, user: Any) -> Account:
         """Describe an auth manager's user. May block on Keycloak."""
         get_display_name = getattr(user, "get_full_name", None) or getattr(
             user, "get_display_name", user.get_name
         )
-        name = _keycloak_profile(user).get("name") or get_display_name()
-        return cls(str(user.get_id()), str(user.get_name()), str(name).strip(), email_of(user))
+        name = _read_keycloak_profile(user).get("name") or get_display_name()
+        return cls(str(user.get_id()), str(user.get_name()), str(name).strip(), get_trusted_email(user))
 
 
-def email_of(user: Any) -> str:
+def get_trusted_email(user: Any) -> str:
     """Return a user's email address, or an empty string if it is unknown or they could have chosen it."""
-    if _fab_base(type(user)):
+    if _find_fab_base_class(type(user)):
         return str(getattr(user, "email", None) or "")  # FAB lets users edit only their first and last name.
-    profile = _keycloak_profile(user)
+    profile = _read_keycloak_profile(user)
     if profile.get("email_verified") is not True:
         return ""
     return str(profile.get("email", ""))
@@ -65,24 +65,24 @@ def email_of(user: Any) -> str:
 
 def is_deactivated(user: Any) -> bool:
     """Return whether a user's FAB account is deactivated. Older FAB providers still accept their token."""
-    return _fab_base(type(user)) is not None and getattr(user, "active", None) is False
+    return _find_fab_base_class(type(user)) is not None and getattr(user, "active", None) is False
 
 
-def session_expired(user: Any) -> bool:
+def is_session_expired(user: Any) -> bool:
     """Return whether Keycloak no longer accepts the access token inside a user's valid Airflow token."""
-    if type(user).__module__.startswith(_KEYCLOAK):
+    if type(user).__module__.startswith(_KEYCLOAK_MODULE_PREFIX):
         try:
-            _userinfo.__wrapped__(user.access_token)  # Bypass the cache.
+            _fetch_keycloak_userinfo.__wrapped__(user.access_token)  # Bypass the cache.
         except Exception as error:
             return getattr(error, "response_code", None) == 401
     return False
 
 
-def _keycloak_profile(user: Any) -> Mapping[str, Any]:
-    if not type(user).__module__.startswith(_KEYCLOAK):
+def _read_keycloak_profile(user: Any) -> Mapping[str, Any]:
+    if not type(user).__module__.startswith(_KEYCLOAK_MODULE_PREFIX):
         return {}
     try:
-        profile = _userinfo(user.access_token)
+        profile = _fetch_keycloak_userinfo(user.access_token)
     except Exception as error:
         log.warning("Could not read the Keycloak profile of %s: %s", user.get_name(), error)
         return {}
@@ -92,18 +92,18 @@ def _keycloak_profile(user: Any) -> Mapping[str, Any]:
 
 
 @functools.lru_cache(maxsize=1024)
-def _userinfo(access_token: str) -> Mapping[str, Any]:
+def _fetch_keycloak_userinfo(access_token: str) -> Mapping[str, Any]:
     """Ask Keycloak, because Airflow takes the token from a cookie without verifying its signature."""
-    return dict(_manager().get_keycloak_client().userinfo(access_token))
+    return dict(_get_auth_manager().get_keycloak_client().userinfo(access_token))
 
 
-def account(user_id: str, name: str) -> Any:
+def load_active_user(user_id: str, name: str) -> Any:
     """Return the auth manager's user, as if they had just logged in.
 
     :returns: ``None`` if the auth manager cannot look users up, or the simple one does not list this user.
-    :raises NoAccount: If the account does not exist or is deactivated.
+    :raises AccountNotFound: If the account does not exist or is deactivated.
     """
-    if not has_directory():
+    if not has_user_directory():
         return _find_simple_auth_user([user_id, name])
     identifiers = [user_id]
     # An ID must not fall back to the name, which a new account may have taken.
@@ -112,15 +112,15 @@ def account(user_id: str, name: str) -> Any:
     user = _find_fab_user(identifiers)
     if user is not None and user.is_active:
         return user
-    manager = _manager()
-    is_gone = _compares_ids(manager) and not _may_register(manager, user_id)
-    raise NoAccount(user_id, certain=user is not None or is_gone)
+    manager = _get_auth_manager()
+    is_gone = _matches_assignees_by_id(manager) and not _may_register(manager, user_id)
+    raise AccountNotFound(user_id, certain=user is not None or is_gone)
 
 
 def _find_simple_auth_user(usernames: list[str]) -> Any:
     """Return the user for the first username that exists, or ``None``."""
     for username in usernames:
-        for user in _simple_users():
+        for user in _list_simple_auth_users():
             if user.username == username:
                 return user
     return None
@@ -128,36 +128,36 @@ def _find_simple_auth_user(usernames: list[str]) -> Any:
 
 def _find_fab_user(identifiers: list[str]) -> Any:
     """Return the user for the first ID, username or email address that exists, or ``None``."""
-    candidates = users.load(identifiers)
+    candidates = users.load_users(identifiers)
     for identifier in identifiers:
         for user in candidates:
-            if _identifies(identifier, Account.of(user)):
+            if _identifies_account(identifier, Account.from_user(user)):
                 return user
     return None
 
 
-def find(names: Collection[str]) -> dict[str, Account]:
+def find_accounts(names: Collection[str]) -> dict[str, Account]:
     """Map IDs, usernames and email addresses to their FAB accounts, whether active or not."""
-    if not names or not has_directory():
+    if not names or not has_user_directory():
         return {}
-    candidates = _accounts(users.identified_by(names))
+    candidates = _build_accounts(users.find_by_identifiers(names))
     accounts_by_name = {}
     for name in names:
         for candidate in candidates:
-            if _identifies(name, candidate):
+            if _identifies_account(name, candidate):
                 accounts_by_name[name] = candidate
     return accounts_by_name
 
 
-def is_newer(user: Any, timestamp: datetime) -> bool:
+def is_created_after(user: Any, timestamp: datetime) -> bool:
     """Return whether a FAB account was created after *timestamp*, so that older records are not its own."""
-    if not _fab_base(type(user)):
+    if not _find_fab_base_class(type(user)):
         return False
     created_on: datetime | None = getattr(user, "created_on", None)
     return created_on is not None and _is_after(created_on, timestamp)
 
 
-class Creation(NamedTuple):
+class AccountCreation(NamedTuple):
     """When a FAB account was created. Together, the fields identify it even if its ID is reused."""
 
     id: str
@@ -168,16 +168,16 @@ class Creation(NamedTuple):
         return self.created_on is not None and _is_after(self.created_on, timestamp)
 
 
-def creations(names: Collection[str]) -> dict[str, Creation]:
+def read_account_creations(names: Collection[str]) -> dict[str, AccountCreation]:
     """Map IDs, usernames and email addresses to the creation of their FAB accounts."""
-    if not names or not has_directory():
+    if not names or not has_user_directory():
         return {}
-    candidates = [(Account(*row), created_on) for row, created_on in users.created_on(names)]
+    candidates = [(Account(*row), created_on) for row, created_on in users.find_with_creation_times(names)]
     creations_by_name = {}
     for name in names:
         for candidate, created_on in candidates:
-            if _identifies(name, candidate):
-                creations_by_name[name] = Creation(candidate.id, created_on)
+            if _identifies_account(name, candidate):
+                creations_by_name[name] = AccountCreation(candidate.id, created_on)
     return creations_by_name
 
 
@@ -188,34 +188,38 @@ def _is_after(created_on: datetime, timestamp: datetime) -> bool:
 
 def has_self_registration() -> bool:
     """Return whether FAB's ``AUTH_USER_REGISTRATION`` is enabled."""
-    return has_directory() and bool(read_fab_config(_manager()).get("AUTH_USER_REGISTRATION"))
+    return has_user_directory() and bool(read_fab_config(_get_auth_manager()).get("AUTH_USER_REGISTRATION"))
 
 
 def first_login_creates_account() -> bool:
     """Return whether a user without a FAB account gets one by logging in."""
-    return has_directory() and _registers_users(_manager())
+    return has_user_directory() and _registers_users(_get_auth_manager())
 
 
 def _registers_users(manager: Any) -> bool:
-    return _is_registering(read_fab_config(manager))
+    return _config_registers_users(read_fab_config(manager))
 
 
-def _is_registering(config: Mapping[str, Any]) -> bool:
+def _config_registers_users(config: Mapping[str, Any]) -> bool:
     # Managed services identify users in a proxy, and create their accounts in a custom security manager.
     is_managed = config.get("AUTH_TYPE") == _AUTH_REMOTE_USER and config.get("SECURITY_MANAGER_CLASS")
     return bool(
-        config.get("AUTH_USER_REGISTRATION") or is_managed or settings.switch("first_login_creates_account")
+        config.get("AUTH_USER_REGISTRATION")
+        or is_managed
+        or settings.get_boolean("first_login_creates_account")
     )
 
 
-def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
+def filter_active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
     """Return the *names* of FAB users who can log in, or ``None`` for another auth manager."""
-    if not _compares_ids(manager):
+    if not _matches_assignees_by_id(manager):
         return None
 
     def match_names(*, active: bool) -> set[str]:
-        candidates = _accounts(users.identified_by(names, active=active))
-        return {name for name in names if any(_identifies(name, candidate) for candidate in candidates)}
+        candidates = _build_accounts(users.find_by_identifiers(names, active=active))
+        return {
+            name for name in names if any(_identifies_account(name, candidate) for candidate in candidates)
+        }
 
     registrable_names = {name for name in names if _may_register(manager, name)}
     active_names = match_names(active=True)
@@ -224,34 +228,36 @@ def active_users(manager: Any, names: Collection[str]) -> frozenset[str] | None:
     return frozenset(active_names)
 
 
-def called(name: str, usernames: Collection[str]) -> list[Account]:
+def find_accounts_by_name(name: str, usernames: Collection[str]) -> list[Account]:
     """Return the accounts whose username or display name is *name*, and those with the given usernames."""
-    if not has_directory():
+    if not has_user_directory():
         return [Account(username, username) for username in sorted(usernames)]
-    return _accounts(users.called(name, usernames))
+    return _build_accounts(users.find_by_name(name, usernames))
 
 
-def search(text: str, limit: int) -> list[Account]:
+def search_accounts(text: str, limit: int) -> list[Account]:
     """Return active accounts whose username, display name or email address contains *text*."""
-    if has_directory():
-        return _accounts(users.search(text, limit))
-    return [Account.of(user) for user in _simple_users() if text.lower() in user.username.lower()][:limit]
+    if has_user_directory():
+        return _build_accounts(users.search_users(text, limit))
+    return [
+        Account.from_user(user) for user in _list_simple_auth_users() if text.lower() in user.username.lower()
+    ][:limit]
 
 
-def with_role(role: str) -> list[Account]:
+def list_role_members(role: str) -> list[Account]:
     """Return the active accounts that have a FAB role, directly or through a group."""
-    if not has_directory():
+    if not has_user_directory():
         return []
-    return _accounts(users.with_role(role))
+    return _build_accounts(users.find_by_role(role))
 
 
-def roles_without_inbox() -> list[str]:
+def find_roles_without_inbox() -> list[str]:
     """Return the FAB roles that may answer requests but cannot see the inbox in the navigation."""
     from airflow.api_fastapi.app import get_auth_manager_cls
 
-    if not _fab_base(get_auth_manager_cls()):
+    if not _find_fab_base_class(get_auth_manager_cls()):
         return []
-    roles = users.permissions_by_role()
+    roles = users.read_permissions_by_role()
     answer_permission = ("can_edit", "HITL Detail")
     inbox_permission = ("can_read", "Plugins")
     return sorted(
@@ -261,29 +267,32 @@ def roles_without_inbox() -> list[str]:
     )
 
 
-def registration_role() -> str | None:
+def get_registration_role() -> str | None:
     """Return the FAB role that a first login grants, if logins create accounts. This works in the CLI."""
     from airflow.api_fastapi.app import get_auth_manager_cls
 
-    if not _fab_base(get_auth_manager_cls()):
+    if not _find_fab_base_class(get_auth_manager_cls()):
         return None
     manager = None
     with contextlib.suppress(RuntimeError):  # Only an API server has an auth manager.
-        manager = _manager()
+        manager = _get_auth_manager()
     config = read_fab_config(manager)
-    if not _is_registering(config):
+    if not _config_registers_users(config):
         return None
     return config.get("AUTH_USER_REGISTRATION_ROLE")
 
 
-def has_directory() -> bool:
+def has_user_directory() -> bool:
     """Return whether all accounts can be searched."""
-    return _fab_base(type(_manager())) is not None
+    return _find_fab_base_class(type(_get_auth_manager())) is not None
 
 
 def ignores_case() -> bool:
     """Return whether users can log in with their username in any case, as with FAB and Keycloak."""
-    return any(base.__module__.startswith((_FAB, _KEYCLOAK)) for base in type(_manager()).__mro__)
+    return any(
+        base.__module__.startswith((_FAB_MODULE_PREFIX, _KEYCLOAK_MODULE_PREFIX))
+        for base in type(_get_auth_manager()).__mro__
+    )
 
 
 def ignores_case_on_worker() -> bool:
@@ -291,7 +300,7 @@ def ignores_case_on_worker() -> bool:
     from airflow.configuration import conf
 
     path = str(conf.get("core", "auth_manager", fallback=""))
-    return path.startswith((_FAB, _KEYCLOAK)) or path.endswith(_FAB_SUBCLASSES)
+    return path.startswith((_FAB_MODULE_PREFIX, _KEYCLOAK_MODULE_PREFIX)) or path.endswith(_FAB_SUBCLASSES)
 
 
 def records_editable_names() -> bool:
@@ -302,23 +311,23 @@ def records_editable_names() -> bool:
     return HAS_DISPLAY_NAMES and ("fab" in path.lower() or path.endswith(_FAB_SUBCLASSES))
 
 
-def _manager() -> Any:
+def _get_auth_manager() -> Any:
     from airflow.api_fastapi.app import get_auth_manager
 
     return get_auth_manager()
 
 
-def _simple_users() -> list[Any]:
+def _list_simple_auth_users() -> list[Any]:
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
     from airflow.configuration import conf
 
-    if not isinstance(_manager(), SimpleAuthManager):
+    if not isinstance(_get_auth_manager(), SimpleAuthManager):
         return []
     if conf.getboolean("core", "simple_auth_manager_all_admins"):
         return []
     simple_users = []
-    for user in _manager().get_users():
+    for user in _get_auth_manager().get_users():
         if isinstance(user, dict):  # Airflow 3.1 and 3.2
             simple_users.append(SimpleAuthManagerUser(**user))
         else:
@@ -326,13 +335,13 @@ def _simple_users() -> list[Any]:
     return simple_users
 
 
-def _fab_base(cls: type) -> type | None:
-    return next((base for base in cls.__mro__ if base.__module__.startswith(_FAB)), None)
+def _find_fab_base_class(cls: type) -> type | None:
+    return next((base for base in cls.__mro__ if base.__module__.startswith(_FAB_MODULE_PREFIX)), None)
 
 
-def _compares_ids(manager: Any) -> bool:
+def _matches_assignees_by_id(manager: Any) -> bool:
     """Return whether this is FAB with its default rule that assignees are user IDs."""
-    fab_class = _fab_base(type(manager))
+    fab_class = _find_fab_base_class(type(manager))
     method_name = "is_authorized_hitl_task"
     return fab_class is not None and getattr(type(manager), method_name, None) is getattr(
         fab_class, method_name, None
@@ -347,12 +356,12 @@ def _may_register(manager: Any, name: str) -> bool:
     return not name.isdecimal() and _registers_users(manager)
 
 
-def _identifies(name: str, candidate: Account) -> bool:
+def _identifies_account(name: str, candidate: Account) -> bool:
     """A number is always an ID, so that a numeric username cannot pose as another user."""
     if name.isdecimal():
         return name == candidate.id
     return name.lower() in (candidate.username.lower(), candidate.email.lower())
 
 
-def _accounts(rows: list[users.UserRow]) -> list[Account]:
+def _build_accounts(rows: list[users.UserRow]) -> list[Account]:
     return [Account(*row) for row in rows]

@@ -17,20 +17,20 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 #: The scope key through which the authenticator returns the user.
-_USERS = "airflow_handoff.users"
+_USERS_SCOPE_KEY = "airflow_handoff.users"
 #: The names of Airflow's ``DagAccessEntity``.
 Entity = Literal["HITL_DETAIL", "RUN", "XCOM", "AUDIT_LOG", "TASK_INSTANCE"]
 Method = Literal["GET", "PUT", "POST"]
 
 
-def user_dependency() -> Callable[..., Any]:
+def get_user_dependency() -> Callable[..., Any]:
     """Return Airflow's FastAPI dependency that authenticates by bearer token or cookie."""
     from airflow.api_fastapi.core_api.security import get_user
 
     return get_user
 
 
-async def user_of(request: Any) -> Any:
+async def authenticate_bearer_token(request: Any) -> Any:
     """Authenticate by bearer token only, because other sites could use a cookie.
 
     :raises fastapi.HTTPException: 401 if the token is missing.
@@ -43,20 +43,20 @@ async def user_of(request: Any) -> Any:
     return await resolve_user_from_token(token)
 
 
-def names(user: BaseUser) -> tuple[str, ...]:
+def list_recorded_names(user: BaseUser) -> tuple[str, ...]:
     """Return the names that Airflow may record for a user: the username and, on 3.4+, the display name."""
     read_display_name = getattr(user, "get_display_name", user.get_name)
     return tuple({str(user.get_name()), str(read_display_name())})
 
 
-def display_name(user: BaseUser) -> str:
+def get_display_name(user: BaseUser) -> str:
     """Return the name that Airflow shows for a user in its audit log."""
     if HAS_DISPLAY_NAMES:
         return str(user.get_display_name())
     return str(user.get_name())
 
 
-def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
+def build_access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
     """Return Airflow's FastAPI dependency that requires access to the Dag in the path."""
     from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity
     from airflow.api_fastapi.core_api.security import requires_access_dag
@@ -65,7 +65,7 @@ def access_dependency(method: Method, entity: Entity) -> Callable[..., Any]:
     entity_dependency = requires_access_dag(method=method, access_entity=DagAccessEntity[entity])
     if not needs_task_access(method, entity):
         return entity_dependency
-    task_dependency = access_dependency("GET", "TASK_INSTANCE")
+    task_dependency = build_access_dependency("GET", "TASK_INSTANCE")
 
     def require_both(
         _requests: None = Depends(entity_dependency), _tasks: None = Depends(task_dependency)
@@ -80,7 +80,7 @@ def needs_task_access(method: Method, entity: Entity) -> bool:
     return HITL_READ_NEEDS_TASK_ACCESS and (method, entity) == ("GET", "HITL_DETAIL")
 
 
-def configuration_dependency() -> Callable[..., Any]:
+def build_configuration_dependency() -> Callable[..., Any]:
     """Return a FastAPI dependency that requires permission to read the configuration and edit connections.
 
     Neither is enough alone: viewers can read the configuration under the simple auth manager, and FAB has no
@@ -117,7 +117,7 @@ def may_access(user: BaseUser, method: Method, entity: Entity, dag_id: str | Non
     )
 
 
-def admits(user: BaseUser, assigned_ids: Collection[Any]) -> bool:
+def is_authorized_assignee(user: BaseUser, assigned_ids: Collection[Any]) -> bool:
     """Ask the auth manager whether *user* may answer a request that is assigned to these IDs.
 
     A custom auth manager may interpret them as groups. *assigned_ids* must not be empty.
@@ -129,7 +129,7 @@ def admits(user: BaseUser, assigned_ids: Collection[Any]) -> bool:
     return bool(get_auth_manager().is_authorized_hitl_task(assigned_users=set(assigned_ids), user=user))
 
 
-def known_users(names: Collection[str]) -> frozenset[str] | None:
+def filter_known_users(names: Collection[str]) -> frozenset[str] | None:
     """Return the *names* that identify active users, or ``None`` if the auth manager cannot tell."""
     from airflow.api_fastapi.app import create_auth_manager, get_auth_manager
     from airflow.api_fastapi.auth.managers.simple.simple_auth_manager import SimpleAuthManager
@@ -140,7 +140,7 @@ def known_users(names: Collection[str]) -> frozenset[str] | None:
     except RuntimeError:  # The CLI has none.
         manager = create_auth_manager()
     if type(manager) is not SimpleAuthManager:
-        return accounts.active_users(manager, names)
+        return accounts.filter_active_users(manager, names)
     if conf.getboolean("core", "simple_auth_manager_all_admins"):
         return None
     usernames = set()
@@ -151,14 +151,14 @@ def known_users(names: Collection[str]) -> frozenset[str] | None:
     return frozenset(usernames) & frozenset(names)
 
 
-def answer_payload_model() -> Any:
+def get_answer_payload_model() -> Any:
     """Return Airflow's request body model for an answer."""
     from airflow.api_fastapi.core_api.datamodels.hitl import UpdateHITLDetailPayload
 
     return UpdateHITLDetailPayload
 
 
-def base_url() -> str:
+def get_base_url() -> str:
     """Return ``[api] base_url``, or an empty string."""
     from airflow.configuration import conf
 
@@ -174,7 +174,7 @@ def may_edit_variable(user: BaseUser, name: str) -> bool:
     return bool(get_auth_manager().is_authorized_variable(method="PUT", details=details, user=user))
 
 
-async def authenticated_user(scope: Any) -> Any:
+async def authenticate_request(scope: Any) -> Any:
     """Return the user whom Airflow authenticates for a request, or ``None``.
 
     This runs Airflow's own dependency, because the rules for cookies differ by version and auth manager.
@@ -188,8 +188,8 @@ async def authenticated_user(scope: Any) -> Any:
         pass
 
     try:
-        authenticator_app = _authenticator()
-        app_scope = {**scope, "method": "GET", "path": "/", "root_path": "", _USERS: users}
+        authenticator_app = _build_authenticator_app()
+        app_scope = {**scope, "method": "GET", "path": "/", "root_path": "", _USERS_SCOPE_KEY: users}
         await authenticator_app(app_scope, receive, discard_response)
     except Exception:
         log.exception("Could not authenticate the caller of %s", scope["path"])
@@ -197,11 +197,11 @@ async def authenticated_user(scope: Any) -> Any:
 
 
 @functools.cache
-def _authenticator() -> Any:
+def _build_authenticator_app() -> Any:
     from fastapi import Depends, FastAPI, Request
 
-    async def store_user(request: Any, user: Any = Depends(user_dependency())) -> None:  # noqa: B008
-        request.scope[_USERS].append(user)
+    async def store_user(request: Any, user: Any = Depends(get_user_dependency())) -> None:  # noqa: B008
+        request.scope[_USERS_SCOPE_KEY].append(user)
 
     # FastAPI cannot resolve a name that is imported locally.
     store_user.__annotations__["request"] = Request

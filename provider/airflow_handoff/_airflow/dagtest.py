@@ -17,10 +17,10 @@ from datetime import datetime
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff._airflow.inprocess import in_process_api, write_dag
+from airflow_handoff._airflow.inprocess import get_in_process_api, write_dag
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.files import unpacked
+from airflow_handoff.hitl.files import unpack_content
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG
@@ -32,9 +32,9 @@ HUMAN_TRIGGERS = (
     "airflow_handoff.triggers.hitl.HITLTrigger",
     "airflow.providers.standard.triggers.hitl.HITLTrigger",
 )
-SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
+SUSPENDED_STATE = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 #: The timeout for an inline trigger, in seconds.
-TRIGGER_LIMIT = 60.0
+TRIGGER_TIMEOUT_SECONDS = 60.0
 
 
 class RunStuck(HandoffError):
@@ -42,7 +42,7 @@ class RunStuck(HandoffError):
 
 
 @dataclass(frozen=True)
-class Waiting:
+class WaitingTask:
     """A task instance that is waiting for human input.
 
     :param iteration: The loop iteration, starting at 1.
@@ -100,38 +100,38 @@ class RunEnd:
 
 
 #: Returns the waiting task to resume and its response, or ``None`` to poll again.
-Decide = Callable[[list[Waiting]], "tuple[Waiting, Response] | None"]
+ResponseChooser = Callable[[list[WaitingTask]], "tuple[Waiting, Response] | None"]
 #: Advances the clock to the next event.
-MoveTo = Callable[[datetime], None]
+ClockMover = Callable[[datetime], None]
 
 
 def run_dag(
     dag: DAG,
     *,
     conf: Mapping[str, Any] | None,
-    decide: Decide,
-    move_to: MoveTo,
+    choose_response: ResponseChooser,
+    advance_clock: ClockMover,
     now: Callable[[], datetime],
-    instead: Mapping[str, Any] | None = None,
+    mocked_results: Mapping[str, Any] | None = None,
     started_by: str | None = None,
 ) -> RunEnd:
     """Run *dag* to completion.
 
-    :param decide: Called when the run is blocked on human input.
-    :param move_to: Called when the run is waiting for a time, such as a retry delay.
+    :param choose_response: Called when the run is blocked on human input.
+    :param advance_clock: Called when the run is waiting for a time, such as a retry delay.
     :param now: Returns the time on the caller's clock.
-    :param instead: Return values by task ID, for tasks to mock.
+    :param mocked_results: Return values by task ID, for tasks to mock.
     :param started_by: The name of the triggering user. Defaults to Airflow's value for test runs.
     :raises RunStuck: If the run cannot make progress.
-    :raises LookupError: If *instead* contains an unknown or mapped task.
+    :raises LookupError: If *mocked_results* contains an unknown or mapped task.
     """
-    _check_instead(dag, instead or {})
+    _validate_mocked_tasks(dag, mocked_results or {})
     write_dag(dag)
-    loop = _Loop(decide, move_to, now, instead or {}, started_by)
+    loop = _PatchedLoop(choose_response, advance_clock, now, mocked_results or {}, started_by)
     run_conf = None if conf is None else dict(conf)
-    with loop.installed():
+    with loop.apply_patches():
         run = dag.test(run_conf=run_conf)
-    tasks = loop.ends(run)
+    tasks = loop.read_final_states(run)
     if not tasks and dag.tasks:
         raise RunStuck(f"Dag {dag.dag_id!r} ran no task, because today is outside its start and end dates.")
     return RunEnd(
@@ -142,7 +142,7 @@ def run_dag(
     )
 
 
-def _check_instead(dag: DAG, mocked_results: Mapping[str, Any]) -> None:
+def _validate_mocked_tasks(dag: DAG, mocked_results: Mapping[str, Any]) -> None:
     for task_id in mocked_results:
         if task_id not in dag.task_dict:
             task_ids = ", ".join(sorted(dag.task_dict))
@@ -154,18 +154,18 @@ def _check_instead(dag: DAG, mocked_results: Mapping[str, Any]) -> None:
 
 
 @dataclass
-class _Loop:
+class _PatchedLoop:
     """The patches that are applied to ``DAG.test`` for one run."""
 
-    decide: Decide
-    move_to: MoveTo
+    choose_response: ResponseChooser
+    advance_clock: ClockMover
     now: Callable[[], datetime]
-    instead: Mapping[str, Any] = field(default_factory=dict)
+    mocked_results: Mapping[str, Any] = field(default_factory=dict)
     started_by: str | None = None
     errors: dict[str, BaseException] = field(default_factory=dict)
 
     @contextlib.contextmanager
-    def installed(self) -> Iterator[None]:
+    def apply_patches(self) -> Iterator[None]:
         from airflow.models.dagrun import DagRun
         from airflow.sdk.definitions import dag as definitions
         from airflow.sdk.execution_time import supervisor
@@ -175,11 +175,11 @@ class _Loop:
         original_api_factory = supervisor.in_process_api_server
 
         def update_run_state(run: Any, *args: Any, **kwargs: Any) -> Any:
-            return self._update(functools.partial(update_state, run), run, args, kwargs)
+            return self._update_until_ready(functools.partial(update_state, run), run, args, kwargs)
 
         def run_or_mock_task(*, ti: Any, task: Any, run_triggerer: bool = False) -> Any:
-            if task.task_id in self.instead:
-                value = self.instead[task.task_id]
+            if task.task_id in self.mocked_results:
+                value = self.mocked_results[task.task_id]
                 task = copy.copy(task)
                 task.execute = lambda context: value
             result = run_task(ti=ti, task=task, run_triggerer=False)
@@ -191,7 +191,7 @@ class _Loop:
         run_class, dag_module, supervisor_module = untyped_targets
         run_class.update_state = update_run_state
         dag_module._run_task = run_or_mock_task
-        supervisor_module.in_process_api_server = in_process_api
+        supervisor_module.in_process_api_server = get_in_process_api
         try:
             yield
         finally:
@@ -199,7 +199,7 @@ class _Loop:
             dag_module._run_task = run_task
             supervisor_module.in_process_api_server = original_api_factory
 
-    def _update(self, update_state: Callable[..., Any], run: Any, args: Any, kwargs: Any) -> Any:
+    def _update_until_ready(self, update_state: Callable[..., Any], run: Any, args: Any, kwargs: Any) -> Any:
         """Update the run's state until a task is ready or the run has finished."""
         session = kwargs["session"]
         run.triggering_user_name = self.started_by or run.triggering_user_name
@@ -217,44 +217,46 @@ class _Loop:
             if states != previous_states:  # trigger rules work through the Dag one level at a time
                 previous_states = states
                 continue
-            if not self._advance(tasks, session):
+            if not self._unblock_one_task(tasks, session):
                 summary = ", ".join(f"{task_id}: {state}" for (task_id, _), state in sorted(states.items()))
                 raise RunStuck(f"Dag {run.dag_id!r} cannot make progress. Task states: {summary}.")
             previous_states = None
 
-    def _advance(self, tasks: list[Any], session: Session) -> bool:
+    def _unblock_one_task(self, tasks: list[Any], session: Session) -> bool:
         """Unblock one waiting task, and return whether the run might now make progress."""
         suspended = [ti for ti in tasks if str(ti.state) in ("awaiting_input", "deferred")]
         for ti in suspended:
-            if str(ti.state) == "deferred" and _trigger_class(ti, session) not in HUMAN_TRIGGERS:
+            if str(ti.state) == "deferred" and _read_trigger_classpath(ti, session) not in HUMAN_TRIGGERS:
                 _run_trigger(ti, session)
                 return True
         if suspended:
-            from airflow_handoff._store.records import read_instances
+            from airflow_handoff._store.records import read_instance_indexes
 
-            positions = read_instances(suspended[0].dag_id, suspended[0].run_id)
+            positions = read_instance_indexes(suspended[0].dag_id, suspended[0].run_id)
             # Parallel tasks are suspended in arbitrary order, so sort them for reproducible tests.
             suspended.sort(key=lambda ti: (ti.task_id, positions[str(ti.id)]))
-            choice = self.decide([_waiting(ti, positions[str(ti.id)], session) for ti in suspended])
+            choice = self.choose_response(
+                [_build_waiting_task(ti, positions[str(ti.id)], session) for ti in suspended]
+            )
             if choice is not None:
                 waiting_task, response = choice
                 chosen_ti = next(ti for ti in suspended if str(ti.id) == waiting_task.ti_id)
-                _respond(chosen_ti, response, self.now(), session)
+                _apply_response(chosen_ti, response, self.now(), session)
             return True
-        due_times = [_due(ti, session) for ti in tasks]
+        due_times = [_read_next_due_time(ti, session) for ti in tasks]
         next_time = min((due_time for due_time in due_times if due_time is not None), default=None)
         if next_time is None:
             return False
-        self.move_to(next_time)
+        self.advance_clock(next_time)
         return True
 
-    def ends(self, run: Any) -> list[TaskEnd]:
+    def read_final_states(self, run: Any) -> list[TaskEnd]:
         from airflow.utils.session import create_session
 
-        from airflow_handoff._store.records import read_instances
+        from airflow_handoff._store.records import read_instance_indexes
 
         with create_session(scoped=False) as session:
-            positions = read_instances(run.dag_id, run.run_id)
+            positions = read_instance_indexes(run.dag_id, run.run_id)
             final_states = []
             for ti in run.get_task_instances(session=session):
                 map_index, iteration = positions[str(ti.id)]
@@ -266,7 +268,7 @@ class _Loop:
             return sorted(final_states, key=lambda task: (task.task_id, task.map_index, task.iteration or 0))
 
 
-def _due(ti: Any, session: Any) -> datetime | None:
+def _read_next_due_time(ti: Any, session: Any) -> datetime | None:
     """Return the time of a task's next retry or reschedule."""
     if str(ti.state) == "up_for_retry":
         retry_time: datetime = ti.next_retry_datetime()
@@ -280,7 +282,7 @@ def _due(ti: Any, session: Any) -> datetime | None:
     return None
 
 
-def _row_of(ti: Any, session: Session) -> Any:
+def _read_hitl_row(ti: Any, session: Session) -> Any:
     from airflow.models.hitl import HITLDetail
 
     row = session.get(HITLDetail, ti.id)
@@ -289,17 +291,17 @@ def _row_of(ti: Any, session: Session) -> Any:
     return row
 
 
-def _trigger_class(ti: Any, session: Session) -> str | None:
+def _read_trigger_classpath(ti: Any, session: Session) -> str | None:
     from airflow.models.trigger import Trigger
 
     trigger = session.get(Trigger, ti.trigger_id)
     return None if trigger is None else trigger.classpath
 
 
-def _waiting(ti: Any, position: tuple[int, int | None], session: Session) -> Waiting:
-    row = _row_of(ti, session)
+def _build_waiting_task(ti: Any, position: tuple[int, int | None], session: Session) -> WaitingTask:
+    row = _read_hitl_row(ti, session)
     names = ("subject", "body", "options", "defaults", "multiple", "params", "responded_at", "created_at")
-    return Waiting(
+    return WaitingTask(
         ti_id=str(ti.id),
         task_id=ti.task_id,
         map_index=position[0],
@@ -313,11 +315,11 @@ def _waiting(ti: Any, position: tuple[int, int | None], session: Session) -> Wai
             "responded_by": row.responded_by,
         },
         next_kwargs=ti.next_kwargs,
-        deadline=_trigger_deadline(ti, session),
+        deadline=_read_deadline(ti, session),
     )
 
 
-def _trigger_deadline(ti: Any, session: Any) -> datetime | None:
+def _read_deadline(ti: Any, session: Any) -> datetime | None:
     from airflow.models.trigger import Trigger
 
     if HAS_AWAITING_INPUT:
@@ -328,20 +330,20 @@ def _trigger_deadline(ti: Any, session: Any) -> datetime | None:
     return trigger_deadline
 
 
-def _respond(ti: Any, response: Response, now: datetime, session: Session) -> None:
+def _apply_response(ti: Any, response: Response, now: datetime, session: Session) -> None:
     """Store a response and resume the task, as the API server does.
 
     For a timeout, this simulates the scheduler (Airflow 3.3 and later) or the trigger.
     """
-    row = _row_of(ti, session)
+    row = _read_hitl_row(ti, session)
     timedout = response.chosen_options is None
     chosen_options = row.defaults if timedout else list(response.chosen_options or ())
     if chosen_options is None:
         error = "The response timeout expired without an answer."
-        return _submit(ti, {"error": error, "error_type": "timeout"}, session)
+        return _submit_event(ti, {"error": error, "error_type": "timeout"}, session)
     default_values = {}
     if timedout and row.params:
-        default_values = {name: _default(param) for name, param in row.params.items()}
+        default_values = {name: _get_param_default(param) for name, param in row.params.items()}
     row.chosen_options = list(chosen_options)
     row.params_input = default_values or dict(response.params_input)
     row.responded_at = now
@@ -354,16 +356,16 @@ def _respond(ti: Any, response: Response, now: datetime, session: Session) -> No
         "responded_by_user": row.responded_by,
         "timedout": timedout,
     }
-    return _submit(ti, payload, session)
+    return _submit_event(ti, payload, session)
 
 
-def _default(param: object) -> object:
+def _get_param_default(param: object) -> object:
     if isinstance(param, Mapping) and "value" in param:
         return param["value"]
     return param
 
 
-def _submit(ti: Any, payload: dict[str, Any], session: Session) -> None:
+def _submit_event(ti: Any, payload: dict[str, Any], session: Session) -> None:
     from airflow.models.trigger import handle_event_submit
     from airflow.triggers.base import TriggerEvent
 
@@ -389,10 +391,10 @@ def _run_trigger(ti: Any, session: Any) -> None:
         async def run(self) -> Any:
             events = trigger.run()
             try:
-                yield await asyncio.wait_for(anext(events), TRIGGER_LIMIT)
+                yield await asyncio.wait_for(anext(events), TRIGGER_TIMEOUT_SECONDS)
             except asyncio.TimeoutError:
                 raise RunStuck(
-                    f"The trigger {classpath} of {task_id!r} did not fire within {TRIGGER_LIMIT:.0f} seconds."
+                    f"The trigger {classpath} of {task_id!r} did not fire within {TRIGGER_TIMEOUT_SECONDS:.0f} seconds."
                 ) from None
             except StopAsyncIteration:
                 return
@@ -401,10 +403,10 @@ def _run_trigger(ti: Any, session: Any) -> None:
     session.expire_all()
     if event is None:
         raise RunStuck(f"The trigger {classpath} of {task_id!r} ended without an event.")
-    _submit(ti, event.payload, session)
+    _submit_event(ti, event.payload, session)
 
 
-def stored_response(waiting: Waiting) -> Response | None:
+def read_stored_response(waiting: WaitingTask) -> Response | None:
     """Return a response that the API server has stored.
 
     :returns: ``None`` if there is no response yet, or if the API server has already resumed the task.
@@ -413,36 +415,36 @@ def stored_response(waiting: Waiting) -> Response | None:
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
-    from airflow_handoff._store.records import native
+    from airflow_handoff._store.records import convert_id
 
     with create_session(scoped=False) as session:
-        task = session.get(TI, native(TI.id, waiting.ti_id))
-        row = session.get(HITLDetail, native(HITLDetail.ti_id, waiting.ti_id))
-        if task is None or row is None or str(task.state) != SUSPENDED or row.responded_at is None:
+        task = session.get(TI, convert_id(TI.id, waiting.ti_id))
+        row = session.get(HITLDetail, convert_id(HITLDetail.ti_id, waiting.ti_id))
+        if task is None or row is None or str(task.state) != SUSPENDED_STATE or row.responded_at is None:
             return None
         return Response(list(row.chosen_options or ()), row.params_input or {}, row.responded_by)
 
 
-def is_waiting(waiting: Waiting) -> bool:
+def is_waiting(waiting: WaitingTask) -> bool:
     """Return whether a task is still waiting."""
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
-    from airflow_handoff._store.records import native
+    from airflow_handoff._store.records import convert_id
 
     with create_session(scoped=False) as session:
-        task = session.get(TI, native(TI.id, waiting.ti_id))
-        return task is not None and str(task.state) == SUSPENDED
+        task = session.get(TI, convert_id(TI.id, waiting.ti_id))
+        return task is not None and str(task.state) == SUSPENDED_STATE
 
 
-def read_file(waiting: Waiting, sha256: str) -> bytes | None:
+def read_request_file(waiting: WaitingTask, sha256: str) -> bytes | None:
     """Return a file of a waiting task's request."""
     from airflow_handoff._store import file_contents, records
 
     record = records.read_attempt(waiting.ti_id)
     if not record:
         return None
-    return unpacked(file_contents.from_xcom(record, sha256), sha256)
+    return unpack_content(file_contents.read_from_xcom(record, sha256), sha256)
 
 
 def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: int | None = None) -> Any:
@@ -452,12 +454,12 @@ def read_xcom(run: RunEnd, task_id: str, key: str, map_index: int, iteration: in
     """
     from airflow.sdk.execution_time.xcom import XCom
 
-    from airflow_handoff._store.xcoms import read_xcoms
+    from airflow_handoff._store.xcoms import read_run_xcoms
 
     def deserialize_value(value: Any) -> Any:
         return XCom.deserialize_value(SimpleNamespace(value=value))
 
-    xcoms = read_xcoms(run.dag_id, run.run_id, key, [task_id], deserialize_value)
+    xcoms = read_run_xcoms(run.dag_id, run.run_id, key, [task_id], deserialize_value)
     latest_value = None
     for position, value in xcoms.items():
         xcom_map_index, xcom_iteration = position[3:5]

@@ -20,7 +20,7 @@ from airflow_handoff.exceptions import HandoffError
 if TYPE_CHECKING:
     from airflow.sdk import DAG
 
-BUNDLE = "handoff-tests"
+BUNDLE_NAME = "handoff-tests"
 
 
 class DagFileUnreadable(HandoffError):
@@ -37,7 +37,7 @@ def use_private_database(folder: Path) -> None:
     dags_folder = folder / "dags"
     dags_folder.mkdir(parents=True)
     bundle_classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
-    bundles = [{"name": BUNDLE, "classpath": bundle_classpath, "kwargs": {"path": str(dags_folder)}}]
+    bundles = [{"name": BUNDLE_NAME, "classpath": bundle_classpath, "kwargs": {"path": str(dags_folder)}}]
     os.environ.update(
         {
             "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": f"sqlite:///{folder / 'airflow.db'}",
@@ -59,11 +59,11 @@ def use_private_database(folder: Path) -> None:
     untyped_settings.configure_vars()
     settings.dispose_orm(do_log=False)
     untyped_settings.configure_orm()
-    _make_tables()
-    in_process_api().transport  # noqa: B018 - starts it
+    _create_tables()
+    get_in_process_api().transport  # noqa: B018 - starts it
 
 
-def _make_tables() -> None:
+def _create_tables() -> None:
     from airflow.dag_processing.bundles.manager import DagBundlesManager
     from airflow.utils.db import initdb
 
@@ -72,7 +72,7 @@ def _make_tables() -> None:
 
 
 @functools.cache
-def in_process_api() -> Any:
+def get_in_process_api() -> Any:
     """Create the execution API once, and wait until it has started."""
     import asyncio
 
@@ -130,7 +130,7 @@ def write_dag(dag: DAG) -> None:
         options["files_parsed"] = set()
     with create_session(scoped=False) as session:
         update_dag_parsing_results_in_db(
-            BUNDLE,
+            BUNDLE_NAME,
             None,
             [LazyDeserializedDAG.from_dag(dag)],
             {},
@@ -160,7 +160,7 @@ def serve_api(port: int) -> subprocess.Popen[bytes]:
     )
 
 
-def configured_dags_folder() -> Path:
+def get_dags_folder() -> Path:
     """Return the Dags folder of the deployment."""
     from airflow.configuration import conf
 

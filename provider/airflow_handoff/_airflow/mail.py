@@ -14,7 +14,7 @@ class MailNotSent(HandoffError, ValueError):
     """An email could not be sent. The message names the connection and omits the email's content."""
 
 
-def send(conn_id: str, message: EmailMessage, sender: str | None) -> None:
+def send_email(conn_id: str, message: EmailMessage, sender: str | None) -> None:
     """Send one message over the connection *conn_id*.
 
     :param sender: Defaults to the connection's sender.

@@ -19,108 +19,110 @@ from airflow_handoff.compat.versions import HAS_TASK_METRICS
 log = logging.getLogger(__name__)
 
 Tags = Mapping[str, str]
-_ODD = re.compile(r"[^a-zA-Z0-9_-]")
+_UNSAFE_CHARACTERS = re.compile(r"[^a-zA-Z0-9_-]")
 
 
-def are_on() -> bool:
+def is_enabled() -> bool:
     """Return whether a metrics backend is enabled."""
-    return any(_switch(name) for name in ("statsd_on", "statsd_datadog_enabled", "otel_on"))
+    return any(_read_flag(name) for name in ("statsd_on", "statsd_datadog_enabled", "otel_on"))
 
 
-def incr(name: str, tags: Tags) -> None:
+def increment_counter(name: str, tags: Tags) -> None:
     """Increment a counter. Never raises."""
-    _send(lambda stats, stat, labels: stats.incr(stat, tags=labels), name, tags)
+    _send_metric(lambda stats, stat, labels: stats.incr(stat, tags=labels), name, tags)
 
 
-def timing(name: str, duration: timedelta, tags: Tags) -> None:
+def record_duration(name: str, duration: timedelta, tags: Tags) -> None:
     """Record a duration, in milliseconds. Never raises."""
-    _send(lambda stats, stat, labels: stats.timing(stat, duration, tags=labels), name, tags)
+    _send_metric(lambda stats, stat, labels: stats.timing(stat, duration, tags=labels), name, tags)
 
 
-def gauge(name: str, value: float, tags: Tags) -> None:
+def set_gauge(name: str, value: float, tags: Tags) -> None:
     """Set a gauge. Without tags, this sets the total. Never raises."""
-    if tags or not _tagged():
-        _send(lambda stats, stat, labels: stats.gauge(stat, value, tags=labels), name, tags, total=False)
+    if tags or not _supports_tags():
+        _send_metric(
+            lambda stats, stat, labels: stats.gauge(stat, value, tags=labels), name, tags, total=False
+        )
 
 
-def _send(
+def _send_metric(
     send: Callable[[Any, str, dict[str, str]], Any], name: str, tags: Tags, *, total: bool = True
 ) -> None:
-    if not are_on():
+    if not is_enabled():
         return
     labels = {key: str(value) for key, value in tags.items()}
     try:
-        stats = _stats()
-        if _tagged():
+        stats = _get_stats_client()
+        if _supports_tags():
             send(stats, name, labels)
             return
         if total or not labels:
             send(stats, name, {})
         if labels:
-            send(stats, ".".join([name, *map(_part, labels.values())]), {})
+            send(stats, ".".join([name, *map(_escape_name_part, labels.values())]), {})
     except Exception:
         log.warning("The metric %s could not be sent", name, exc_info=True)
 
 
-def _part(value: str) -> str:
+def _escape_name_part(value: str) -> str:
     """Return a value as one part of a dotted name."""
-    return _ODD.sub("_", value.replace(".", "__")) or "_"
+    return _UNSAFE_CHARACTERS.sub("_", value.replace(".", "__")) or "_"
 
 
 @functools.cache
-def _tagged() -> bool:
-    if _switch("statsd_datadog_enabled"):
-        return _switch("statsd_datadog_metrics_tags", True)
-    if _switch("statsd_on"):
-        return _switch("statsd_influxdb_enabled")
-    return _switch("otel_on")
+def _supports_tags() -> bool:
+    if _read_flag("statsd_datadog_enabled"):
+        return _read_flag("statsd_datadog_metrics_tags", True)
+    if _read_flag("statsd_on"):
+        return _read_flag("statsd_influxdb_enabled")
+    return _read_flag("otel_on")
 
 
 @functools.cache
-def _switch(name: str, default: bool = False) -> bool:
+def _read_flag(name: str, default: bool = False) -> bool:
     from airflow.configuration import conf
 
     return bool(conf.getboolean("metrics", name, fallback=default))
 
 
-def _stats() -> Any:
+def _get_stats_client() -> Any:
     """Return this process's metrics client, initializing it if Airflow has not."""
     if not HAS_TASK_METRICS:
         from airflow.stats import Stats
 
         return Stats
     if "airflow.sdk.execution_time.task_runner" in sys.modules:
-        task_client = _of_tasks()
+        task_client = _get_task_client()
         if task_client is not None:
             return task_client
-    return _of_servers()
+    return _get_server_client()
 
 
-def _of_tasks() -> Any:
+def _get_task_client() -> Any:
     """Return the task SDK's metrics client if the task runner has initialized it."""
     from airflow.sdk.observability import stats
 
-    if not _is_set_up(stats):
+    if not _is_initialized(stats):
         return None
     return getattr(stats, "Stats", stats)
 
 
-def _of_servers() -> Any:
+def _get_server_client() -> Any:
     from airflow.observability import stats
 
-    if not _is_set_up(stats):
-        _set_up(stats)
+    if not _is_initialized(stats):
+        _initialize_stats(stats)
     return getattr(stats, "Stats", stats)
 
 
-def _is_set_up(stats: Any) -> bool:
+def _is_initialized(stats: Any) -> bool:
     backend = sys.modules[stats.normalize_name_for_stats.__module__]
     if hasattr(backend, "_factory"):
         return backend._factory is not None
     return type.__getattribute__(stats.Stats, "factory") is not None
 
 
-def _set_up(stats: Any) -> None:
+def _initialize_stats(stats: Any) -> None:
     """Initialize metrics as the scheduler does, because the API server of Airflow 3.2 does not."""
     from airflow.configuration import conf
     from airflow.observability.metrics import stats_utils

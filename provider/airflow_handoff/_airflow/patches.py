@@ -15,9 +15,9 @@ from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
 from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API, XCOM_BACKEND_API
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS, HAS_SDK_SERDE
 
-_SERDE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
-_XCOM = "/execution/xcoms/{dag_id}/{run_id}/{task_id}/{key}"
-_MODELS = "airflow.api_fastapi.core_api.datamodels"
+_SERDE_MODULE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
+_XCOM_PATH = "/execution/xcoms/{dag_id}/{run_id}/{task_id}/{key}"
+_MODELS_PACKAGE = "airflow.api_fastapi.core_api.datamodels"
 
 
 @dataclass(frozen=True)
@@ -27,7 +27,7 @@ class Patch:
 
     :param modules: The modules that implement it, relative to ``airflow_handoff``.
     :param versions: The Airflow versions that it applies to, for the documentation.
-    :param applies: Returns whether it applies to this Airflow version and configuration.
+    :param is_applicable: Returns whether it applies to this Airflow version and configuration.
     :param setting: The ``[handoff]`` option that enables it, if any.
     :param requires: The Airflow members that it depends on, as ``module:attribute(parameters)``.
     :param routes: The Airflow routes that it intercepts or calls, as ``METHOD /path``.
@@ -40,7 +40,7 @@ class Patch:
     change: str
     purpose: str
     versions: str = "All"
-    applies: Callable[[], bool] = lambda: True
+    is_applicable: Callable[[], bool] = lambda: True
     setting: str | None = None
     requires: tuple[str, ...] = ()
     routes: tuple[str, ...] = ()
@@ -56,7 +56,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Handles `PATCH .../hitlDetails` for Handoff tasks.",
             "Validates answers from the Airflow UI and REST API.",
             setting="guard_airflow_api",
-            requires=(f"{_MODELS}.hitl:UpdateHITLDetailPayload(chosen_options, params_input)",),
+            requires=(f"{_MODELS_PACKAGE}.hitl:UpdateHITLDetailPayload(chosen_options, params_input)",),
             routes=(f"PATCH {REQUEST}",),
         ),
         Patch(
@@ -126,7 +126,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Extends the response of `GET .../hitlDetails` for browsers.",
             "Prefills fields and shows validation errors in the Airflow UI.",
             setting="ui_details",
-            requires=(f"{_MODELS}.hitl:HITLDetail(task_instance, body, params, response_received)",),
+            requires=(f"{_MODELS_PACKAGE}.hitl:HITLDetail(task_instance, body, params, response_received)",),
             routes=(f"GET {REQUEST}",),
         ),
         Patch(
@@ -135,7 +135,9 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Appends invisible spaces to `map_index` in that response.",
             "Prevents a stale browser tab from answering a newer request, or approving a value that was "
             "corrected since. Airflow 3.4 also sends `request_created_at`, but that changes with every vote.",
-            requires=(f"{_MODELS}.task_instances:TaskInstanceResponse(id, map_index, rendered_map_index)",),
+            requires=(
+                f"{_MODELS_PACKAGE}.task_instances:TaskInstanceResponse(id, map_index, rendered_map_index)",
+            ),
             routes=(f"GET {REQUEST}", f"GET {RUN}/hitlDetails"),
         ),
         Patch(
@@ -152,14 +154,14 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             ("server.middleware.worker_calls", "_airflow.plugin_calls"),
             "Serves reserved `handoff_*` XCom keys.",
             "Gives workers data from the database, such as earlier votes and stub timeouts.",
-            routes=(f"GET {_XCOM}",),
+            routes=(f"GET {_XCOM_PATH}",),
         ),
         Patch(
             "xcom-writes",
             ("server.middleware.worker_calls", "_airflow.plugin_calls"),
             "Acts on writes to reserved `handoff*` XCom keys.",
             "Stores Dag run notes, request outcomes and `once()` results.",
-            routes=(f"POST {_XCOM}",),
+            routes=(f"POST {_XCOM_PATH}",),
         ),
         Patch(
             "link-tokens",
@@ -235,7 +237,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Subclasses the private `ActivitySubprocess`.",
             "Implements the coordinators.",
             versions="3.3+",
-            applies=lambda: HAS_COORDINATORS,
+            is_applicable=lambda: HAS_COORDINATORS,
             requires=SUPERVISOR_API,
         ),
         Patch(
@@ -244,7 +246,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Replaces the supervisor channel and the deserializer's class lookup in a separate process.",
             "Runs a custom XCom backend for non-Python tasks, without the classes of the Dag file.",
             versions="3.3+",
-            applies=lambda: HAS_COORDINATORS,
+            is_applicable=lambda: HAS_COORDINATORS,
             requires=XCOM_BACKEND_API,
         ),
         Patch(
@@ -254,7 +256,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "missing from `[sdk] dag_bundle_to_coordinator`.",
             "Selects a coordinator to parse native Dags instead of reporting import errors.",
             versions="3.4+",
-            applies=needs_parser_fallback,
+            is_applicable=needs_parser_fallback,
             requires=(
                 "airflow.sdk.execution_time.coordinator:CoordinatorManager.get_dag_parsing_coordinator_key",
             ),
@@ -266,7 +268,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "coordinators.",
             "Validates native Dags, runs their approvals, and builds the same classpath as Airflow.",
             versions="3.4+",
-            applies=lambda: HAS_NATIVE_DAGS,
+            is_applicable=lambda: HAS_NATIVE_DAGS,
             requires=(
                 "airflow.sdk.execution_time.coordinator:_build_python_coordinator",
                 "airflow.sdk.execution_time.coordinator:CoordinatorManager._created_coordinators",
@@ -283,7 +285,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Wraps the Dag processor's cleanup of import errors if a Handoff coordinator is configured.",
             "Reports an invalid native Dag without deactivating the other Dags of its program.",
             versions="3.4+",
-            applies=lambda: HAS_NATIVE_DAGS,
+            is_applicable=lambda: HAS_NATIVE_DAGS,
             requires=(
                 "airflow.dag_processing.manager:DagFileProcessorManager.clear_orphaned_import_errors"
                 "(bundle_name, observed_filelocs)",
@@ -302,7 +304,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             "Allows deserialization of the Pydantic models and dataclasses that HITL tasks use, in "
             "addition to `[core] allowed_deserialization_classes`, and gives them a stable module name.",
             "Lets downstream tasks read typed answers.",
-            requires=(f"{_SERDE}:_extra_allowed",),
+            requires=(f"{_SERDE_MODULE}:_extra_allowed",),
         ),
         Patch(
             "mapping-checks",

@@ -21,7 +21,7 @@ CONCURRENT_CALLS = 10
 CACHE_SECONDS = 10
 
 
-def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, Entity]) -> set[str]:
+def filter_permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, Entity]) -> set[str]:
     """Return the existing Dags among *dag_ids* that *user* may read and has all of *access* to.
 
     The result may be slightly outdated, so use it only to read.
@@ -35,7 +35,7 @@ def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, E
     teams = dags.read_teams(dag_ids)
     checks: list[tuple[Method, Any]] = [(method, DagAccessEntity[entity]) for method, entity in access]
     candidate_ids = set(teams)
-    lists_authorized_dags = _overrides(manager, "get_authorized_dag_ids")
+    lists_authorized_dags = _overrides_method(manager, "get_authorized_dag_ids")
     if not lists_authorized_dags:
         checks.insert(0, ("GET", None))  # The default implementation would check every Dag.
     elif candidate_ids:
@@ -49,20 +49,22 @@ def permitted_dags(user: Any, dag_ids: Collection[str], *access: tuple[Method, E
         )
 
     # The Keycloak and AWS auth managers have their own filter, because each check is an HTTP request.
-    if not lists_authorized_dags and _overrides(manager, "filter_authorized_dag_ids"):
-        return _ask_remotely(candidate_ids, is_permitted, (str(user.get_id()), access))
+    if not lists_authorized_dags and _overrides_method(manager, "filter_authorized_dag_ids"):
+        return _filter_with_remote_checks(candidate_ids, is_permitted, (str(user.get_id()), access))
     return set(filter(is_permitted, candidate_ids))
 
 
-def _overrides(manager: object, method: str) -> bool:
+def _overrides_method(manager: object, method: str) -> bool:
     from airflow.api_fastapi.auth.managers.base_auth_manager import BaseAuthManager
 
     return getattr(type(manager), method) is not getattr(BaseAuthManager, method)
 
 
-def _ask_remotely(dag_ids: set[str], is_permitted: Callable[[str], bool], cache_key: object) -> set[str]:
+def _filter_with_remote_checks(
+    dag_ids: set[str], is_permitted: Callable[[str], bool], cache_key: object
+) -> set[str]:
     """Check Dags concurrently. A denial is not cached, because it may be due to an expired session."""
-    granted_ids = _granted(time.monotonic() // CACHE_SECONDS).setdefault(cache_key, set())
+    granted_ids = _get_grant_cache(time.monotonic() // CACHE_SECONDS).setdefault(cache_key, set())
     unchecked_ids = list(dag_ids - granted_ids)
     try:
         with ThreadPoolExecutor(CONCURRENT_CALLS) as pool:
@@ -75,6 +77,6 @@ def _ask_remotely(dag_ids: set[str], is_permitted: Callable[[str], bool], cache_
 
 
 @functools.lru_cache(maxsize=1)
-def _granted(_period: float) -> dict[object, set[str]]:
+def _get_grant_cache(_period: float) -> dict[object, set[str]]:
     """Return the Dags that were permitted in the current period, by user and access."""
     return {}

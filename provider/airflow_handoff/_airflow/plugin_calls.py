@@ -12,8 +12,8 @@ from typing import Any, TypedDict
 
 from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl.delivery.revocations import key_of
-from airflow_handoff.hitl.delivery.token import encoded
+from airflow_handoff.hitl.delivery.revocations import encode_users_key
+from airflow_handoff.hitl.delivery.token import encode_json
 from airflow_handoff.hitl.question import Respondent
 
 #: The IDs are sent in an XCom key, which is part of a URL.
@@ -40,120 +40,122 @@ class RequesterInfo(TypedDict):
     name: str | None
 
 
-def attempts(ti: Any) -> AttemptsInfo | None:
+def fetch_attempts(ti: Any) -> AttemptsInfo | None:
     """Describe the task's attempts, or return ``None`` without the plugin."""
-    reply: AttemptsInfo | None = comms.pull_plainly(ti, Call.ATTEMPTS)
+    reply: AttemptsInfo | None = comms.pull_from_database(ti, Call.ATTEMPTS)
     return reply
 
 
-def checks_starts(ti: Any) -> bool:
+def is_start_check_enabled(ti: Any) -> bool:
     """Return whether the API server runs the start check."""
-    return comms.pull_plainly(ti, Call.CHECKS_STARTS) is True
+    return comms.pull_from_database(ti, Call.CHECKS_STARTS) is True
 
 
 def has_delayed_answers(ti: Any) -> bool:
     """Return whether an answer holds a ticket for this attempt."""
-    reply = comms.pull_plainly(ti, Call.DELAYED_ANSWERS)
+    reply = comms.pull_from_database(ti, Call.DELAYED_ANSWERS)
     return isinstance(reply, dict) and bool(reply.get("tickets"))
 
 
-def requester(ti: Any) -> RequesterInfo | None:
+def fetch_requester(ti: Any) -> RequesterInfo | None:
     """Identify the requester, or return ``None`` without the plugin."""
-    reply: RequesterInfo | None = comms.pull_plainly(ti, Call.REQUESTER)
+    reply: RequesterInfo | None = comms.pull_from_database(ti, Call.REQUESTER)
     return reply
 
 
-def requester_contacts(ti: Any) -> list[dict[str, str]]:
+def fetch_requester_contacts(ti: Any) -> list[dict[str, str]]:
     """Return the ``id``, ``name`` and ``mail`` of each possible requester, or nothing after an error."""
     try:
-        return _list(ti, Call.REQUESTER_CONTACTS)
+        return _fetch_list(ti, Call.REQUESTER_CONTACTS)
     except Exception:
         return []
 
 
-def earlier(ti: Any, user: Respondent) -> list[str]:
+def fetch_earlier_requests(ti: Any, user: Respondent) -> list[str]:
     """Describe the run's earlier requests that *user* may read, or return nothing after an error."""
     try:
-        return list(comms.pull_plainly(ti, Call.EARLIER + encoded(user.model_dump()))["lines"])
+        return list(comms.pull_from_database(ti, Call.EARLIER + encode_json(user.model_dump()))["lines"])
     except Exception:
         return []
 
 
-def unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
+def fetch_unavailable_users(ti: Any, users: Iterable[Respondent]) -> list[str]:
     """Return the IDs of the users who are deactivated or may not read this Dag's requests."""
-    return _list(ti, key_of(users))
+    return _fetch_list(ti, encode_users_key(users))
 
 
-def email_addresses(ti: Any, users: Iterable[Respondent]) -> dict[str, str]:
+def fetch_email_addresses(ti: Any, users: Iterable[Respondent]) -> dict[str, str]:
     """Map the IDs of *users* to the email addresses of their FAB accounts."""
     ids = [user.id for user in users]
     addresses: dict[str, str] = {}
     for start in range(0, len(ids), _MAX_IDS_PER_CALL):
         batch = ids[start : start + _MAX_IDS_PER_CALL]
-        addresses.update(_list(ti, Call.EMAIL_ADDRESSES + encoded(batch)))
+        addresses.update(_fetch_list(ti, Call.EMAIL_ADDRESSES + encode_json(batch)))
     return addresses
 
 
-def role_members(ti: Any, role: str) -> list[dict[str, str]]:
+def fetch_role_members(ti: Any, role: str) -> list[dict[str, str]]:
     """Return the ``id`` and ``name`` of each active user with a FAB role."""
-    return _list(ti, Call.ROLE_MEMBERS + encoded(role))
+    return _fetch_list(ti, Call.ROLE_MEMBERS + encode_json(role))
 
 
-def answers(context: Mapping[str, Any], retries: int | None) -> list[Any]:
+def fetch_answers(context: Mapping[str, Any], retries: int | None) -> list[Any]:
     """Return the answers that were accepted since the last clear, oldest first."""
-    return _since_clear(context, Call.ANSWERS, retries)
+    return _fetch_since_clear(context, Call.ANSWERS, retries)
 
 
-def once_results(context: Mapping[str, Any], retries: int | None) -> list[Any]:
+def fetch_once_results(context: Mapping[str, Any], retries: int | None) -> list[Any]:
     """Return the results of ``once()`` that the audit log has since the last clear."""
-    return _since_clear(context, Call.ONCE_RESULTS, retries)
+    return _fetch_since_clear(context, Call.ONCE_RESULTS, retries)
 
 
-def record_once(ti: Any, name: str, value: Any) -> None:
+def record_once_result(ti: Any, name: str, value: Any) -> None:
     """Store a result of ``once()`` in the audit log. This also succeeds without the plugin."""
-    comms.push_plainly(ti, XCom.ONCE, {"name": name, "value": value})
+    comms.push_to_database(ti, XCom.ONCE, {"name": name, "value": value})
 
 
-def reassignments(ti: Any) -> list[Any]:
+def fetch_reassignments(ti: Any) -> list[Any]:
     """Return the task's reassignments as ``[from, to]`` pairs, oldest first."""
-    return _list(ti, Call.REASSIGNMENTS)
+    return _fetch_list(ti, Call.REASSIGNMENTS)
 
 
-def threads(ti: Any) -> dict[str, str]:
+def fetch_notification_threads(ti: Any) -> dict[str, str]:
     """Return the notification threads of the previous attempt."""
-    return dict(_list(ti, Call.THREADS))
+    return dict(_fetch_list(ti, Call.THREADS))
 
 
-def superseded_by(ti: Any, approval_key: str) -> dict[str, str | None] | None:
+def fetch_superseding_run(ti: Any, approval_key: str) -> dict[str, str | None] | None:
     """Return the ``run_id`` of a newer run with the same approval, or ``None`` without the plugin."""
-    reply: dict[str, str | None] | None = comms.pull_plainly(ti, Call.SUPERSEDED_BY + encoded(approval_key))
+    reply: dict[str, str | None] | None = comms.pull_from_database(
+        ti, Call.SUPERSEDED_BY + encode_json(approval_key)
+    )
     return reply
 
 
-def resume_older(ti: Any, approval_key: str) -> None:
+def resume_older_requests(ti: Any, approval_key: str) -> None:
     """Resume the same request in older runs, so that it finds out that it is superseded."""
-    comms.pull_plainly(ti, Call.RESUME_OLDER + encoded(approval_key))
+    comms.pull_from_database(ti, Call.RESUME_OLDER + encode_json(approval_key))
 
 
 def add_run_note(ti: Any, text: str) -> None:
     """Append Markdown to the note of the Dag run."""
-    comms.push_plainly(ti, XCom.RUN_NOTE, text)
+    comms.push_to_database(ti, XCom.RUN_NOTE, text)
 
 
-def last_cleared_try(ti: Any, retries: int | None) -> int:
+def compute_last_cleared_try(ti: Any, retries: int | None) -> int:
     """Return the last try number before a clear, assuming that ``retries`` has not changed since."""
     max_tries = int(getattr(ti, "max_tries", 0) or 0)
     return max(max_tries - (retries or 0), 0)
 
 
-def _since_clear(context: Mapping[str, Any], prefix: str, retries: int | None) -> list[Any]:
+def _fetch_since_clear(context: Mapping[str, Any], prefix: str, retries: int | None) -> list[Any]:
     ti = context["ti"]
-    cleared_try_number = last_cleared_try(ti, retries)
+    cleared_try_number = compute_last_cleared_try(ti, retries)
     if ti.try_number <= cleared_try_number + 1 and not context.get("task_reschedule_count"):
         return []
-    return _list(ti, f"{prefix}{cleared_try_number}")
+    return _fetch_list(ti, f"{prefix}{cleared_try_number}")
 
 
-def _list(ti: Any, key: str) -> list[Any]:
-    reply = comms.pull_plainly(ti, key)
+def _fetch_list(ti: Any, key: str) -> list[Any]:
+    reply = comms.pull_from_database(ti, key)
     return reply if isinstance(reply, list) else []

@@ -21,59 +21,67 @@ _BACKFILL = "/api/v2/backfills/{backfill_id}"
 _ASSET = "/api/v2/assets/{asset_id}"
 
 
-def _routes(methods: str, *paths: str) -> set[str]:
+def _expand_routes(methods: str, *paths: str) -> set[str]:
     return {f"{method} {path}" for method in methods.split() for path in paths}
 
 
 #: These can create a run, or mark, clear or delete task instances. The guards wrap them.
-GUARDED = frozenset().union(
-    _routes("POST", "/api/v2/backfills", f"{_ASSET}/materialize", f"{DAG}/dagRuns", f"{RUN}/clear"),
-    _routes("POST", f"{DAG}/clearDagRuns", f"{DAG}/clearPartitions", f"{DAG}/clearTaskInstances"),
-    _routes("PATCH", f"{DAG}/dagRuns", f"{RUN}/taskInstances", f"{RUN}/taskGroupInstances/{{group_id}}"),
-    _routes("PATCH", f"{TASK}/{{map_index}}"),
-    _routes("PATCH DELETE", RUN, TASK),
-    _routes("PUT", f"{_BACKFILL}/cancel"),
+GUARDED_ROUTES = frozenset().union(
+    _expand_routes("POST", "/api/v2/backfills", f"{_ASSET}/materialize", f"{DAG}/dagRuns", f"{RUN}/clear"),
+    _expand_routes("POST", f"{DAG}/clearDagRuns", f"{DAG}/clearPartitions", f"{DAG}/clearTaskInstances"),
+    _expand_routes(
+        "PATCH", f"{DAG}/dagRuns", f"{RUN}/taskInstances", f"{RUN}/taskGroupInstances/{{group_id}}"
+    ),
+    _expand_routes("PATCH", f"{TASK}/{{map_index}}"),
+    _expand_routes("PATCH DELETE", RUN, TASK),
+    _expand_routes("PUT", f"{_BACKFILL}/cancel"),
 )
 #: These need no guard against marks and clears.
-UNGUARDED = frozenset().union(
+UNGUARDED_ROUTES = frozenset().union(
     # The answer service replaces it.
-    _routes("PATCH", REQUEST),
+    _expand_routes("PATCH", REQUEST),
     # They only read, or issue a token for the caller.
-    _routes("POST", "/ui/auth/token"),
-    _routes("POST", "/api/v2/backfills/dry_run", f"{DAG}/dagRuns/list", f"{RUN}/taskInstances/list"),
-    _routes("PATCH", f"{TASK}/dry_run", f"{TASK}/{{map_index}}/dry_run"),
-    _routes("PATCH", f"{RUN}/taskGroupInstances/{{group_id}}/dry_run"),
+    _expand_routes("POST", "/ui/auth/token"),
+    _expand_routes("POST", "/api/v2/backfills/dry_run", f"{DAG}/dagRuns/list", f"{RUN}/taskInstances/list"),
+    _expand_routes("PATCH", f"{TASK}/dry_run", f"{TASK}/{{map_index}}/dry_run"),
+    _expand_routes("PATCH", f"{RUN}/taskGroupInstances/{{group_id}}/dry_run"),
     # They pause, delete or reparse an entire Dag, or let the scheduler create runs.
-    _routes("PATCH", "/api/v2/dags", "/api/v2/dags/bulk"),
-    _routes("PATCH DELETE", DAG),
-    _routes("POST", f"{DAG}/favorite", f"{DAG}/unfavorite", "/api/v2/assets/events"),
-    _routes("PUT", f"{_BACKFILL}/pause", f"{_BACKFILL}/unpause", "/api/v2/parseDagFile/{file_token}"),
-    _routes("DELETE", f"{_ASSET}/queuedEvents", f"{DAG}/assets/queuedEvents"),
-    _routes("DELETE", f"{DAG}/assets/{{asset_id}}/queuedEvents"),
+    _expand_routes("PATCH", "/api/v2/dags", "/api/v2/dags/bulk"),
+    _expand_routes("PATCH DELETE", DAG),
+    _expand_routes("POST", f"{DAG}/favorite", f"{DAG}/unfavorite", "/api/v2/assets/events"),
+    _expand_routes("PUT", f"{_BACKFILL}/pause", f"{_BACKFILL}/unpause", "/api/v2/parseDagFile/{file_token}"),
+    _expand_routes("DELETE", f"{_ASSET}/queuedEvents", f"{DAG}/assets/queuedEvents"),
+    _expand_routes("DELETE", f"{DAG}/assets/{{asset_id}}/queuedEvents"),
     # No decision is read from a state store.
-    _routes("DELETE", f"{_ASSET}/state-store", f"{TASK}/state-store"),
-    _routes("PUT DELETE", f"{_ASSET}/state-store/{{key}}"),
-    _routes("PUT PATCH DELETE", f"{TASK}/state-store/{{key}}"),
+    _expand_routes("DELETE", f"{_ASSET}/state-store", f"{TASK}/state-store"),
+    _expand_routes("PUT DELETE", f"{_ASSET}/state-store/{{key}}"),
+    _expand_routes("PUT PATCH DELETE", f"{TASK}/state-store/{{key}}"),
     # They require the Op role, which the guards exempt.
-    _routes("POST", f"{TASK}/xcomEntries"),
-    _routes("PATCH DELETE", f"{TASK}/xcomEntries/{{xcom_key}}", "/api/v2/connections/{connection_id}"),
-    _routes("PATCH DELETE", "/api/v2/pools/{pool_name}", "/api/v2/variables/{variable_key}"),
-    _routes("POST PATCH", "/api/v2/connections", "/api/v2/pools", "/api/v2/variables"),
-    _routes("POST", *(f"/api/v2/connections/{name}" for name in ("defaults", "enqueue-test", "test"))),
+    _expand_routes("POST", f"{TASK}/xcomEntries"),
+    _expand_routes("PATCH DELETE", f"{TASK}/xcomEntries/{{xcom_key}}", "/api/v2/connections/{connection_id}"),
+    _expand_routes("PATCH DELETE", "/api/v2/pools/{pool_name}", "/api/v2/variables/{variable_key}"),
+    _expand_routes("POST PATCH", "/api/v2/connections", "/api/v2/pools", "/api/v2/variables"),
+    _expand_routes("POST", *(f"/api/v2/connections/{name}" for name in ("defaults", "enqueue-test", "test"))),
 )
 
 
 @functools.cache
-def installed() -> frozenset[str]:
+def list_installed_routes() -> frozenset[str]:
     """Return the routes of the REST, UI and execution APIs, such as ``PATCH /api/v2/dags/{dag_id}``."""
     from airflow.api_fastapi.core_api.routes.public import public_router
     from airflow.api_fastapi.core_api.routes.ui import ui_router
     from airflow.api_fastapi.execution_api.routes import execution_api_router
 
-    return frozenset((*_of(public_router), *_of(ui_router), *_of(execution_api_router, "/execution")))
+    return frozenset(
+        (
+            *_iter_routes(public_router),
+            *_iter_routes(ui_router),
+            *_iter_routes(execution_api_router, "/execution"),
+        )
+    )
 
 
-def _of(router: Any, prefix: str = "") -> Iterator[str]:
+def _iter_routes(router: Any, prefix: str = "") -> Iterator[str]:
     from fastapi import routing
 
     # Recent versions of FastAPI keep included routers as a tree.
@@ -82,10 +90,10 @@ def _of(router: Any, prefix: str = "") -> Iterator[str]:
         yield from (f"{method} {prefix}{route.path_format}" for method in route.methods)
 
 
-def unreviewed() -> list[str]:
+def find_unreviewed_routes() -> list[str]:
     """Return the state-changing routes that are on neither list. Users cannot call the execution API."""
     return sorted(
         route
-        for route in installed() - GUARDED - UNGUARDED
+        for route in list_installed_routes() - GUARDED_ROUTES - UNGUARDED_ROUTES
         if not route.startswith(("GET ", "HEAD ")) and " /execution/" not in route
     )

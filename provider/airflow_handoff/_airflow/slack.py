@@ -7,14 +7,14 @@ from typing import Any
 
 
 @functools.cache
-def signing_secret() -> str:
+def get_signing_secret() -> str:
     """Return the app's signing secret. It is cached, so anonymous requests cannot run a secret's command."""
     from airflow.configuration import conf
 
     return str(conf.get("handoff", "slack_signing_secret", fallback="") or "")
 
 
-def connect() -> tuple[Any, frozenset[str]]:
+def get_client_and_workspaces() -> tuple[Any, frozenset[str]]:
     """Return a ``WebClient`` for ``[handoff] slack_conn_id`` and the workspace or organization of its app."""
     from airflow.configuration import conf
     from airflow.models.connection import Connection
@@ -22,11 +22,11 @@ def connect() -> tuple[Any, frozenset[str]]:
     conn_id = conf.get("handoff", "slack_conn_id", fallback="slack_api_default")
     connection = Connection.get_connection_from_secrets(conn_id)
     extra = connection.extra_dejson
-    return _connect(connection.password, extra.get("base_url"), extra.get("proxy"))
+    return _authenticate_client(connection.password, extra.get("base_url"), extra.get("proxy"))
 
 
 @functools.lru_cache(maxsize=1)
-def _connect(token: str, base_url: str | None, proxy: str | None) -> tuple[Any, frozenset[str]]:
+def _authenticate_client(token: str, base_url: str | None, proxy: str | None) -> tuple[Any, frozenset[str]]:
     from slack_sdk import WebClient
 
     client = WebClient(token, base_url=base_url or WebClient.BASE_URL, proxy=proxy or None, timeout=10)

@@ -24,15 +24,15 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 Attributes = Mapping[str, str | bool | int | float]
-_NAME = "airflow_handoff"
+_TRACER_NAME = "airflow_handoff"
 
 
-def recording() -> bool:
+def is_recording() -> bool:
     """Return whether this process exports spans."""
-    return _provider() is not None
+    return _get_tracer_provider() is not None
 
 
-def begin(
+def start_span(
     name: str,
     *,
     carrier: Mapping[str, str] | None = None,
@@ -48,20 +48,20 @@ def begin(
     :returns: An OpenTelemetry ``Span``, or ``None`` if tracing is disabled or failed.
     """
     try:
-        provider = _provider()
+        provider = _get_tracer_provider()
         if provider is None:
             return None
         from opentelemetry import trace
 
-        return provider.get_tracer(_NAME).start_span(
+        return provider.get_tracer(_TRACER_NAME).start_span(
             name,
-            context=_context(carrier),
+            context=_extract_context(carrier),
             links=[
                 trace.Link(link_context)
-                for link_context in map(_span_context, links)
+                for link_context in map(_parse_traceparent, links)
                 if link_context is not None
             ],
-            start_time=nanoseconds(start),
+            start_time=to_nanoseconds(start),
             attributes=dict(attributes or {}),
         )
     except Exception:
@@ -69,19 +69,19 @@ def begin(
         return None
 
 
-def event(
-    span: Span | None, name: str, attributes: Attributes | None = None, at: datetime | None = None
+def add_span_event(
+    span: Span | None, name: str, attributes: Attributes | None = None, timestamp: datetime | None = None
 ) -> None:
-    """Add an event to a span of :func:`begin`."""
+    """Add an event to a span of :func:`start_span`."""
     if span is not None:
-        span.add_event(name, dict(attributes or {}), nanoseconds(at))
+        span.add_event(name, dict(attributes or {}), to_nanoseconds(timestamp))
 
 
-def end(
+def end_span(
     span: Span | None,
     attributes: Attributes | None = None,
     *,
-    at: datetime | None = None,
+    timestamp: datetime | None = None,
     error: str | None = None,
 ) -> None:
     """End and export a span. Never raises.
@@ -96,8 +96,8 @@ def end(
             from opentelemetry.trace import Status, StatusCode
 
             span.set_status(Status(StatusCode.ERROR, error))
-        span.end(nanoseconds(at))
-        flush = getattr(_provider(), "force_flush", None)
+        span.end(to_nanoseconds(timestamp))
+        flush = getattr(_get_tracer_provider(), "force_flush", None)
         # On Airflow 3.1, task processes exit without flushing their spans.
         if flush is not None and not HAS_GLOBAL_TRACER:
             flush(5_000)
@@ -105,7 +105,7 @@ def end(
         log.warning("A span could not be sent", exc_info=True)
 
 
-def environment(span: Span | None) -> dict[str, str]:
+def build_trace_environment(span: Span | None) -> dict[str, str]:
     """Return the ``TRACEPARENT`` and ``TRACESTATE`` environment variables for a child process."""
     if span is None:
         return {}
@@ -117,9 +117,9 @@ def environment(span: Span | None) -> dict[str, str]:
     return {name.upper(): value for name, value in carrier.items()}
 
 
-def current() -> str | None:
+def get_current_traceparent() -> str | None:
     """Return the ``traceparent`` of the current span, if there is one."""
-    if not recording():
+    if not is_recording():
         return None
     from opentelemetry import trace
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
@@ -131,14 +131,14 @@ def current() -> str | None:
     return carrier.get("traceparent")
 
 
-def nanoseconds(timestamp: datetime | None) -> int | None:
+def to_nanoseconds(timestamp: datetime | None) -> int | None:
     """Convert a datetime to nanoseconds since the epoch. ``None``, which means now, is passed through."""
     if timestamp is None:
         return None
     return int(timestamp.timestamp() * 1_000_000) * 1_000
 
 
-def _provider() -> Any:
+def _get_tracer_provider() -> Any:
     """Return the tracer provider that records, or ``None``."""
     if "opentelemetry.trace" in sys.modules or "OTEL_PYTHON_TRACER_PROVIDER" in os.environ:
         from opentelemetry import trace
@@ -148,11 +148,11 @@ def _provider() -> Any:
             return provider
     if HAS_GLOBAL_TRACER:
         return None
-    return _airflows_own(os.getpid())
+    return _create_legacy_provider(os.getpid())
 
 
 @functools.lru_cache(maxsize=1)
-def _airflows_own(pid: int) -> Any:
+def _create_legacy_provider(pid: int) -> Any:
     """Create an Airflow 3.1 tracer provider per process, because a fork loses the exporter thread."""
     from airflow.configuration import conf
 
@@ -167,7 +167,7 @@ def _airflows_own(pid: int) -> Any:
         return None
 
 
-def _context(carrier: Mapping[str, str] | None) -> Context | None:
+def _extract_context(carrier: Mapping[str, str] | None) -> Context | None:
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
     if not carrier:
@@ -175,8 +175,8 @@ def _context(carrier: Mapping[str, str] | None) -> Context | None:
     return TraceContextTextMapPropagator().extract(dict(carrier))
 
 
-def _span_context(traceparent: str) -> SpanContext | None:
+def _parse_traceparent(traceparent: str) -> SpanContext | None:
     from opentelemetry import trace
 
-    span_context = trace.get_current_span(_context({"traceparent": traceparent})).get_span_context()
+    span_context = trace.get_current_span(_extract_context({"traceparent": traceparent})).get_span_context()
     return span_context if span_context.is_valid else None

@@ -10,9 +10,9 @@ from typing import Any
 from airflow.sdk import Param, get_current_context
 
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
-from airflow_handoff.suggestions import did_you_mean
+from airflow_handoff.suggestions import format_suggestion
 
-_DURATIONS = ("response_timeout", "remind_after", "remind_every", "after")
+_DURATION_ARGUMENTS = ("response_timeout", "remind_after", "remind_every", "after")
 _NOTIFIERS = {
     "email": "smtp:RequestMail",
     "slack": "slack:RequestSlackMessage",
@@ -21,7 +21,7 @@ _NOTIFIERS = {
 }
 
 
-def approval_operator(description: Mapping[str, Any], **options: Any) -> ApprovalOperator:
+def build_approval_operator(description: Mapping[str, Any], **options: Any) -> ApprovalOperator:
     """
     Create the operator in the current Dag.
 
@@ -29,7 +29,7 @@ def approval_operator(description: Mapping[str, Any], **options: Any) -> Approva
         upstream task whose result is shown, and returned after approval.
     :param options: Standard task options, including ``task_id``.
     """
-    arguments = _arguments(description)
+    arguments = _decode_arguments(description)
     source_task_id = arguments.pop("value_of", None)
     if source_task_id is None:
         return ApprovalOperator(**options, **arguments)
@@ -44,28 +44,30 @@ def approval_operator(description: Mapping[str, Any], **options: Any) -> Approva
     return ApprovalFunctionOperator(python_callable=value, **options, **arguments)
 
 
-def _arguments(description: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: _argument(name, value) for name, value in description.items() if value is not None}
+def _decode_arguments(description: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: _decode_argument(name, value) for name, value in description.items() if value is not None}
 
 
-def _argument(name: str, value: Any) -> Any:
-    if name in _DURATIONS and not isinstance(value, str):  # A string is a template.
+def _decode_argument(name: str, value: Any) -> Any:
+    if name in _DURATION_ARGUMENTS and not isinstance(value, str):  # A string is a template.
         return timedelta(seconds=value)
     if name.endswith("notifiers"):
-        return [_notifier(notifier) for notifier in value]
+        return [_build_notifier(notifier) for notifier in value]
     if name == "params":
         return {field: Param(**schema) for field, schema in value.items()}
     if name == "groups":
-        return [Group(**_arguments(group)) for group in value]
+        return [Group(**_decode_arguments(group)) for group in value]
     if name == "escalation":
-        return [EscalationStep(**_arguments(step)) for step in value]
+        return [EscalationStep(**_decode_arguments(step)) for step in value]
     return value
 
 
-def _notifier(description: Mapping[str, Any]) -> Any:
+def _build_notifier(description: Mapping[str, Any]) -> Any:
     arguments = dict(description)
     kind = arguments.pop("type", None)
     if kind not in _NOTIFIERS:
-        raise ValueError(f"Unknown notifier type {kind!r}{did_you_mean(kind, _NOTIFIERS, or_list=True)}")
+        raise ValueError(
+            f"Unknown notifier type {kind!r}{format_suggestion(kind, _NOTIFIERS, list_choices=True)}"
+        )
     notifier_class = pkgutil.resolve_name(f"airflow_handoff.notifications.{_NOTIFIERS[kind]}")
     return notifier_class(**arguments)

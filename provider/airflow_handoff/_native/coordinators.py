@@ -19,20 +19,20 @@ from airflow.sdk.coordinators import executable, java, node
 
 from airflow_handoff._airflow.supervisor import dagbundles, import_errors, native
 from airflow_handoff._airflow.supervisor.config import (
-    host_environment,
-    logging_environment,
-    newest_schema_version,
+    build_logging_environment,
+    get_host_environment,
+    read_newest_schema_version,
 )
 from airflow_handoff._native.relay import Address, ParseRelay
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.coordinators import base
-from airflow_handoff.coordinators.launch import Launch, Prepared, read_native_dags
+from airflow_handoff.coordinators.launch import Launch, PreparedLaunch, read_native_dags
 from airflow_handoff.exceptions import BundleError
-from airflow_handoff.process import allowed_environment
+from airflow_handoff.process import build_allowed_environment
 
 #: The environment variable that gives an SDK the default queue for tasks.
-QUEUE = "AIRFLOW_HANDOFF_QUEUE"
-_DAG_FILE = """import json
+QUEUE_VARIABLE = "AIRFLOW_HANDOFF_QUEUE"
+_DAG_FILE_TEMPLATE = """import json
 
 from airflow_handoff._native.dags import build_dag
 
@@ -66,17 +66,17 @@ class _DagParser(base.SubprocessCoordinator):
 
         def finalize_dags(result: Mapping[str, Any]) -> dict[str, Any]:
             relative_path = os.path.relpath(path, bundle_path)
-            return import_errors.relocate(finalize_result(result, relative_path), relative_path)
+            return import_errors.relocate_errors(finalize_result(result, relative_path), relative_path)
 
         relay = ParseRelay(comm_address, logs_address, finalize_dags)
         if not self._may_define_dags(path, bundle_path):
             report_schema_version(None)
             relay.report_no_dags(str(path))
             os._exit(0)
-        launch = self._launch_dag_file(path, bundle_path)
-        report_schema_version(launch.effective_schema(newest_schema_version()))
+        launch = self._build_dag_file_launch(path, bundle_path)
+        report_schema_version(launch.effective_schema(read_newest_schema_version()))
         command = [str(part) for part in launch.command]
-        exit_code = relay.run(command, self._parse_environment(launch))
+        exit_code = relay.run_program(command, self._build_parsing_environment(launch))
         os._exit(exit_code)
 
     def _may_define_dags(self, path: Path, root: Path) -> bool:
@@ -84,46 +84,50 @@ class _DagParser(base.SubprocessCoordinator):
         metadata = self._read_dag_file(path).metadata
         return metadata.defines_dags or (metadata.schema_version or "") >= NATIVE_DAG_SCHEMA
 
-    def _parse_environment(self, launch: Launch) -> dict[str, str]:
-        queue = native.queue_of(self)
-        variables = dict(logging_environment(self.logging_settings))
+    def _build_parsing_environment(self, launch: Launch) -> dict[str, str]:
+        queue = native.find_coordinator_queue(self)
+        variables = dict(build_logging_environment(self.logging_settings))
         if queue:
-            variables[QUEUE] = queue
+            variables[QUEUE_VARIABLE] = queue
         variables.update(launch.environment)
         variables.update(self.env)
-        return dict(allowed_environment(host_environment(), pass_env=self.pass_env, env=variables).values)
+        return dict(
+            build_allowed_environment(get_host_environment(), pass_env=self.pass_env, env=variables).values
+        )
 
 
 class _ApprovalRunner(_DagParser):
     """Runs the approvals of native Dags as Python tasks."""
 
-    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
 
         try:
-            entry = self._approval_dag(task)
+            entry = self._load_approval_dag(task)
         except Exception as error:
-            failed_launch = Prepared(failure=f"Cannot load the Dag from {task['dag_rel_path']}: {error}")
+            failed_launch = PreparedLaunch(
+                failure=f"Cannot load the Dag from {task['dag_rel_path']}: {error}"
+            )
             return run_program(self.settings, lambda: failed_launch, task)
         if entry is None:
-            return super()._attempt(task, extra_kwargs)
+            return super()._run_attempt(task, extra_kwargs)
         with tempfile.TemporaryDirectory(prefix="handoff-approval-") as folder:
             dag_file = Path(folder, "approval.py")
-            dag_file.write_text(_DAG_FILE.format(entry=json.dumps(entry)), encoding="utf-8")
+            dag_file.write_text(_DAG_FILE_TEMPLATE.format(entry=json.dumps(entry)), encoding="utf-8")
             dag_file.parent.chmod(0o711)  # The task may run as [core] default_impersonation.
             return native.run_python_task({**task, **extra_kwargs, "dag_rel_path": dag_file})
 
-    def _approval_dag(self, task: Mapping[str, Any]) -> dict[str, Any] | None:
+    def _load_approval_dag(self, task: Mapping[str, Any]) -> dict[str, Any] | None:
         """Return the task's Dag at the version of its run, if the task is an approval in a native Dag."""
-        if self.problems or not native.is_native(task["dag_rel_path"]):
+        if self.problems or not native.is_native_dag_file(task["dag_rel_path"]):
             return None
-        with dagbundles.opened(task["bundle_info"]) as dag_bundle:
+        with dagbundles.open_dag_bundle(task["bundle_info"]) as dag_bundle:
             bundle = self._read_dag_file(dag_bundle.path / task["dag_rel_path"])
             if not bundle.metadata.approvals:
                 return None
             launch = self.launch_of(bundle)
             result = read_native_dags(
-                launch.command, self._parse_environment(launch), self.settings.startup_timeout
+                launch.command, self._build_parsing_environment(launch), self.settings.startup_timeout
             )
         ti = task["what"]
         entries: list[dict[str, Any]] = result["serialized_dags"]
@@ -153,19 +157,20 @@ class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):  
         """Build the classpath, using Airflow's rules if the JARs are ambiguous or need a symbolic link."""
         roots = tuple(roots) or self.roots
         if any(os.pathsep in str(root) for root in roots):
-            return self._airflow_launch(roots)
+            return self._build_launch_with_airflow(roots)
         try:
             return super().find(dag_id, task_id, roots)
         except BundleError as error:
             try:
                 return replace(
-                    self._airflow_launch(roots), notes=[f"Using the first JAR, as Airflow does. {error}"]
+                    self._build_launch_with_airflow(roots),
+                    notes=[f"Using the first JAR, as Airflow does. {error}"],
                 )
             except BundleError:
                 raise error from None
 
-    def _launch_dag_file(self, path: Path, root: Path, ti: Any = None) -> Launch:
-        return self._airflow_launch([root], path)
+    def _build_dag_file_launch(self, path: Path, root: Path, ti: Any = None) -> Launch:
+        return self._build_launch_with_airflow([root], path)
 
     def _may_define_dags(self, path: Path, root: Path) -> bool:
         declared_schema = self._read_dag_file(path).metadata.schema_version
@@ -174,9 +179,9 @@ class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):  
         schemas = [jar.metadata.schema_version for jar in self.index([root]).scan().bundles()]
         return any((schema or "") >= NATIVE_DAG_SCHEMA for schema in schemas)
 
-    def _airflow_launch(self, roots: Sequence[Path], jar: Path | None = None) -> Launch:
+    def _build_launch_with_airflow(self, roots: Sequence[Path], jar: Path | None = None) -> Launch:
         try:
-            command, schema = native.java_command(self, roots, jar)
+            command, schema = native.build_java_command(self, roots, jar)
         except (OSError, ValueError) as error:
             raise BundleError(str(jar or roots[0]), str(error)) from error
         return Launch(command=command, schema_version=schema, what=command[-1])

@@ -46,7 +46,7 @@ class ProgramTask(BaseOperator):
         raise AirflowFailException(f"Task {self.task_id!r} must be run by its program.")
 
 
-def _placeholder(source_task: Any, dag: DAG, **options: Any) -> Any:
+def _build_placeholder_task(source_task: Any, dag: DAG, **options: Any) -> Any:
     if not source_task.is_mapped:
         return ProgramTask(dag=dag, **options)
     # An approval records the length of its result only if a task of its Dag expands over it.
@@ -58,7 +58,9 @@ def _placeholder(source_task: Any, dag: DAG, **options: Any) -> Any:
 
 
 def build_dag(
-    entry: Mapping[str, Any], build_program_task: Callable[..., Any] = _placeholder, **overrides: Any
+    entry: Mapping[str, Any],
+    build_program_task: Callable[..., Any] = _build_placeholder_task,
+    **overrides: Any,
 ) -> DAG:
     """
     Return a Python Dag with the same structure and approvals.
@@ -73,7 +75,8 @@ def build_dag(
     if unknown_task_ids := sorted(approvals.keys() - source_dag.task_dict.keys()):
         raise ValueError(f"Approvals are defined for unknown tasks: {', '.join(unknown_task_ids)}")
     params = {
-        name: Param(**arguments) for name, arguments in serialization.param_arguments(source_dag).items()
+        name: Param(**arguments)
+        for name, arguments in serialization.extract_param_arguments(source_dag).items()
     }
     options = {name: getattr(source_dag, name) for name in _DAG_OPTIONS}
     options["schedule"] = source_dag.timetable
@@ -102,22 +105,24 @@ def _add_task(
         if value is not None:
             options[name] = value
     if source_task.is_mapped:
-        _validate_mapped(source_task)
+        _validate_mapped_task(source_task)
     if approval is None:
         task = build_program_task(source_task, dag=dag, **options)
     elif source_task.get_needs_expansion():
         raise ValueError(f"The approval {source_task.task_id!r} cannot be mapped in a native Dag")
     else:
-        from airflow_handoff._native.approvals import approval_operator
+        from airflow_handoff._native.approvals import build_approval_operator
 
-        task = approval_operator(approval, dag=dag, **options, **serialization.task_assets(source_task))
+        task = build_approval_operator(
+            approval, dag=dag, **options, **serialization.extract_task_assets(source_task)
+        )
     task.is_setup = source_task.is_setup
     task.is_teardown = source_task.is_teardown
     task.on_failure_fail_dagrun = source_task.is_teardown and source_task.on_failure_fail_dagrun
     return task
 
 
-def _validate_mapped(source_task: Any) -> None:
+def _validate_mapped_task(source_task: Any) -> None:
     """Run the checks that ``BaseOperator.partial`` postpones or leaves to ``@task``."""
     ProgramTask(task_id=source_task.task_id)
     if source_task.trigger_rule == "always" and list(source_task.iter_mapped_dependencies()):
@@ -141,7 +146,7 @@ def finalize_result(result: Mapping[str, Any], relative_path: str) -> dict[str, 
     dags = []
     for entry in result["serialized_dags"]:
         try:
-            dags.append(_finalize(entry))
+            dags.append(_finalize_dag_entry(entry))
         except Exception as error:
             dag_id = entry.get("data", {}).get("dag", {}).get("dag_id")
             location = entry.get("location") or relative_path
@@ -153,7 +158,7 @@ def finalize_result(result: Mapping[str, Any], relative_path: str) -> dict[str, 
     return {**result, "serialized_dags": dags, "import_errors": errors or None}
 
 
-def _finalize(entry: Mapping[str, Any]) -> dict[str, Any]:
+def _finalize_dag_entry(entry: Mapping[str, Any]) -> dict[str, Any]:
     serialization.localize_dates(entry["data"]["dag"], entry.get("local_dates") or ())
     dag = build_dag(entry)
     _validate_groups(entry["data"]["dag"].get("task_group") or {})

@@ -22,10 +22,10 @@ class ParseRelay:
 
     def __init__(self, comm: Address, logs: Address, finalize: Callable[[Any], Any]) -> None:
         self._addresses = comm, logs
-        self._finalize = finalize
-        self._frames = FrameDecoder()
+        self._finalize_result = finalize
+        self._frame_decoder = FrameDecoder()
 
-    def run(self, command: list[str], environment: dict[str, str]) -> int:
+    def run_program(self, command: list[str], environment: dict[str, str]) -> int:
         """
         Run the program and return its exit code. The Dag processor enforces the import timeout.
 
@@ -34,7 +34,7 @@ class ParseRelay:
         with contextlib.closing(Host(self)) as self._host:
             self._host.launch(command, environment, startup_timeout=float("inf"))
             while self._host.phase is not Phase.ENDED:
-                self._host.step(float("inf"))
+                self._host.handle_events(float("inf"))
         if self._host.failure:
             raise self._host.failure
         exit_code = self._host.exit_code or 0
@@ -44,12 +44,12 @@ class ParseRelay:
 
     def report_no_dags(self, fileloc: str) -> None:
         """Send an empty result without running a program."""
-        self._connect()
+        self._connect_and_read_request()
         result = {"type": "DagFileParsingResult", "fileloc": fileloc, "serialized_dags": []}
-        self._comm.sendall(encode_frame([1, self._finalize(result)]))
+        self._comm.sendall(encode_frame([1, self._finalize_result(result)]))
         self._read_frame()
 
-    def _connect(self) -> bytes:
+    def _connect_and_read_request(self) -> bytes:
         self._comm, self._logs = map(socket.create_connection, self._addresses)
         self._replies = self._comm.makefile("rb")
         return self._read_frame()
@@ -58,40 +58,40 @@ class ParseRelay:
         header = self._replies.read(HEADER_SIZE)
         return header + self._replies.read(int.from_bytes(header, "big"))
 
-    def connected(self) -> None:
+    def handle_connect(self) -> None:
         """Connect to the Dag processor and forward its parse request."""
-        self._host.send(self._connect())
+        self._host.send(self._connect_and_read_request())
 
-    def comm(self, data: bytes) -> None:
+    def receive_comm(self, data: bytes) -> None:
         """Forward each request and its reply."""
-        for frame in self._frames.feed(data):
+        for frame in self._frame_decoder.feed(data):
             content = decode_payload(frame)
             request_id, body = content[:2]
             if isinstance(body, dict) and body.get("type") == "DagFileParsingResult":
                 # The reply is empty. Sending it first lets the program exit and free its memory, which is
                 # about half of what parsing needs, before the Dags are validated.
                 self._host.send(encode_frame([request_id, None, None]))
-                self._forward([request_id, self._finalize(body)])
+                self._forward_request([request_id, self._finalize_result(body)])
             else:
-                self._host.send(self._forward(content))
+                self._host.send(self._forward_request(content))
 
-    def _forward(self, content: list[Any]) -> bytes:
+    def _forward_request(self, content: list[Any]) -> bytes:
         self._comm.sendall(encode_frame(content))
         return self._read_frame()
 
-    def logs(self, data: bytes) -> None:
+    def receive_logs(self, data: bytes) -> None:
         """Forward log records."""
         self._logs.sendall(data)
 
-    def stdout(self, data: bytes) -> None:
+    def receive_stdout(self, data: bytes) -> None:
         """Forward standard output."""
-        _write(1, data)
+        _write_to_descriptor(1, data)
 
-    def stderr(self, data: bytes) -> None:
+    def receive_stderr(self, data: bytes) -> None:
         """Forward standard error."""
-        _write(2, data)
+        _write_to_descriptor(2, data)
 
 
-def _write(descriptor: int, data: bytes) -> None:
+def _write_to_descriptor(descriptor: int, data: bytes) -> None:
     with open(descriptor, "wb", closefd=False) as stream:
         stream.write(data)

@@ -15,37 +15,37 @@ from typing import TYPE_CHECKING, Any, Protocol
 from airflow.sdk import Param, timezone
 from pydantic import TypeAdapter, ValidationError
 
-from airflow_handoff._request.assignees import checked, people, references
-from airflow_handoff.compat.params import has_default, own_params
+from airflow_handoff._request.assignees import parse_references, parse_users, validate_assignees
+from airflow_handoff.compat.params import has_default, select_task_params
 from airflow_handoff.compat.structure import ParamsDict
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.delivery.links import value_of
-from airflow_handoff.hitl.fields import field_type
-from airflow_handoff.hitl.fields.containers import ListOf, Record
-from airflow_handoff.hitl.fields.schema import json_types
+from airflow_handoff.hitl.delivery.links import parse_query_value
+from airflow_handoff.hitl.fields import resolve_field_type
+from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.schema import list_json_types
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
 from airflow_handoff.hitl.question import (
     MAX_COMMENT_CHARS,
     FormField,
     Question,
-    default_problems,
-    form_problems,
-    json_problems,
-    option_problems,
+    find_default_problems,
+    find_form_problems,
+    find_json_problems,
+    find_option_problems,
 )
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG, BaseOperator, Context
 
 
-_TIMEDELTA: TypeAdapter[timedelta] = TypeAdapter(timedelta)
-_PLAIN = (str, int, float, timedelta, type(None))
+_TIMEDELTA_ADAPTER: TypeAdapter[timedelta] = TypeAdapter(timedelta)
+_SCALAR_TYPES = (str, int, float, timedelta, type(None))
 #: Arguments validated at parse time, in addition to the policy.
-CHECKED = ("options", "defaults", "multiple", "assigned_users", "response_timeout", "approval_key")
-_LISTS = (list, tuple, set, frozenset)
-_MAX_KEY = 250
+CHECKED_ARGUMENTS = ("options", "defaults", "multiple", "assigned_users", "response_timeout", "approval_key")
+_LIST_TYPES = (list, tuple, set, frozenset)
+_MAX_KEY_CHARS = 250
 #: Headroom against datetime overflow, because the actual deadline is later than the one checked here.
-_SPARE = timedelta(days=36_500)
+_OVERFLOW_MARGIN = timedelta(days=36_500)
 
 
 class CheckedPolicy(Protocol):
@@ -55,7 +55,7 @@ class CheckedPolicy(Protocol):
     def has_resolver(self) -> bool:
         """Whether groups can be resolved."""
 
-    def problems(self, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
+    def find_problems(self, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
         """Return the errors that can be detected at parse time."""
 
 
@@ -70,9 +70,9 @@ def is_literal(value: object) -> bool:
         return not is_template(value)
     if isinstance(value, Mapping):
         return all(is_literal(item) for item in value.values())
-    if isinstance(value, _LISTS):
+    if isinstance(value, _LIST_TYPES):
         return all(is_literal(item) for item in value)
-    return isinstance(value, _PLAIN)
+    return isinstance(value, _SCALAR_TYPES)
 
 
 def check_literals(
@@ -93,52 +93,52 @@ def check_literals(
     """
     literals = {
         name: operator_args[name]
-        for name in CHECKED
+        for name in CHECKED_ARGUMENTS
         if name in operator_args and is_literal(operator_args[name])
     }
-    problems = form_problems(form)
-    problems += literal_option_problems(literals) + literal_default_problems(literals)
+    problems = find_form_problems(form)
+    problems += find_literal_option_problems(literals) + find_literal_default_problems(literals)
     # Groups are valid assignees only if there is a resolver.
     may_have_resolver = not final or (policy and policy.has_resolver)
     validators: dict[str, Callable[[Any], object]] = {
-        "assigned_users": references if may_have_resolver else checked,
-        "response_timeout": duration,
-        "approval_key": key,
+        "assigned_users": parse_references if may_have_resolver else validate_assignees,
+        "response_timeout": parse_relative_timeout,
+        "approval_key": validate_approval_key,
     }
     for name, validate in validators.items():
         if literals.get(name) is not None:
-            problems += errors_from(validate, literals[name])
+            problems += collect_errors(validate, literals[name])
     if policy and not problems:
-        problems += policy.problems(kind, operator_args)
+        problems += policy.find_problems(kind, operator_args)
     if problems:
         raise InvalidQuestion(" ".join(problems))
 
 
-def literal_option_problems(operator_args: Mapping[str, Any]) -> list[str]:
+def find_literal_option_problems(operator_args: Mapping[str, Any]) -> list[str]:
     """Validate the options among an operator's arguments, if they are known when the Dag is parsed."""
     options = operator_args.get("options")
     if "options" not in operator_args or not is_literal(options):
         return []
-    if not isinstance(options, _LISTS):
-        return [_not_a_list("options", options)]
-    return option_problems(distinct(options))
+    if not isinstance(options, _LIST_TYPES):
+        return [_describe_list_error("options", options)]
+    return find_option_problems(deduplicate_options(options))
 
 
-def literal_default_problems(operator_args: Mapping[str, Any]) -> list[str]:
+def find_literal_default_problems(operator_args: Mapping[str, Any]) -> list[str]:
     """Validate the defaults among an operator's arguments, if they and the options are known."""
     options = operator_args.get("options")
     defaults = operator_args.get("defaults")
     if (
         defaults is None
         or not options
-        or not isinstance(options, _LISTS)
+        or not isinstance(options, _LIST_TYPES)
         or not is_literal([options, defaults])
     ):
         return []
-    return default_problems(texts(defaults), list(options), bool(operator_args.get("multiple")))
+    return find_default_problems(to_string_list(defaults), list(options), bool(operator_args.get("multiple")))
 
 
-def distinct(options: Iterable[Any]) -> list[Any]:
+def deduplicate_options(options: Iterable[Any]) -> list[Any]:
     """Return the options without repetitions, which stand for the same answer."""
     option_list = list(options)
     if not all(isinstance(option, str) for option in option_list):
@@ -146,7 +146,7 @@ def distinct(options: Iterable[Any]) -> list[Any]:
     return list(dict.fromkeys(option_list))
 
 
-def errors_from(validate: Callable[..., object], *values: object) -> list[str]:
+def collect_errors(validate: Callable[..., object], *values: object) -> list[str]:
     """Call ``validate(*values)`` and return the message of its ``ValueError``, if any, as a list."""
     try:
         validate(*values)
@@ -155,7 +155,7 @@ def errors_from(validate: Callable[..., object], *values: object) -> list[str]:
     return []
 
 
-def question(
+def build_question(
     *,
     subject: object,
     body: object,
@@ -170,11 +170,11 @@ def question(
     :raises InvalidQuestion: If the arguments are invalid.
     """
     if isinstance(options, (str, Mapping)) or not isinstance(options, Iterable):
-        raise InvalidQuestion(_not_a_list("options", options))
-    option_names = distinct(texts(options))
-    problems = option_problems(option_names)
+        raise InvalidQuestion(_describe_list_error("options", options))
+    option_names = deduplicate_options(to_string_list(options))
+    problems = find_option_problems(option_names)
     if defaults is not None:
-        problems += default_problems(defaults, option_names, multiple)
+        problems += find_default_problems(defaults, option_names, multiple)
     if subject is None:
         problems.append('"subject" is required.')
     if problems:
@@ -185,26 +185,26 @@ def question(
         options=tuple(option_names),
         multiple=multiple,
         form=dict(form),
-        assigned_users=people(assigned_users) if assigned_users else (),
+        assigned_users=parse_users(assigned_users) if assigned_users else (),
     )
-    if problems := question_problems(new_question):
+    if problems := find_question_problems(new_question):
         raise InvalidQuestion(" ".join(problems))
     return new_question
 
 
-def question_problems(question: Question) -> list[str]:
+def find_question_problems(question: Question) -> list[str]:
     """Return the reasons why a question cannot be stored or displayed."""
     values = question.model_dump(exclude={"form"})
-    problems = [f'"{name}" {problem}.' for name in values for problem in json_problems(values[name])]
+    problems = [f'"{name}" {problem}.' for name in values for problem in find_json_problems(values[name])]
     if (length := len(question.body or "")) > MAX_CHARS:
         problems.append(
             f'"body" has {length:,} characters, but the page can display only {MAX_CHARS:,}. Shorten it '
             "and link to the rest, so that approvers see everything they approve."
         )
-    return [*problems, *form_problems(question.form)]
+    return [*problems, *find_form_problems(question.form)]
 
 
-def texts(value: Any) -> list[str]:
+def to_string_list(value: Any) -> list[str]:
     """Convert a string or a possibly nested list to a flat list of strings.
 
     Numbers are converted to strings, because native template rendering turns numeric strings into numbers.
@@ -220,7 +220,7 @@ def texts(value: Any) -> list[str]:
     flat: list[str] = []
     for item in items:
         if isinstance(item, (list, tuple)):
-            flat += texts(item)
+            flat += to_string_list(item)
         elif isinstance(item, (int, float)):
             flat.append(str(item))
         else:
@@ -228,7 +228,7 @@ def texts(value: Any) -> list[str]:
     return flat
 
 
-def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
+def parse_duration(value: Any, name: str = "response_timeout") -> timedelta | None:
     """Parse a ``timedelta``, a number of seconds (also as a string) or an ISO 8601 duration.
 
     :param name: The argument name for error messages.
@@ -238,10 +238,10 @@ def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
         return None
     if isinstance(value, bool):
         raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.')
-    raw_length = float(value) if _is_number(value) else value
+    raw_length = float(value) if _is_numeric_string(value) else value
     try:
-        length = _TIMEDELTA.validate_python(raw_length)
-        timezone.utcnow() + length + _SPARE  # Raises if the deadline would be out of range.
+        length = _TIMEDELTA_ADAPTER.validate_python(raw_length)
+        timezone.utcnow() + length + _OVERFLOW_MARGIN  # Raises if the deadline would be out of range.
     except (ValidationError, OverflowError):
         raise InvalidQuestion(f'"{name}" must be a timedelta, got {value!r}.') from None
     if length <= timedelta(0):
@@ -249,7 +249,7 @@ def timeout(value: Any, name: str = "response_timeout") -> timedelta | None:
     return length
 
 
-def due_date(value: object) -> datetime | None:
+def parse_due_date(value: object) -> datetime | None:
     """Return a ``response_timeout`` that is a datetime or an ISO 8601 timestamp, and otherwise ``None``.
 
     A naive value is in Airflow's default time zone.
@@ -263,31 +263,36 @@ def due_date(value: object) -> datetime | None:
     return datetime.fromtimestamp(aware.timestamp(), timezone.utc)
 
 
-def duration(value: object) -> timedelta | None:
+def parse_relative_timeout(value: object) -> timedelta | None:
     """Parse a ``response_timeout``. Return ``None`` if there is none or it is a due date."""
     # The standard operators wait indefinitely with timedelta(0).
-    if value == timedelta(0) or due_date(value):
+    if value == timedelta(0) or parse_due_date(value):
         return None
-    return timeout(value)
+    return parse_duration(value)
 
 
-def key(value: object) -> str:
+def validate_approval_key(value: object) -> str:
     """Validate an approval key.
 
     :raises InvalidQuestion: If it cannot be used as a URL path segment.
     """
-    if isinstance(value, str) and 0 < len(value) <= _MAX_KEY and "/" not in value and value.isprintable():
+    if (
+        isinstance(value, str)
+        and 0 < len(value) <= _MAX_KEY_CHARS
+        and "/" not in value
+        and value.isprintable()
+    ):
         return value
     raise InvalidQuestion(
-        f'"approval_key" must be a string of 1 to {_MAX_KEY} printable characters without "/", got {value!r}.'
+        f'"approval_key" must be a string of 1 to {_MAX_KEY_CHARS} printable characters without "/", got {value!r}.'
     )
 
 
-def _is_number(value: object) -> bool:
+def _is_numeric_string(value: object) -> bool:
     return isinstance(value, str) and value.strip().replace(".", "", 1).isdecimal()
 
 
-def _not_a_list(name: str, value: object) -> str:
+def _describe_list_error(name: str, value: object) -> str:
     if not value:
         return f'"{name}" cannot be empty. Provide at least one value.'
     return (
@@ -309,7 +314,7 @@ _COMMENT_FIELD = {
 }
 
 
-def form_fields(
+def build_form_fields(
     params: Mapping[str, Any] | None,
     *,
     task_param_names: Collection[str] | None = None,
@@ -322,7 +327,7 @@ def form_fields(
     """
     if task_param_names is None:
         task_param_names = params or ()
-    task_params = own_params(params, dag, task_param_names)
+    task_params = select_task_params(params, dag, task_param_names)
     if invalid_names := [name for name in task_params if not isinstance(name, str)]:
         raise InvalidQuestion(f"param names must be strings, got {invalid_names!r}.")
     return {
@@ -337,7 +342,7 @@ def form_fields(
     }
 
 
-def default_params(form: Mapping[str, FormField]) -> ParamsDict:
+def build_default_params(form: Mapping[str, FormField]) -> ParamsDict:
     """Return a form's defaults as ``params`` for templates.
 
     The schemas are omitted, because Airflow validates those before the task starts and would fail on a
@@ -352,7 +357,7 @@ class PartialTemplate(str):
     __slots__ = ()
 
 
-def marked(params: Mapping[str, Any]) -> dict[str, Any]:
+def mark_templates(params: Mapping[str, Any]) -> dict[str, Any]:
     """Return *params* with templates marked for rendering."""
     marked_params = dict(params)
     for name, param in params.items():
@@ -363,25 +368,25 @@ def marked(params: Mapping[str, Any]) -> dict[str, Any]:
     return marked_params
 
 
-def rendered(
+def render_defaults(
     task: BaseOperator, fields: Iterable[FormField], context: Context
 ) -> Iterator[tuple[str, FormField]]:
     """Yield the fields with their defaults rendered and converted to the schema's type."""
     for field in fields:
         value = task.render_template(field.value, context)
         if isinstance(value, str) and "type" in field.schema:
-            value = value_of(value, field.schema)
+            value = parse_query_value(value, field.schema)
         yield field.name, replace(field, value=value)
 
 
-def schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
+def adapt_schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
     """Give the items of a nested list a type. The Airflow UI would otherwise show ``[object Object]``."""
     items = field.schema.get("items", {})
-    value_type = field_type(field)
-    if "array" not in json_types(field.schema) or not isinstance(items, dict) or "type" in items:
+    value_type = resolve_field_type(field)
+    if "array" not in list_json_types(field.schema) or not isinstance(items, dict) or "type" in items:
         return field.schema
-    if isinstance(value_type, ListOf) and isinstance(value_type.item, Record):
-        types: str | list[str] = ["object", "null"] if value_type.item.nullable else "object"
+    if isinstance(value_type, ListType) and isinstance(value_type.item_type, Record):
+        types: str | list[str] = ["object", "null"] if value_type.item_type.nullable else "object"
     elif isinstance(field.value, list | tuple) and any(isinstance(item, dict | list) for item in field.value):
         types = ["object", "array", "string", "number", "boolean", "null"]
     else:
@@ -389,7 +394,7 @@ def schema_for_airflow_ui(field: FormField) -> dict[str, Any]:
     return {**field.schema, "items": {**items, "type": types}}
 
 
-def comment_field(mode: str | None) -> dict[str, Any]:
+def build_comment_field(mode: str | None) -> dict[str, Any]:
     """Return the comment field in the format of the Airflow UI.
 
     :param mode: ``required`` makes the field mandatory. ``required_on_reject`` changes only its description.

@@ -19,9 +19,9 @@ from airflow_handoff.hitl.policy import Excluded
 from airflow_handoff.hitl.question import Respondent
 
 _KINDS = ("group", "role", "email")
-_WRITTEN = re.compile(rf"({'|'.join(_KINDS)}):(.+)")
-_VARIABLE = "variable:"
-_OPENING = ("[", "{", "(")
+_REFERENCE_PATTERN = re.compile(rf"({'|'.join(_KINDS)}):(.+)")
+_VARIABLE_PREFIX = "variable:"
+_OPENING_BRACKETS = ("[", "{", "(")
 
 Resolver = Callable[[str, str], Any]
 
@@ -32,12 +32,12 @@ class ResolverFailed(HandoffError, AirflowException):
     :param reference: The reference that failed.
     """
 
-    def __init__(self, reference: Named, reason: str) -> None:
+    def __init__(self, reference: AssigneeReference, reason: str) -> None:
         super().__init__(f"The request was not created because {reference} could not be resolved: {reason}")
         self.reference = reference
 
 
-class Named(NamedTuple):
+class AssigneeReference(NamedTuple):
     """An unresolved reference to a group, role or email address."""
 
     kind: str
@@ -47,7 +47,9 @@ class Named(NamedTuple):
         return f"{self.kind}:{self.name}"
 
 
-def references(value: object, name: str = "assigned_users") -> tuple[Respondent | Named, ...]:
+def parse_references(
+    value: object, name: str = "assigned_users"
+) -> tuple[Respondent | AssigneeReference, ...]:
     """Parse one or more user IDs, ``{"id", "name"}`` mappings, groups, roles or email addresses.
 
     :param name: The argument name for error messages.
@@ -55,30 +57,30 @@ def references(value: object, name: str = "assigned_users") -> tuple[Respondent 
     """
     if value is None:
         return ()
-    return tuple(_reference(item, value, name) for item in _wrap_in_list(value))
+    return tuple(_parse_reference(item, value, name) for item in _wrap_in_list(value))
 
 
 def _wrap_in_list(value: object) -> list[object]:
-    if isinstance(value, (str, Mapping, Respondent, Named)) or not isinstance(value, Iterable):
+    if isinstance(value, (str, Mapping, Respondent, AssigneeReference)) or not isinstance(value, Iterable):
         return [value]
     return list(value)
 
 
-def _reference(item: object, value: object, name: str) -> Respondent | Named:
-    if isinstance(item, Named):
+def _parse_reference(item: object, value: object, name: str) -> Respondent | AssigneeReference:
+    if isinstance(item, AssigneeReference):
         return item
-    if isinstance(item, str) and (match := _WRITTEN.fullmatch(item)):
-        return Named(match[1], match[2])
+    if isinstance(item, str) and (match := _REFERENCE_PATTERN.fullmatch(item)):
+        return AssigneeReference(match[1], match[2])
     if isinstance(item, Mapping) and len(item) == 1 and next(iter(item)) in _KINDS:
         kind, reference_name = next(iter(item.items()))
         if isinstance(reference_name, str) and reference_name:
-            return Named(kind, reference_name)
+            return AssigneeReference(kind, reference_name)
     try:
-        user = Respondent.of(item)
+        user = Respondent.from_value(item)
     except ValidationError:
         user = Respondent(id="", name="")
     # Catch template mistakes: Jinja renders a list as its repr, and a missing value as an empty string.
-    if not (user.id or user.name) or user.id[:1] in _OPENING:
+    if not (user.id or user.name) or user.id[:1] in _OPENING_BRACKETS:
         raise InvalidQuestion(
             f'"{name}" must be one or more usernames or {{"id": ..., "name": ...}}, got {value!r}. '
             "To compute the list, use an XComArg or set render_template_as_native_obj=True on the Dag."
@@ -86,15 +88,17 @@ def _reference(item: object, value: object, name: str) -> Respondent | Named:
     return user
 
 
-def people(value: object, name: str = "assigned_users") -> tuple[Respondent, ...]:
+def parse_users(value: object, name: str = "assigned_users") -> tuple[Respondent, ...]:
     """Parse assignees without a resolver.
 
     :raises InvalidQuestion: If an item is not a user.
     """
-    return resolved(references(value, name), None)
+    return resolve_references(parse_references(value, name), None)
 
 
-def resolved(assignees: Iterable[Respondent | Named], resolver: Resolver | None) -> tuple[Respondent, ...]:
+def resolve_references(
+    assignees: Iterable[Respondent | AssigneeReference], resolver: Resolver | None
+) -> tuple[Respondent, ...]:
     """Resolve references to distinct users.
 
     :raises InvalidQuestion: If a reference needs a resolver and there is none.
@@ -105,18 +109,18 @@ def resolved(assignees: Iterable[Respondent | Named], resolver: Resolver | None)
         if isinstance(assignee, Respondent):
             user_by_id.setdefault(assignee.id, assignee)
         else:
-            for user in _asked(assignee, resolver):
+            for user in _call_resolver(assignee, resolver):
                 user_by_id.setdefault(user.id, user)
     return tuple(user_by_id.values())
 
 
-def one_per_account(users: Sequence[Respondent]) -> Callable[[Respondent], Respondent]:
+def build_account_normalizer(users: Sequence[Respondent]) -> Callable[[Respondent], Respondent]:
     """Return a function that gives all references to one account the same form.
 
     An account can be listed by ID, username and email address, and through roles and groups.
     """
     id_formats = {_classify_id(user) for user in users}
-    emails = _email_addresses(users) if len(id_formats) > 1 else {}
+    emails = _fetch_email_addresses(users) if len(id_formats) > 1 else {}
     account_by_id = {user.id: user for user in users if user.id != user.name}
     user_by_key: dict[str, Respondent] = {}
     fold_case = str.lower if accounts.ignores_case_on_worker() else str
@@ -149,7 +153,7 @@ def _classify_id(user: Respondent) -> str:
     return "number" if user.id.isdecimal() else "username"
 
 
-def in_listed_case(excluded: Sequence[Excluded], users: Sequence[Respondent]) -> tuple[Excluded, ...]:
+def add_case_variants(excluded: Sequence[Excluded], users: Sequence[Respondent]) -> tuple[Excluded, ...]:
     """Extend exclusions to the *users* who are listed under the same username in another case."""
     if not accounts.ignores_case_on_worker():
         return tuple(excluded)
@@ -162,20 +166,20 @@ def in_listed_case(excluded: Sequence[Excluded], users: Sequence[Respondent]) ->
     return (*excluded, *spellings)
 
 
-def _email_addresses(users: Sequence[Respondent]) -> Mapping[str, str]:
+def _fetch_email_addresses(users: Sequence[Respondent]) -> Mapping[str, str]:
     from airflow.sdk import get_current_context
 
     from airflow_handoff._airflow import plugin_calls
 
-    return plugin_calls.email_addresses(get_current_context()["ti"], users)
+    return plugin_calls.fetch_email_addresses(get_current_context()["ti"], users)
 
 
-def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...]:
+def _call_resolver(reference: AssigneeReference, resolver: Resolver | None) -> tuple[Respondent, ...]:
     if resolver is None:
-        return _from_accounts(reference)
+        return _resolve_from_accounts(reference)
     try:
         members = _wrap_in_list(resolver(reference.kind, reference.name))
-        assignees = tuple(Respondent.of(member) for member in members if member is not None)
+        assignees = tuple(Respondent.from_value(member) for member in members if member is not None)
     except Exception as error:
         raise ResolverFailed(reference, f"the resolver raised {type(error).__name__}: {error}") from error
     if not assignees or any(not user.id for user in assignees):
@@ -183,7 +187,7 @@ def _asked(reference: Named, resolver: Resolver | None) -> tuple[Respondent, ...
     return assignees
 
 
-def placeholder(kind: str, name: str) -> Respondent:
+def build_placeholder_user(kind: str, name: str) -> Respondent:
     """Stand in for the built-in resolver while a Dag is parsed.
 
     :raises InvalidQuestion: If the reference needs a custom resolver.
@@ -194,18 +198,18 @@ def placeholder(kind: str, name: str) -> Respondent:
             "or FAB roles."
         )
     if kind == "email":
-        return Respondent.of(name)
-    return Respondent.of(f"{kind}:{name}")
+        return Respondent.from_value(name)
+    return Respondent.from_value(f"{kind}:{name}")
 
 
-def checked(value: object) -> tuple[Respondent, ...]:
+def validate_assignees(value: object) -> tuple[Respondent, ...]:
     """Validate assignees at parse time, without looking up roles."""
     users = []
-    for assignee in references(value):
+    for assignee in parse_references(value):
         if isinstance(assignee, Respondent):
             users.append(assignee)
         else:
-            users.append(placeholder(assignee.kind, assignee.name))
+            users.append(build_placeholder_user(assignee.kind, assignee.name))
     return tuple(users)
 
 
@@ -213,27 +217,27 @@ class RoleNotResolved(InvalidQuestion):
     """Raised when the members of a role are needed outside a running task."""
 
 
-def _from_accounts(reference: Named) -> tuple[Respondent, ...]:
+def _resolve_from_accounts(reference: AssigneeReference) -> tuple[Respondent, ...]:
     """Resolve a FAB role. Email addresses are matched on each answer, so they need no account yet."""
     from airflow.sdk import get_current_context
 
     from airflow_handoff._airflow import plugin_calls
 
     if reference.kind != "role":
-        return (placeholder(*reference),)
+        return (build_placeholder_user(*reference),)
     try:
         ti = get_current_context()["ti"]
     except RuntimeError:
         raise RoleNotResolved(f"{reference} can be resolved only in a running task.") from None
-    if not (members := plugin_calls.role_members(ti, reference.name)):
+    if not (members := plugin_calls.fetch_role_members(ti, reference.name)):
         reason = (
             "no active user has this role. Roles require the FAB auth manager and the plugin, or resolver=."
         )
         raise ResolverFailed(reference, reason)
-    return tuple(map(Respondent.of, members))
+    return tuple(map(Respondent.from_value, members))
 
 
-def resolver_of(argument: Any) -> Resolver | None:
+def load_resolver(argument: Any) -> Resolver | None:
     """Convert the ``resolver`` argument to a callable.
 
     :raises InvalidQuestion: If the argument is invalid.
@@ -241,11 +245,11 @@ def resolver_of(argument: Any) -> Resolver | None:
     if argument is None:
         return None
     if isinstance(argument, Mapping):
-        return _lookup(argument)
+        return _build_mapping_resolver(argument)
     if callable(argument):
         return argument  # type: ignore[no-any-return]
-    if isinstance(argument, str) and argument.startswith(_VARIABLE):
-        return _lookup(_variable(argument.removeprefix(_VARIABLE)))
+    if isinstance(argument, str) and argument.startswith(_VARIABLE_PREFIX):
+        return _build_mapping_resolver(_read_resolver_variable(argument.removeprefix(_VARIABLE_PREFIX)))
     resolver = _import_resolver(argument) if isinstance(argument, str) else None
     if not callable(resolver):
         raise InvalidQuestion(
@@ -264,13 +268,15 @@ def _import_resolver(path: str) -> Any:
         raise InvalidQuestion(f'"resolver" {path!r} cannot be loaded: {error}.') from error
 
 
-def _variable(name: str) -> Mapping[str, Any]:
+def _read_resolver_variable(name: str) -> Mapping[str, Any]:
     from airflow.sdk import Variable
 
     try:
         value = Variable.get(name, deserialize_json=True)
     except Exception as error:
-        raise ResolverFailed(Named("variable", name), f"{type(error).__name__}: {error}") from error
+        raise ResolverFailed(
+            AssigneeReference("variable", name), f"{type(error).__name__}: {error}"
+        ) from error
     if not isinstance(value, Mapping):
         raise InvalidQuestion(
             f"Variable {name!r} must be a JSON object that maps groups, roles or email addresses to users."
@@ -278,7 +284,7 @@ def _variable(name: str) -> Mapping[str, Any]:
     return value
 
 
-def _lookup(mapping: Mapping[str, Any]) -> Resolver:
+def _build_mapping_resolver(mapping: Mapping[str, Any]) -> Resolver:
     def find_members(kind: str, name: str) -> object:
         return mapping.get(f"{kind}:{name}") or ()
 

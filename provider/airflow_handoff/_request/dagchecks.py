@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._request.arguments import is_literal
-from airflow_handoff._request.expansion import unmatched_tasks, unprotected_tasks
+from airflow_handoff._request.expansion import find_unmatched_tasks, find_unprotected_tasks
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import BRANCH
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import Operator
 
 
-def check_key(task: Operator, hitl_class: type[BaseOperator], key: object) -> None:
+def check_key_is_unique(task: Operator, hitl_class: type[BaseOperator], key: object) -> None:
     """Check that no other HITL task in the Dag uses *key*. A task's key defaults to its task ID.
 
     :param hitl_class: The base class of HITL tasks.
@@ -29,14 +29,14 @@ def check_key(task: Operator, hitl_class: type[BaseOperator], key: object) -> No
     if dag is None or not is_literal(key):
         return
     for other in dag.task_dict.values():
-        if other.task_id != task.task_id and _key_of(other, hitl_class) == key:
+        if other.task_id != task.task_id and _get_approval_key(other, hitl_class) == key:
             raise InvalidQuestion(
                 f"approval_key {key!r} of task {task.task_id!r} is already used by task "
                 f"{other.task_id!r} of Dag {dag.dag_id!r}. Approval keys must be unique."
             )
 
 
-def _key_of(task: Operator, hitl_class: type[BaseOperator]) -> object:
+def _get_approval_key(task: Operator, hitl_class: type[BaseOperator]) -> object:
     if not isinstance(task, MappedOperator):
         if not isinstance(task, hitl_class):
             return None
@@ -59,8 +59,8 @@ def warn_about_rejections(task: Operator, operator_args: Mapping[str, Any]) -> N
     on_reject = operator_args.get("on_reject") or getattr(operator_args.get("policy"), "on_reject", None)
     if operator_args.get("fail_on_reject") or on_reject in ("fail", "continue"):
         return
-    if names := unmatched_tasks(task):
-        _warn(
+    if names := find_unmatched_tasks(task):
+        _warn_in_dag_file(
             task,
             f"The items of {', '.join(names)} cannot be matched with those of {task.task_id!r}, so a "
             "decision against one item skips all of them. Expand over the same lists in the same order of "
@@ -68,19 +68,19 @@ def warn_about_rejections(task: Operator, operator_args: Mapping[str, Any]) -> N
         )
     skips_next_tasks = not on_reject or on_reject == "skip"
     skips_all_levels = operator_args.get("ignore_downstream_trigger_rules")
-    if skips_next_tasks and not skips_all_levels and (message := rejected_items_warning(task)):
-        _warn(task, message)
+    if skips_next_tasks and not skips_all_levels and (message := build_rejected_items_warning(task)):
+        _warn_in_dag_file(task, message)
     if task.outlets and _is_approval(task):
-        _warn(
+        _warn_in_dag_file(
             task,
             f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too. "
             "Move them to a downstream task.",
         )
 
 
-def rejected_items_warning(task: Operator) -> str | None:
+def build_rejected_items_warning(task: Operator) -> str | None:
     """Return a warning if later steps run for the items that a mapped approval rejects."""
-    if not _is_approval(task) or not (names := unprotected_tasks(task)):
+    if not _is_approval(task) or not (names := find_unprotected_tasks(task)):
         return None
     return (
         f"{', '.join(names)} also runs for the items that {task.task_id!r} rejects. Put the approval and all "
@@ -93,14 +93,14 @@ def _is_approval(task: Operator) -> bool:
     return getattr(getattr(task, "operator_class", task), "kind", None) == "approval"
 
 
-def _warn(task: Operator, message: str) -> None:
+def _warn_in_dag_file(task: Operator, message: str) -> None:
     """Attribute a warning to the Dag's file. These checks run after its code, so no frame refers to it."""
     dag = task.get_dag()
     filename = dag.fileloc if dag else __file__
     warnings.warn_explicit(f"Dag {task.dag_id!r}: {message}", UserWarning, filename, lineno=1)
 
 
-def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:
+def resolve_branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:
     """Resolve branch names to tasks. As in Airflow, they need not be direct downstream tasks.
 
     A name is a task ID, or a task group ID that stands for the group's root tasks. It may be relative to a
@@ -108,7 +108,9 @@ def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]
 
     :raises InvalidQuestion: If a name does not match a task.
     """
-    task_ids_by_name = {name: downstream_named(task, name) or _tasks_named(task, name) for name in names}
+    task_ids_by_name = {
+        name: find_downstream_by_name(task, name) or _find_tasks_by_name(task, name) for name in names
+    }
     unknown = [name for name, task_ids in task_ids_by_name.items() if not task_ids]
     if unknown:
         raise InvalidQuestion(
@@ -118,7 +120,7 @@ def branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]
     return task_ids_by_name
 
 
-def _tasks_named(task: Operator, name: str) -> list[str]:
+def _find_tasks_by_name(task: Operator, name: str) -> list[str]:
     dag = task.get_dag()
     if dag is None:
         return []
@@ -127,14 +129,14 @@ def _tasks_named(task: Operator, name: str) -> list[str]:
     return [name] if name in dag.task_dict else []
 
 
-def branch_on_reject(task: Operator, on_reject: object) -> list[str]:
+def resolve_reject_branch(task: Operator, on_reject: object) -> list[str]:
     """Return the tasks that run only on rejection. Empty unless *on_reject* is a literal branch.
 
     :raises InvalidQuestion: If the branch is not a direct downstream task.
     """
     if not isinstance(on_reject, str) or not on_reject.startswith(BRANCH) or not is_literal(on_reject):
         return []
-    task_ids = downstream_named(task, on_reject.removeprefix(BRANCH))
+    task_ids = find_downstream_by_name(task, on_reject.removeprefix(BRANCH))
     if not task_ids:
         raise InvalidQuestion(
             f"on_reject={on_reject!r} must name a direct downstream task of {task.task_id!r}: "
@@ -143,12 +145,12 @@ def branch_on_reject(task: Operator, on_reject: object) -> list[str]:
     return task_ids
 
 
-def downstream_named(task: Operator, name: str) -> list[str]:
-    """Return the direct downstream tasks that match *name*, if any; see :func:`branch_targets`."""
+def find_downstream_by_name(task: Operator, name: str) -> list[str]:
+    """Return the direct downstream tasks that match *name*, if any; see :func:`resolve_branch_targets`."""
     dag = task.get_dag()
     if dag is None:
         return []
-    for candidate in _candidates(task, name):
+    for candidate in _list_candidate_ids(task, name):
         if candidate in task.downstream_task_ids:
             return [candidate]
         group = dag.task_group_dict.get(candidate)
@@ -160,14 +162,14 @@ def downstream_named(task: Operator, name: str) -> list[str]:
     return []
 
 
-def upstream_task(task: Operator, name: str) -> str:
+def resolve_upstream_id(task: Operator, name: str) -> str:
     """Resolve the name of an upstream task, which may be relative to an enclosing task group.
 
     :raises InvalidQuestion: If there is no such upstream task.
     """
     dag = task.get_dag()
     upstream = task.get_flat_relative_ids(upstream=True) if dag is not None else set()
-    for candidate in _candidates(task, name):
+    for candidate in _list_candidate_ids(task, name):
         if candidate in upstream:
             return candidate
     raise InvalidQuestion(
@@ -175,7 +177,7 @@ def upstream_task(task: Operator, name: str) -> str:
     )
 
 
-def _candidates(task: Operator, name: str) -> list[str]:
+def _list_candidate_ids(task: Operator, name: str) -> list[str]:
     """Return *name* as a full ID, and qualified by each task group that contains *task*."""
     candidates = [name]
     group = task.task_group
@@ -185,7 +187,7 @@ def _candidates(task: Operator, name: str) -> list[str]:
     return candidates
 
 
-def downstream_of(task: Operator, *, all_levels: bool) -> list[Operator]:
+def list_skippable_tasks(task: Operator, *, all_levels: bool) -> list[Operator]:
     """Return the downstream tasks that a decision may skip, which excludes teardown tasks.
 
     :param all_levels: Whether to include indirect downstream tasks.

@@ -10,10 +10,10 @@ from typing import Any
 from airflow.sdk import timezone
 
 from airflow_handoff._request import arguments
-from airflow_handoff._request.policy import Written
+from airflow_handoff._request.policy import UnresolvedPolicy
 from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.question import FormField
-from airflow_handoff.hitl.state import Kind
+from airflow_handoff.hitl.state import RequestKind
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -25,7 +25,7 @@ class RequestArguments:
     """
 
     task_id: str
-    kind: Kind
+    kind: RequestKind
     approval_key: Any
     subject: Any
     body: Any
@@ -35,7 +35,7 @@ class RequestArguments:
     form: Mapping[str, FormField]
     assigned_users: Any
     response_timeout: Any
-    policy: Written | None
+    policy: UnresolvedPolicy | None
     distinct_from: Mapping[str, bool]
     comment_mode: str | None
     fail_on_reject: bool
@@ -47,17 +47,17 @@ class RequestArguments:
     attachments: Any = None
 
     @property
-    def written(self) -> Written:
+    def effective_policy(self) -> UnresolvedPolicy:
         """The policy, or an empty one."""
-        return self.policy or Written(fields={}, called={})
+        return self.policy or UnresolvedPolicy(fields={}, callables={})
 
-    def deadline(self, start: datetime | None = None) -> datetime | None:
+    def compute_deadline(self, start: datetime | None = None) -> datetime | None:
         """Return the deadline for an answer.
 
         :param start: The start of the wait. Defaults to now.
         """
-        if (length := arguments.duration(self.response_timeout)) is None:
-            return arguments.due_date(self.response_timeout)
+        if (length := arguments.parse_relative_timeout(self.response_timeout)) is None:
+            return arguments.parse_due_date(self.response_timeout)
         start = start or timezone.utcnow()
-        hours = self.written.business_hours
+        hours = self.effective_policy.business_hours
         return hours.add(start, length) if hours else start + length

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 POSTPONE_BY = timedelta(seconds=15)
 
 
-def postponed(state: RequestState, ti: RuntimeTaskInstanceProtocol, log: Any) -> RequestState | None:
+def postpone_timeout(state: RequestState, ti: RuntimeTaskInstanceProtocol, log: Any) -> RequestState | None:
     """Return the state with which to suspend again, or ``None`` if the timeout applies now."""
     if not plugin_calls.has_delayed_answers(ti):
         return None

@@ -8,13 +8,13 @@ from typing import Any
 
 from airflow.sdk import XComArg
 
-from airflow_handoff.compat.structure import MappedOperator, expand_inputs
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.hitl.guards import indexes
 from airflow_handoff.hitl.guards.indexes import Axis
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS
 
 
-def mapping_of(task: Any) -> indexes.Mapping:
+def build_task_mapping(task: Any) -> indexes.TaskMapping:
     """Return the mapping of a task. The operator of a running mapped task is no longer the mapped one."""
     dag = task.get_dag()
     parsed_task = dag.task_dict.get(task.task_id, task) if dag else task
@@ -22,8 +22,8 @@ def mapping_of(task: Any) -> indexes.Mapping:
     mapped_nodes = list(groups)
     if isinstance(parsed_task, MappedOperator):
         mapped_nodes.append(parsed_task)
-    axes = tuple(_axis(value) for node in mapped_nodes for value in expand_inputs(node))
-    return indexes.Mapping(
+    axes = tuple(_build_axis(value) for node in mapped_nodes for value in list_expand_inputs(node))
+    return indexes.TaskMapping(
         task.task_id,
         tuple(group.group_id for group in groups),
         axes,
@@ -31,33 +31,33 @@ def mapping_of(task: Any) -> indexes.Mapping:
     )
 
 
-def matcher_of(task: Any) -> indexes.Matcher:
+def build_index_matcher(task: Any) -> indexes.IndexMatcher:
     """Return the matcher of a deciding task."""
     dag = task.get_dag()
     operator = task.operator_class if isinstance(task, MappedOperator) else task
     downstream_ids = set()
     if task.downstream_task_ids:  # The task may not belong to a Dag.
         downstream_ids = task.get_flat_relative_ids(upstream=False)
-    return indexes.Matcher(
-        mapping_of(task),
+    return indexes.IndexMatcher(
+        build_task_mapping(task),
         downstream_ids,
-        functools.cache(lambda name: mapping_of(dag.task_dict[name])),
+        functools.cache(lambda name: build_task_mapping(dag.task_dict[name])),
         withholds=getattr(operator, "_withholds", False),
     )
 
 
-def unmatched_tasks(task: Any) -> list[str]:
+def find_unmatched_tasks(task: Any) -> list[str]:
     """Return the downstream tasks in which a decision against one item of *task* skips every item."""
-    matcher = matcher_of(task)
+    matcher = build_index_matcher(task)
     if not matcher.decider.axes:
         return []
-    items = matcher.items()
+    items = matcher.match_items()
     children = task.downstream_task_ids
-    absent = matcher.absent(children, has_result=not matcher.withholds)
+    absent = matcher.find_absent_tasks(children, has_result=not matcher.withholds)
 
     def is_unmatched(downstream_task: Any) -> bool:
-        mapping = matcher.mapping_of(downstream_task.task_id)
-        if not mapping.axes or downstream_task.is_teardown or mapping.is_in_group_of(matcher.decider):
+        mapping = matcher.get_mapping(downstream_task.task_id)
+        if not mapping.axes or downstream_task.is_teardown or mapping.has_same_groups(matcher.decider):
             return False
         is_in_doubt = (
             downstream_task.task_id in items.related and downstream_task.trigger_rule in NEED_ONE_SUCCESS
@@ -70,24 +70,24 @@ def unmatched_tasks(task: Any) -> list[str]:
     return sorted(name for name in matcher.downstream if is_unmatched(task.dag.task_dict[name]))
 
 
-def unprotected_tasks(task: Any) -> list[str]:
+def find_unprotected_tasks(task: Any) -> list[str]:
     """Return the mapped tasks further downstream that still run for an item that *task* rejects.
 
     A trigger rule such as ``all_done`` says that the author wants this, so those tasks are not included.
     """
-    matcher = matcher_of(task)
+    matcher = build_index_matcher(task)
     if not matcher.decider.axes:
         return []
-    items = matcher.items()
-    absent = matcher.absent(matcher.downstream, has_result=not matcher.withholds)
+    items = matcher.match_items()
+    absent = matcher.find_absent_tasks(matcher.downstream, has_result=not matcher.withholds)
 
     def runs_for_rejected(downstream_task: Any) -> bool:
-        mapping = matcher.mapping_of(downstream_task.task_id)
+        mapping = matcher.get_mapping(downstream_task.task_id)
         parents = downstream_task.upstream_task_ids & set(matcher.downstream)
         if (
             not mapping.axes
             or downstream_task.is_teardown
-            or not any(matcher.mapping_of(parent_id).axes for parent_id in parents)
+            or not any(matcher.get_mapping(parent_id).axes for parent_id in parents)
         ):
             return False
         is_related = downstream_task.task_id in items.related or downstream_task.task_id in items.same
@@ -102,16 +102,16 @@ def unprotected_tasks(task: Any) -> list[str]:
     return sorted(name for name in candidates if runs_for_rejected(task.dag.task_dict[name]))
 
 
-def _axis(value: Any) -> Axis:
+def _build_axis(value: Any) -> Axis:
     if isinstance(value, (list, tuple, Mapping)):
         return Axis(items=tuple(value))
     if not isinstance(value, XComArg):  # An argument of an enclosing mapped task group.
         return Axis()
     reference: Any = value
     if hasattr(reference, "arg"):  # map()
-        return _axis(reference.arg)
+        return _build_axis(reference.arg)
     if hasattr(reference, "fillvalue"):  # zip()
-        return Axis.zipped(map(_axis, reference.args))
+        return Axis.from_zip(map(_build_axis, reference.args))
     if hasattr(reference, "args"):  # concat()
-        return Axis(parts=tuple(map(_axis, reference.args)))
+        return Axis(parts=tuple(map(_build_axis, reference.args)))
     return Axis(frozenset({(reference.operator.task_id, reference.key)}))

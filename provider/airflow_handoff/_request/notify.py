@@ -12,15 +12,15 @@ from airflow_handoff._request import outcomes, telemetry
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import standard
 from airflow_handoff.compat.suspension import (
-    TookTooLong,
-    at_most,
-    execution_timeout_paused,
-    notifier_timeout,
+    TimeLimitExceeded,
+    get_notifier_timeout,
+    limit_duration,
+    pause_execution_timeout,
 )
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.annotations import Notifier
-from airflow_handoff.hitl.approvers import turns
+from airflow_handoff.hitl.approvers import find_eligible_users
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
     THREADS,
@@ -35,7 +35,7 @@ EVENT = "handoff"
 
 
 #: The policy's notifier field for each final event.
-_NOTIFIERS = {
+_NOTIFIER_FIELD_BY_EVENT = {
     "answered": "answered_notifiers",
     "timed_out": "timeout_notifiers",
     "cancelled": "cancelled_notifiers",
@@ -56,38 +56,44 @@ class Notifications:
         expose_question: Callable[[RequestState], object],
     ) -> None:
         self.notifiers = request_args.notifiers
-        self.policy = request_args.written
+        self.policy = request_args.effective_policy
         self.context = context
         self.log = log
-        self._show = expose_question
+        self._expose_question = expose_question
         #: The note of the reassignment that resumed the task, if any.
         self.note = ""
         self._earlier_threads: dict[str, str] = {}
 
-    def remember(self, state: RequestState) -> None:
+    def remember_threads(self, state: RequestState) -> None:
         """Note the messages that earlier processes sent, which are the ones that may need an update."""
         self._earlier_threads = state.threads
 
-    def update(self, state: RequestState, **event: Any) -> None:
+    def update_messages(self, state: RequestState, **event: Any) -> None:
         """Let notifiers edit their earlier messages to show the current progress or the outcome."""
         threads = dict(state.threads.items() & self._earlier_threads.items())
-        notifiers = (*self.notifiers, *self.for_reminders(), *self.for_steps(range(state.level)))
+        notifiers = (
+            *self.notifiers,
+            *self.get_reminder_notifiers(),
+            *self.get_escalation_notifiers(range(state.level)),
+        )
         editors = {
             id(notifier): notifier for notifier in notifiers if getattr(notifier, "updates_messages", False)
         }
         if threads and editors:
-            self._show(state)
+            self._expose_question(state)
             context: Any = {**self.context, THREADS: threads, EVENT: {"event": "asked", **event}}
             list(self._call_notifiers(context, editors.values(), update=True))
 
-    def close(self, state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> None:
+    def announce_outcome(
+        self, state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool
+    ) -> None:
         """Announce the outcome."""
         facts: dict[str, Any] = {
             "outcome": outcome,
             "by": None,
             "values": {},
             "comment": None,
-            "said": outcomes.sentence(state, outcome, answer, timedout=timedout),
+            "said": outcomes.describe_outcome(state, outcome, answer, timedout=timedout),
             "chosen": [],
         }
         if answer is not None:
@@ -102,8 +108,8 @@ class Notifications:
             event = "timed_out"
         else:
             event = "answered"
-        self.update(state, event=event, **facts)
-        if outcome == "superseded" and not self.policy.called.get(_NOTIFIERS[event]):
+        self.update_messages(state, event=event, **facts)
+        if outcome == "superseded" and not self.policy.callables.get(_NOTIFIER_FIELD_BY_EVENT[event]):
             from airflow_handoff.notifications.base import RequestNotifier
 
             # Other notifiers do not know about events, and would repeat the question.
@@ -116,16 +122,16 @@ class Notifications:
         elif outcome != "refused":
             self.send(state, event, **facts)
 
-    def for_reminders(self) -> Sequence[Notifier]:
+    def get_reminder_notifiers(self) -> Sequence[Notifier]:
         """Return the notifiers for reminders."""
-        return self.policy.called.get("reminder_notifiers") or self.notifiers
+        return self.policy.callables.get("reminder_notifiers") or self.notifiers
 
-    def for_steps(self, steps: Sequence[int]) -> Sequence[Notifier]:
+    def get_escalation_notifiers(self, steps: Sequence[int]) -> Sequence[Notifier]:
         """Return the notifiers for these escalation steps, or the request's if *steps* is empty."""
         if not steps:
             return self.notifiers
         notifiers_by_step = dict(enumerate(self.policy.step_notifiers))
-        notifiers = list(self.policy.called.get("escalated_notifiers", ()))
+        notifiers = list(self.policy.callables.get("escalated_notifiers", ()))
         for step in steps:
             step_notifiers = notifiers_by_step.get(step)
             notifiers += self.notifiers if step_notifiers is None else step_notifiers
@@ -142,13 +148,13 @@ class Notifications:
         :returns: The state, updated with delivered and undelivered notifications.
         """
         if notifiers is None:
-            notifiers = self.policy.called.get(_NOTIFIERS[event], ())
+            notifiers = self.policy.callables.get(_NOTIFIER_FIELD_BY_EVENT[event], ())
         if not notifiers:
             return state
         from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
 
-        self._show(state)
-        eligible_users = turns(state, utcnow())
+        self._expose_question(state)
+        eligible_users = find_eligible_users(state, utcnow())
         # The error for each recipient, or None after a delivery. The key "" stands for no particular user.
         delivery_errors: dict[str, str | None] = {}
         should_retry = False
@@ -181,7 +187,7 @@ class Notifications:
                 )
             is_permanent = isinstance(error, NotSent) and error.permanent
             should_retry |= error is not None and not is_permanent
-        if event in _NOTIFIERS:
+        if event in _NOTIFIER_FIELD_BY_EVENT:
             return state
         state = state.model_copy(update={"threads": threads, "slack_members": tuple(sorted(members))})
         return self._record_deliveries(state, delivery_errors, should_retry=should_retry)
@@ -193,11 +199,11 @@ class Notifications:
 
         :param should_retry: Whether a notifier raised. A failure such as a missing address is not retried.
         """
-        state = transitions.notified(state, delivery_errors, utcnow(), retry=should_retry)
+        state = transitions.record_deliveries(state, delivery_errors, utcnow(), retry=should_retry)
         if state.undelivered is not None:
             self.log.error("%s", state.undelivered)
         if state.digest not in state.notified.values():
-            metrics.incr(telemetry.UNDELIVERED, {"kind": state.kind})
+            metrics.increment_counter(telemetry.UNDELIVERED_METRIC, {"kind": state.kind})
         return state
 
     def _call_notifiers(
@@ -205,8 +211,8 @@ class Notifications:
     ) -> Iterator[tuple[Any, BaseException | None]]:
         """Call each notifier and yield it with its exception, if any."""
         standard.register_virtual_subclasses(load=True)
-        timeout_seconds = notifier_timeout()
-        with execution_timeout_paused():
+        timeout_seconds = get_notifier_timeout()
+        with pause_execution_timeout():
             for notifier in notifiers:
                 failure: BaseException | None = None
                 # Airflow's notifiers render templates in place. Restore them for the next question.
@@ -214,18 +220,18 @@ class Notifications:
                     name: getattr(notifier, name) for name in getattr(notifier, "template_fields", ())
                 }
                 try:
-                    with at_most(timeout_seconds):
+                    with limit_duration(timeout_seconds):
                         if update:
                             notifier.render_template_fields(context)
                             notifier.update(context)
                         else:
                             notifier(context)
-                except TookTooLong as error:
+                except TimeLimitExceeded as error:
                     failure = error
                     self.log.error(
                         "Notifier %s timed out after %g s ([handoff] notifier_timeout). Continuing "
                         "without it.",
-                        _name(notifier),
+                        _format_notifier_name(notifier),
                         timeout_seconds,
                     )
                 except (Exception, SystemExit) as error:
@@ -233,7 +239,7 @@ class Notifications:
                     detail = f": {error}" if isinstance(error, HandoffError) else ""
                     self.log.error(
                         "Notifier %s failed; continuing without it%s",
-                        _name(notifier),
+                        _format_notifier_name(notifier),
                         detail or ".",
                         exc_info=not detail,
                     )
@@ -243,6 +249,6 @@ class Notifications:
                 yield notifier, failure
 
 
-def _name(notifier: Any) -> str:
+def _format_notifier_name(notifier: Any) -> str:
     definition = notifier if hasattr(notifier, "__qualname__") else type(notifier)
     return f"{definition.__module__}.{definition.__qualname__}"

@@ -33,7 +33,7 @@ class OnceUncertain(HandoffError, AirflowFailException):
 def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]) -> Any:
     """Return the result that an attempt since the last clear stored, or else call and store it."""
     # On Airflow 3.3+, only earlier releases of Handoff wrote these.
-    for entry in plugin_calls.once_results(context, retries):
+    for entry in plugin_calls.fetch_once_results(context, retries):
         if entry["name"] == name:
             if "value" not in entry:
                 raise OnceUncertain(name, "it was too large for the audit log or cannot be decrypted")
@@ -52,9 +52,9 @@ def _call_once_with_state_store(
     # The store survives a clear, which changes max_tries. A custom backend may even outlive the run.
     scope = f"{context['dag_run'].run_after.timestamp():.0f}/{ti.max_tries}"
     stored_entry = store.get(key)
-    formats.ONCE_RESULT.check(stored_entry)
+    formats.ONCE_RESULT.check_version(stored_entry)
     if stored_entry is not None and stored_entry["scope"] == scope:
-        if stored_entry["try_number"] <= plugin_calls.last_cleared_try(ti, retries) < ti.try_number:
+        if stored_entry["try_number"] <= plugin_calls.compute_last_cleared_try(ti, retries) < ti.try_number:
             raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
         if "json" in stored_entry:
             return json.loads(stored_entry["json"])
@@ -69,7 +69,7 @@ def _call_once_with_state_store(
     }
     comms.set_task_state(store, key, entry)
     value = call()
-    _save(name, lambda: comms.set_task_state(store, key, {**entry, "json": json.dumps(value)}))
+    _store_result(name, lambda: comms.set_task_state(store, key, {**entry, "json": json.dumps(value)}))
     return value
 
 
@@ -77,8 +77,8 @@ def _call_once_with_audit_log(
     context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
 ) -> Any:
     ti = context["ti"]
-    attempts = plugin_calls.attempts(ti)
-    tries_since_clear = ti.try_number - plugin_calls.last_cleared_try(ti, retries)
+    attempts = plugin_calls.fetch_attempts(ti)
+    tries_since_clear = ti.try_number - plugin_calls.compute_last_cleared_try(ti, retries)
     if attempts is None:
         if ti.try_number > 1 and tries_since_clear != 1:
             raise OnceUncertain(name, "the execution API does not load the Handoff plugin")
@@ -89,11 +89,11 @@ def _call_once_with_audit_log(
         raise OnceUncertain(name, "the audit log was cleaned")
     value = call()
     if attempts is not None:
-        _save(name, lambda: plugin_calls.record_once(ti, name, value))
+        _store_result(name, lambda: plugin_calls.record_once_result(ti, name, value))
     return value
 
 
-def _save(name: str, save: Callable[[], None]) -> None:
+def _store_result(name: str, save: Callable[[], None]) -> None:
     try:
         save()
     except Exception as error:

@@ -11,7 +11,7 @@ from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import arguments, assignees, exclusions, policy, unanswerable, uploads
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import comms
-from airflow_handoff.compat.params import inherited_names
+from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 #: Sentinel that replaces the policy if ``approve_if`` is true.
-BY_RULE = Rules.model_construct()
+APPROVED_BY_RULE = Rules.model_construct()
 
 
 def create_state(request_args: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
@@ -33,29 +33,31 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
     rules = None
     users = request_args.assigned_users
     if request_args.policy is None:
-        listed_users = assignees.people(users)
-        normalize_user = assignees.one_per_account(listed_users)
+        listed_users = assignees.parse_users(users)
+        normalize_user = assignees.build_account_normalizer(listed_users)
         users = tuple(dict.fromkeys(map(normalize_user, listed_users)))
-    elif may_approve and policy.approves(request_args.policy, context):
-        rules = BY_RULE
+    elif may_approve and policy.evaluate_approve_if(request_args.policy, context):
+        rules = APPROVED_BY_RULE
         users = ()
     else:
         try:
-            rules = policy.read(
-                request_args.policy, vars(request_args), exclusions.excluded(request_args, context)
+            rules = policy.resolve_policy(
+                request_args.policy, vars(request_args), exclusions.find_excluded_users(request_args, context)
             )
         except unanswerable.TooManyExcluded as error:
             if may_approve:  # Otherwise, the request is open already.
-                unanswerable.publish(context["ti"], str(request_args.subject or request_args.task_id), error)
+                unanswerable.publish_reason(
+                    context["ti"], str(request_args.subject or request_args.task_id), error
+                )
             raise
         users = rules.everyone
-    if request_args.assigned_users is not None and not users and rules is not BY_RULE:
+    if request_args.assigned_users is not None and not users and rules is not APPROVED_BY_RULE:
         log.warning("assigned_users is empty, so any user with permission on this Dag may answer.")
     # Empty defaults are treated as no defaults, so a timeout fails the task.
     defaults = None
     if request_args.defaults is not None:
-        defaults = tuple(arguments.texts(request_args.defaults)) or None
-    question = arguments.question(
+        defaults = tuple(arguments.to_string_list(request_args.defaults)) or None
+    question = arguments.build_question(
         subject=request_args.subject,
         body=request_args.body,
         options=request_args.options,
@@ -65,36 +67,36 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
         assigned_users=users,
     )
     ti: Any = context["ti"]
-    if may_approve and rules is not BY_RULE:
+    if may_approve and rules is not APPROVED_BY_RULE:
         _warn_without_start_check(context)
     approval_key = request_args.task_id
     if request_args.approval_key:
-        approval_key = arguments.key(request_args.approval_key)
+        approval_key = arguments.validate_approval_key(request_args.approval_key)
     dag_params: tuple[str, ...] = ()
     if request_args.form and rules is None:
-        dag_params = inherited_names(context.get("dag"))
+        dag_params = list_inherited_params(context.get("dag"))
     state = RequestState(
         approval_key=approval_key,
         kind=request_args.kind,
         question=question,
         defaults=defaults,
-        attachments=uploads.attach(ti, request_args.attachments),
+        attachments=uploads.store_attachments(ti, request_args.attachments),
         try_number=ti.try_number,
         ti_id=str(ti.id),
-        deadline=request_args.deadline(),
+        deadline=request_args.compute_deadline(),
         policy=rules,
-        people_at=utcnow() if request_args.written.has_resolver else None,
+        people_at=utcnow() if request_args.effective_policy.has_resolver else None,
         signed_links=request_args.signed_links,
         dag_params=dag_params,
     )
-    return state.asking(question)
+    return state.replace_question(question)
 
 
 def _warn_without_start_check(context: Context) -> None:
     """Warn if the API server that workers call lacks the plugin, which the one for users may still have."""
-    if not comms.is_running(context) or not context["task"].downstream_task_ids:
+    if not comms.is_task_running(context) or not context["task"].downstream_task_ids:
         return
-    if not plugin_calls.checks_starts(context["ti"]):
+    if not plugin_calls.is_start_check_enabled(context["ti"]):
         log.warning(
             "The API server that this worker calls does not run Handoff's start check, so a user can get "
             "past this request by marking the next task as successful. Install Handoff on that server, start "

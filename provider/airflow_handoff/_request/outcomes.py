@@ -11,7 +11,7 @@ import msgspec
 from airflow_handoff.compat.errors import AirflowException, AirflowFailException
 from airflow_handoff.compat.standard import HITLRejectException, HITLTimeoutError, HITLTriggerEventError
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.approvers import listed
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.question import Answer, Vote
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ class SkipImpossible(HandoffError, AirflowException):
         self.index = index
 
 
-def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
+def build_result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
     """Build the return value: the standard operators' keys, ``timedout``, and the comment if any."""
     respondent = answer.respondent
     return_value: dict[str, Any] = {
@@ -109,17 +109,17 @@ def result(answer: Answer, *, timedout: bool) -> dict[str, Any]:
     return return_value
 
 
-def decided(state: RequestState, outcome: str, code: str | None) -> dict[str, Any]:
+def build_policy_result(state: RequestState, outcome: str, code: str | None) -> dict[str, Any]:
     """Return the keys that a policy adds to the result: votes, outcome, error code and digest."""
     return {
-        "votes": votes(state.votes),
+        "votes": serialize_votes(state.votes),
         "outcome": outcome,
         "code": code,
         "digest": state.digest,
     }
 
 
-def sentence(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> str:
+def describe_outcome(state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool) -> str:
     """Summarize the outcome, for example ``approved by ada and bob``."""
     decision = outcome.removeprefix("auto_").removesuffix("_by_rule").replace("_", " ")
     if answer is None:
@@ -134,16 +134,16 @@ def sentence(state: RequestState, outcome: str, answer: Answer | None, *, timedo
         return f"{decision} by rule"
     if timedout:
         return f"{decision} by default"
-    voter_names = listed(names)
+    voter_names = join_with_and(names)
     return f"{decision} by {voter_names}" if voter_names else decision
 
 
-def votes(counted_votes: Sequence[Vote]) -> list[dict[str, Any]]:
+def serialize_votes(counted_votes: Sequence[Vote]) -> list[dict[str, Any]]:
     """Return votes as JSON values."""
     return [vote.model_dump(mode="json") for vote in counted_votes]
 
 
-def record(
+def build_record(
     state: RequestState, outcome: str, code: str | None, answer: Answer | None, *, timedout: bool
 ) -> dict[str, Any]:
     """Build the JSON record of a finished request.
@@ -160,7 +160,7 @@ def record(
         "code": code,
         "timedout": timedout,
         "answer": answer.model_dump(mode="json") if answer else None,
-        "votes": votes(state.votes),
+        "votes": serialize_votes(state.votes),
         "digest": state.digest,
         "try_number": state.try_number,
     }
@@ -168,11 +168,11 @@ def record(
         # The audit log takes the subject from the HITL row, which approve_if does not create.
         fields["subject"] = state.question.subject
     if state.earlier:
-        fields.update(earlier=votes(state.earlier), rounds=state.round)
+        fields.update(earlier=serialize_votes(state.earlier), rounds=state.round)
     return fields
 
 
-class Decided(msgspec.Struct, frozen=True):
+class DecidedRequest(msgspec.Struct, frozen=True):
     """A decided request.
 
     :param timedout: Whether the defaults or the policy decided after a timeout.
@@ -185,13 +185,13 @@ class Decided(msgspec.Struct, frozen=True):
     outcome: str | None = None
 
 
-def automatic_answer(state: RequestState, option: str) -> Answer:
+def build_automatic_answer(state: RequestState, option: str) -> Answer:
     """Build an automatic answer, which has no respondent."""
     values = {name: field.value for name, field in state.question.form.items()}
     return Answer(chosen_options=(option,), params_input=values, responded_at=datetime.now(timezone.utc))
 
 
-def voters(state: RequestState, answer: Answer | None) -> list[dict[str, Any]]:
+def list_voters(state: RequestState, answer: Answer | None) -> list[dict[str, Any]]:
     """Return the user, options and time of each answer that counted, for the audit log."""
     answers: Sequence[Answer] = state.votes
     if not answers and answer is not None:

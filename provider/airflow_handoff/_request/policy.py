@@ -40,13 +40,13 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
 
 #: Fields that contain callables, which Airflow must not render.
-_CALLED = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
+_CALLABLE_FIELDS = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
 _EVENT_FIELDS = {"answered_notifiers", "escalated_notifiers", "timeout_notifiers", "cancelled_notifiers"}
-_TRUE = ("true", "1", "yes", "on")
-_FALSE = ("false", "0", "no", "off", "", "none")
+_TRUE_WORDS = ("true", "1", "yes", "on")
+_FALSE_WORDS = ("false", "0", "no", "off", "", "none")
 
 
-class Written(msgspec.Struct, frozen=True):
+class UnresolvedPolicy(msgspec.Struct, frozen=True):
     """An unresolved policy.
 
     :param fields: The templated fields, as plain mappings and lists.
@@ -56,45 +56,47 @@ class Written(msgspec.Struct, frozen=True):
     """
 
     fields: dict[str, Any]
-    called: dict[str, Any]
+    callables: dict[str, Any]
     step_notifiers: tuple[tuple[Notifier, ...] | None, ...] = ()
     business_hours: BusinessHours | None = None
 
     @property
     def has_resolver(self) -> bool:
         """Whether groups, roles and email addresses can be resolved."""
-        return "resolver" in self.fields or "resolver" in self.called
+        return "resolver" in self.fields or "resolver" in self.callables
 
-    def problems(self, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
+    def find_problems(self, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
         """Return the errors that can be detected at parse time.
 
         :param operator_args: The operator's arguments.
         """
         fields = self.fields
         assigned_users = operator_args.get("assigned_users")
-        problems = [*_combinations(self, kind, operator_args)]
-        for name, parse in _numbers().items():
+        problems = [*_find_argument_errors(self, kind, operator_args)]
+        for name, parse in _get_number_parsers().items():
             if name in fields and arguments.is_literal(fields[name]):
-                problems += arguments.errors_from(parse, fields[name], name)
+                problems += arguments.collect_errors(parse, fields[name], name)
         quorum_arguments = [
             assigned_users,
-            *(fields.get(name) for name in ("groups", "escalation", *_numbers())),
+            *(fields.get(name) for name in ("groups", "escalation", *_get_number_parsers())),
         ]
         if problems or not arguments.is_literal(quorum_arguments):
             return problems
         if self.has_resolver:
-            return arguments.errors_from(
-                _rules, self, assigned_users, lambda kind, name: {"id": f"{kind}:{name}"}
+            return arguments.collect_errors(
+                _build_rules, self, assigned_users, lambda kind, name: {"id": f"{kind}:{name}"}
             )
         try:
-            return _contradictions(_with_all(_rules(self, assigned_users, None), fields), kind, operator_args)
+            return _find_contradictions(
+                _expand_all_approvals(_build_rules(self, assigned_users, None), fields), kind, operator_args
+            )
         except assignees.RoleNotResolved:
             return []
         except InvalidQuestion as error:
             return [str(error)]
 
 
-def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Written | None:
+def merge_policy(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> UnresolvedPolicy | None:
     """Merge a policy with the policy fields passed as arguments. Return ``None`` if none is set.
 
     :raises InvalidQuestion: If a field is set in both places.
@@ -106,51 +108,51 @@ def written(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> Writ
     if duplicates := sorted((set(argument_fields) & set(policy_fields)) - {"comment"}):
         raise InvalidQuestion(f"{duplicates!r} must be set either in the policy or as arguments, not both.")
     fields = {**policy_fields, **argument_fields}
-    comment = comment_mode(fields.pop("comment", None))
-    hours = _business_hours(fields.pop("business_hours", None))
+    comment = validate_comment_mode(fields.pop("comment", None))
+    hours = _validate_business_hours(fields.pop("business_hours", None))
     callables = _pop_callables(fields)
     steps: tuple[EscalationStep, ...] = ()
     if "escalation" in fields:
-        steps = _several(
+        steps = _parse_one_or_many(
             fields["escalation"], EscalationStep, '"escalation" must be a list of EscalationStep'
         )
         fields["escalation"] = [
             {"after": step.after, "users": step.users, "exclusive": step.exclusive} for step in steps
         ]
     if fields.get("groups") is not None:
-        fields["groups"] = _groups(fields["groups"])
+        fields["groups"] = _parse_groups(fields["groups"])
     for name in callables.keys() - {"revise", "approve_if", "resolver"}:
-        callables[name] = notifiers(callables[name], name)
-    callables |= _subscriptions(callables)
+        callables[name] = parse_notifiers(callables[name], name)
+    callables |= _subscribe_event_notifiers(callables)
     if not (fields or callables or hours) and comment in (None, True, False, "optional"):
         return None
-    return Written(fields, callables, tuple(map(_parse_step_notifiers, steps)), hours)
+    return UnresolvedPolicy(fields, callables, tuple(map(_parse_step_notifiers, steps)), hours)
 
 
 def _parse_step_notifiers(step: EscalationStep) -> tuple[Notifier, ...] | None:
     if step.notifiers is None:
         return None
-    return notifiers(step.notifiers)
+    return parse_notifiers(step.notifiers)
 
 
 def _pop_callables(fields: dict[str, Any]) -> dict[str, Any]:
     """Remove and return the fields that are called instead of rendered."""
-    callables = {name: fields.pop(name) for name in _CALLED if name in fields}
+    callables = {name: fields.pop(name) for name in _CALLABLE_FIELDS if name in fields}
     for name in ("approve_if", "resolver"):
         if callable(fields.get(name)) or isinstance(fields.get(name), Mapping):
             callables[name] = fields.pop(name)
     return callables
 
 
-def _groups(groups: Any) -> list[dict[str, Any]]:
+def _parse_groups(groups: Any) -> list[dict[str, Any]]:
     if isinstance(groups, Mapping):
         # In the short form {"finance": 2}, the resolver provides the members.
         groups = [Group(name=name, users=f"group:{name}", required=count) for name, count in groups.items()]
     error_message = '"groups" must be a list of Group or a mapping of names to counts'
-    return [dataclasses.asdict(group) for group in _several(groups, Group, error_message)]
+    return [dataclasses.asdict(group) for group in _parse_one_or_many(groups, Group, error_message)]
 
 
-def _subscriptions(callables: Mapping[str, Any]) -> dict[str, tuple[Notifier, ...]]:
+def _subscribe_event_notifiers(callables: Mapping[str, Any]) -> dict[str, tuple[Notifier, ...]]:
     """Return the notifiers of each event, including ``event_notifiers``."""
     if not callables.get("event_notifiers"):
         return {}
@@ -158,10 +160,10 @@ def _subscriptions(callables: Mapping[str, Any]) -> dict[str, tuple[Notifier, ..
     # Otherwise, reminders fall back to the request's notifiers, which include the event notifiers.
     if callables.get("reminder_notifiers"):
         names.add("reminder_notifiers")
-    return {name: with_event_notifiers(callables.get(name, ()), callables) for name in names}
+    return {name: add_event_notifiers(callables.get(name, ()), callables) for name in names}
 
 
-def with_event_notifiers(
+def add_event_notifiers(
     base_notifiers: Sequence[Notifier], callables: Mapping[str, Any]
 ) -> tuple[Notifier, ...]:
     """Add the notifiers that are subscribed to every event, unless *base_notifiers* has them."""
@@ -171,7 +173,7 @@ def with_event_notifiers(
     )
 
 
-def _business_hours(value: object) -> BusinessHours | None:
+def _validate_business_hours(value: object) -> BusinessHours | None:
     if isinstance(value, BusinessHours) and value.has_foreign_offset:
         raise InvalidQuestion('"start" and "end" of business hours are local times. Remove their UTC offset.')
     if value is None or isinstance(value, BusinessHours):
@@ -179,15 +181,15 @@ def _business_hours(value: object) -> BusinessHours | None:
     raise InvalidQuestion(f'"business_hours" must be a BusinessHours, got {value!r}.')
 
 
-def notifiers(value: object, name: str = "notifiers") -> tuple[Notifier, ...]:
+def parse_notifiers(value: object, name: str = "notifiers") -> tuple[Notifier, ...]:
     """Normalize one or more notifiers to a tuple.
 
     :raises InvalidQuestion: If one is not callable.
     """
-    return _several(value, Callable, f'"{name}" must be a notifier or a list of notifiers')
+    return _parse_one_or_many(value, Callable, f'"{name}" must be a notifier or a list of notifiers')
 
 
-def _several(value: Any, item_type: Any, error_message: str) -> tuple[Any, ...]:
+def _parse_one_or_many(value: Any, item_type: Any, error_message: str) -> tuple[Any, ...]:
     items = tuple(value) if isinstance(value, (list, tuple)) else (value,)
     if invalid := [item for item in items if not isinstance(item, item_type)]:
         raise InvalidQuestion(f"{error_message}, got {invalid!r}.")
@@ -195,43 +197,43 @@ def _several(value: Any, item_type: Any, error_message: str) -> tuple[Any, ...]:
 
 
 @functools.cache
-def _numbers() -> Mapping[str, Callable[[Any, str], Any]]:
+def _get_number_parsers() -> Mapping[str, Callable[[Any, str], Any]]:
     """Return the parser for each numeric or duration field, based on its type in ``Rules``."""
     parsers: dict[str, Callable[[Any, str], Any]] = {}
     for name, field in Rules.model_fields.items():
         if name in FIELDS and field.annotation is int:
-            parsers[name] = whole
+            parsers[name] = parse_integer
         elif name in FIELDS and field.annotation == timedelta | None:
-            parsers[name] = arguments.timeout
-    parsers["required_approvals"] = _approvals
+            parsers[name] = arguments.parse_duration
+    parsers["required_approvals"] = _parse_required_approvals
     return parsers
 
 
-def _approvals(value: object, name: str) -> int:
-    """Parse ``required_approvals``. "all" is 0 until :func:`_with_all` replaces it."""
-    return 0 if value == "all" else whole(value, name)
+def _parse_required_approvals(value: object, name: str) -> int:
+    """Parse ``required_approvals``. "all" is 0 until :func:`_expand_all_approvals` replaces it."""
+    return 0 if value == "all" else parse_integer(value, name)
 
 
-def _with_all(rules: Rules, fields: Mapping[str, Any]) -> Rules:
+def _expand_all_approvals(rules: Rules, fields: Mapping[str, Any]) -> Rules:
     """Replace ``required_approvals="all"`` with the number of eligible initial assignees."""
     if fields.get("required_approvals") != "all":
         return rules
     return rules.model_copy(update={"required_approvals": len(rules.able(rules.first))})
 
 
-def _approves(kind: str, defaults: object) -> bool:
+def _are_defaults_approving(kind: str, defaults: object) -> bool:
     """Return whether the defaults are known to approve."""
     if kind != "approval" or not defaults or not arguments.is_literal(defaults):
         return False
-    return APPROVE in arguments.texts(defaults)
+    return APPROVE in arguments.to_string_list(defaults)
 
 
-def _contradictions(rules: Rules, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
+def _find_contradictions(rules: Rules, kind: str, operator_args: Mapping[str, Any]) -> list[str]:
     """Return errors for a quorum that is unreachable or that the defaults would bypass."""
     problems = rule_problems(rules)
     needed = needed_approvals(rules)
     uses_defaults = operator_args.get("response_timeout") is not None and rules.on_timeout is None
-    if uses_defaults and needed > 1 and _approves(kind, operator_args.get("defaults")):
+    if uses_defaults and needed > 1 and _are_defaults_approving(kind, operator_args.get("defaults")):
         problems.append(
             f'on timeout, defaults="{APPROVE}" would approve with 0 of {needed} approvals. Replace it '
             'with on_timeout="auto_approve" if that is intended, or with "reject", "skip" or "fail".'
@@ -239,31 +241,35 @@ def _contradictions(rules: Rules, kind: str, operator_args: Mapping[str, Any]) -
     return problems
 
 
-def _combinations(policy: Written, kind: str, operator_args: Mapping[str, Any]) -> Iterator[str]:
+def _find_argument_errors(
+    policy: UnresolvedPolicy, kind: str, operator_args: Mapping[str, Any]
+) -> Iterator[str]:
     """Yield errors for invalid or conflicting literal arguments."""
     fields = policy.fields
-    callables = policy.called
+    callables = policy.callables
     defaults = operator_args.get("defaults")
     field_names = {*fields, *callables}
     if kind != "approval" and (unsupported := sorted(field_names & APPROVAL_ONLY)):
         yield f"{unsupported!r} are supported by ApprovalOperator only, because other requests have no votes."
-    yield from _timeout_errors(fields, kind, operator_args)
-    yield from _rejection_errors(policy, operator_args)
+    yield from _find_timeout_errors(fields, kind, operator_args)
+    yield from _find_rejection_errors(policy, operator_args)
     if "approve_if" in field_names and kind != "approval" and not defaults:
         yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
     rule = fields.get("approve_if")
     if rule is not None and arguments.is_literal(rule):
-        yield from arguments.errors_from(truth, rule)
+        yield from arguments.collect_errors(parse_approve_if, rule)
     for flag in ("allow_self_approval", "supersede"):
         if not isinstance(fields.get(flag, False), bool):
             yield f'"{flag}" must be True or False, got {fields[flag]!r}.'
     names = fields.get("distinct_from")
     if names is not None and not isinstance(names, (str, list, tuple)):
         yield f'"distinct_from" must be a list of task ids, got {names!r}.'
-    yield from _timer_errors(fields, operator_args)
+    yield from _find_timer_errors(fields, operator_args)
 
 
-def _timeout_errors(fields: Mapping[str, Any], kind: str, operator_args: Mapping[str, Any]) -> Iterator[str]:
+def _find_timeout_errors(
+    fields: Mapping[str, Any], kind: str, operator_args: Mapping[str, Any]
+) -> Iterator[str]:
     defaults = operator_args.get("defaults")
     on_timeout = fields.get("on_timeout")
     if on_timeout is not None and arguments.is_literal(on_timeout):
@@ -275,7 +281,7 @@ def _timeout_errors(fields: Mapping[str, Any], kind: str, operator_args: Mapping
             yield 'on_timeout="default" needs "defaults".'
         elif on_timeout != "default" and defaults:
             yield f'on_timeout={on_timeout!r} cannot be combined with "defaults". Remove one of them.'
-        elif on_timeout == "default" and _approves(kind, defaults):
+        elif on_timeout == "default" and _are_defaults_approving(kind, defaults):
             yield (
                 f'on_timeout="default" would approve on timeout because defaults="{APPROVE}". If that '
                 'is intended, use on_timeout="auto_approve" without defaults.'
@@ -284,9 +290,9 @@ def _timeout_errors(fields: Mapping[str, Any], kind: str, operator_args: Mapping
             yield f"on_timeout={on_timeout!r} is supported by ApprovalOperator only."
 
 
-def _rejection_errors(policy: Written, operator_args: Mapping[str, Any]) -> Iterator[str]:
+def _find_rejection_errors(policy: UnresolvedPolicy, operator_args: Mapping[str, Any]) -> Iterator[str]:
     fields = policy.fields
-    callables = policy.called
+    callables = policy.callables
     on_reject = fields.get("on_reject")
     if on_reject is not None and arguments.is_literal(on_reject):
         is_valid = isinstance(on_reject, str) and (
@@ -306,31 +312,31 @@ def _rejection_errors(policy: Written, operator_args: Mapping[str, Any]) -> Iter
         yield f'"revise" must be a callable (context, comment) -> Question, got {callables["revise"]!r}.'
 
 
-def _timer_errors(fields: Mapping[str, Any], operator_args: Mapping[str, Any]) -> Iterator[str]:
+def _find_timer_errors(fields: Mapping[str, Any], operator_args: Mapping[str, Any]) -> Iterator[str]:
     for step in fields.get("escalation") or ():
         if arguments.is_literal(step["after"]):
-            yield from arguments.errors_from(arguments.timeout, step["after"], "after")
-    response_timeout = _known_time(operator_args.get("response_timeout"))
+            yield from arguments.collect_errors(arguments.parse_duration, step["after"], "after")
+    response_timeout = _parse_literal_duration(operator_args.get("response_timeout"))
     timers = [("escalation after", step["after"]) for step in fields.get("escalation") or ()]
     # Only the first reminder must come before the deadline.
     first_reminder = "remind_every" if fields.get("remind_after") is None else "remind_after"
     for name, value in (*timers, (first_reminder, fields.get(first_reminder))):
-        delay = _known_time(value)
+        delay = _parse_literal_duration(value)
         if delay is not None and response_timeout is not None and delay >= response_timeout:
             yield f"{name} {delay} must be shorter than the response_timeout of {response_timeout}."
 
 
-def _known_time(value: object) -> timedelta | None:
+def _parse_literal_duration(value: object) -> timedelta | None:
     """Return a literal duration, or ``None``. Invalid values are reported elsewhere."""
     if not arguments.is_literal(value):
         return None
     try:
-        return arguments.timeout(value)
+        return arguments.parse_duration(value)
     except InvalidQuestion:
         return None
 
 
-def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> Rules:
+def _build_rules(policy: UnresolvedPolicy, assigned_users: Any, resolver: Resolver | None) -> Rules:
     """Resolve a policy and its users.
 
     :raises InvalidQuestion: If the policy is invalid.
@@ -339,12 +345,12 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
     fields = policy.fields
 
     def resolve_users(value: object, name: str) -> tuple[Respondent, ...]:
-        return assignees.resolved(assignees.references(value, name), resolver)
+        return assignees.resolve_references(assignees.parse_references(value, name), resolver)
 
     groups = tuple(
         GroupRule(
             name=str(group["name"]),
-            required=whole(group["required"], f"required of group {group['name']!r}"),
+            required=parse_integer(group["required"], f"required of group {group['name']!r}"),
             people=resolve_users(group["users"], f"users of group {group['name']}"),
         )
         for group in fields.get("groups") or ()
@@ -353,15 +359,17 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
     initial_users = {user.id: user for user in (*resolve_users(assigned_users, "assigned_users"), *members)}
     steps = []
     for number, step in enumerate(fields.get("escalation") or (), 1):
-        after = arguments.timeout(step["after"], "after")
+        after = arguments.parse_duration(step["after"], "after")
         if after is None:
             raise InvalidQuestion(f"escalation step {number} requires after=timedelta(...).")
         step_users = resolve_users(step["users"], f"users of escalation step {number}")
         steps.append(Level(after=after, people=step_users, exclusive=bool(step["exclusive"])))
     if [step.after for step in steps] != sorted({step.after for step in steps}):
         raise InvalidQuestion('"after" must increase from one escalation step to the next.')
-    numbers = {name: parse(fields[name], name) for name, parse in _numbers().items() if name in fields}
-    if "revise" in policy.called:
+    numbers = {
+        name: parse(fields[name], name) for name, parse in _get_number_parsers().items() if name in fields
+    }
+    if "revise" in policy.callables:
         numbers.setdefault("max_rounds", MAX_ROUNDS)
     on_timeout = fields.get("on_timeout")
     return Rules(
@@ -373,41 +381,43 @@ def _rules(policy: Written, assigned_users: Any, resolver: Resolver | None) -> R
     )
 
 
-def read(policy: Written, operator_args: Mapping[str, Any], excluded: Iterable[Excluded]) -> Rules:
+def resolve_policy(
+    policy: UnresolvedPolicy, operator_args: Mapping[str, Any], excluded: Iterable[Excluded]
+) -> Rules:
     """Resolve and validate the rendered policy of a running task.
 
     :param operator_args: The other arguments by name, and the ``kind`` of the request.
     :raises InvalidQuestion: If the policy is contradictory.
     :raises ResolverFailed: If its users cannot be resolved.
     """
-    if problems := [*_combinations(policy, operator_args["kind"], operator_args)]:
+    if problems := [*_find_argument_errors(policy, operator_args["kind"], operator_args)]:
         raise InvalidQuestion(" ".join(problems))
-    resolver = assignees.resolver_of(policy.called.get("resolver") or policy.fields.get("resolver"))
-    rules = _rules(policy, operator_args["assigned_users"], resolver)
-    rules = rules.with_users(assignees.one_per_account(rules.named))
+    resolver = assignees.load_resolver(policy.callables.get("resolver") or policy.fields.get("resolver"))
+    rules = _build_rules(policy, operator_args["assigned_users"], resolver)
+    rules = rules.with_users(assignees.build_account_normalizer(rules.named))
     hours = policy.business_hours
     if hours is not None:
         hours = hours.resolved(datetime.now(timezone.utc))
     settings = {"comment": operator_args["comment_mode"], "supersede": bool(policy.fields.get("supersede"))}
-    excluded = assignees.in_listed_case(tuple(excluded), rules.named)
+    excluded = assignees.add_case_variants(tuple(excluded), rules.named)
     rules = rules.model_copy(update={**settings, "excluded": excluded, "business_hours": hours})
-    rules = _with_all(rules, policy.fields)
-    if problems := _contradictions(rules, operator_args["kind"], operator_args):
+    rules = _expand_all_approvals(rules, policy.fields)
+    if problems := _find_contradictions(rules, operator_args["kind"], operator_args):
         if rule_problems(rules) and not rule_problems(rules.model_copy(update={"excluded": ()})):
             raise TooManyExcluded(problems, rules)
         raise InvalidQuestion(" ".join(problems))
     return rules
 
 
-def approves(policy: Written, context: Context) -> bool:
+def evaluate_approve_if(policy: UnresolvedPolicy, context: Context) -> bool:
     """Evaluate ``approve_if``."""
-    condition = policy.called.get("approve_if")
+    condition = policy.callables.get("approve_if")
     if callable(condition):
-        return truth(condition(context))
-    return truth(policy.fields.get("approve_if"))
+        return parse_approve_if(condition(context))
+    return parse_approve_if(policy.fields.get("approve_if"))
 
 
-def whole(value: Any, name: str) -> int:
+def parse_integer(value: Any, name: str) -> int:
     """Parse an integer, which may be a rendered template.
 
     :raises InvalidQuestion: If the value is not an integer.
@@ -420,21 +430,21 @@ def whole(value: Any, name: str) -> int:
         raise InvalidQuestion(f'"{name}" must be a whole number, got {value!r}.') from None
 
 
-def truth(value: object) -> bool:
+def parse_approve_if(value: object) -> bool:
     """Parse a rendered ``approve_if`` strictly, so that nothing is approved by accident.
 
     :raises InvalidQuestion: If the value is not a recognized boolean.
     """
     if isinstance(value, str):
         text = value.strip().lower()
-        if text in _TRUE or text in _FALSE:
-            return text in _TRUE
+        if text in _TRUE_WORDS or text in _FALSE_WORDS:
+            return text in _TRUE_WORDS
     elif value is None or isinstance(value, (bool, int, float)):
         return bool(value)
     raise InvalidQuestion(f'"approve_if" must be true or false, got {value!r}.')
 
 
-def comment_mode(value: Any) -> Any:
+def validate_comment_mode(value: Any) -> Any:
     """Validate ``comment``, which is a mode or ``True`` for ``"optional"``.
 
     :raises InvalidQuestion: If the value is invalid.

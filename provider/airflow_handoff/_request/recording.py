@@ -30,8 +30,8 @@ def record_outcome(
     """Write the outcome to XComs, the run's note, the metrics and the trace."""
     ti = context["ti"]
     pushed_answer = answer if request_args.do_xcom_push else None
-    record = outcomes.record(state, outcome, code, pushed_answer, timedout=timedout)
-    record["voters"] = outcomes.voters(state, answer)
+    record = outcomes.build_record(state, outcome, code, pushed_answer, timedout=timedout)
+    record["voters"] = outcomes.list_voters(state, answer)
     # For the audit log. The API server knows only the result of a pending request, before any correction.
     if state.result is not None and (state.result.edited or state.table or outcome.endswith("_by_rule")):
         omitted_fields = None if state.table else {"table"}
@@ -42,15 +42,15 @@ def record_outcome(
     has_result = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
     skipping.record_items(context, has_failed_with_result=has_result and code is not None)
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
-    if comms.keeps_xcoms_elsewhere():
+    if comms.has_custom_xcom_backend():
         names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result", "attachments")
         summary = {name: record[name] for name in names if name in record}
-        comms.push_plainly(ti, keys.XCom.OUTCOME_SUMMARY, summary)
+        comms.push_to_database(ti, keys.XCom.OUTCOME_SUMMARY, summary)
     if request_args.note_on_run:
-        outcome_text = outcomes.sentence(state, outcome, answer, timedout=timedout)
+        outcome_text = outcomes.describe_outcome(state, outcome, answer, timedout=timedout)
         index = comms.get_map_index(ti)
         label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
-        plugin_calls.add_run_note(ti, text.escaped(" ".join(f"{label}: {outcome_text}".split())))
-    metrics.incr(telemetry.ENDED, {"kind": state.kind, "outcome": outcome})
+        plugin_calls.add_run_note(ti, text.escape_markdown(" ".join(f"{label}: {outcome_text}".split())))
+    metrics.increment_counter(telemetry.FINISHED_METRIC, {"kind": state.kind, "outcome": outcome})
     if state.events:
-        telemetry.ended(context, state, outcome, answer, timedout=timedout, error=code)
+        telemetry.emit_request_span(context, state, outcome, answer, timedout=timedout, error=code)

@@ -11,19 +11,19 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
-from airflow_handoff.hitl.digest import V2
+from airflow_handoff.hitl.digest import V2_PREFIX
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
-from airflow_handoff.hitl.verdict import Accepted, Counted, decide
+from airflow_handoff.hitl.verdict import Accepted, Counted, evaluate_event
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 
 #: A delegation's end time is exclusive, so it must be later than the answer.
-_MARGIN = timedelta(seconds=1)
+_DELEGATION_MARGIN = timedelta(seconds=1)
 #: The voting progress, if any, is appended to the row's body as one bold line that starts with a number.
-_PROGRESS = re.compile(r"((\n\n)?\*\*\d.*\*\*)?")
+_PROGRESS_LINE = re.compile(r"((\n\n)?\*\*\d.*\*\*)?")
 
 
 @dataclass(frozen=True)
@@ -38,9 +38,9 @@ class RecoveredAnswer:
 
     answer: Answer
     level: int = 0
-    stands: bool = False
+    is_in_row: bool = False
     on_behalf_of: Respondent | None = None
-    asked: Mapping[str, Any] | None = None
+    row_question: Mapping[str, Any] | None = None
 
     @property
     def event(self) -> dict[str, Any]:
@@ -62,9 +62,9 @@ class RecoveredAnswer:
         delegator = self.on_behalf_of.model_dump() if self.on_behalf_of else None
         recovery_fields = {
             "level": self.level,
-            "stands": self.stands,
+            "stands": self.is_in_row,
             "on_behalf_of": delegator,
-            "asked": self.asked,
+            "asked": self.row_question,
         }
         return {**self.answer.model_dump(mode="json"), **recovery_fields}
 
@@ -76,7 +76,7 @@ class RecoveredAnswer:
         delegations: tuple[Delegation, ...] = ()
         if user and delegator and responded_at:
             delegations = (
-                Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _MARGIN),
+                Delegation(delegator=delegator.id, receiver=user.id, until=responded_at + _DELEGATION_MARGIN),
             )
         admitted = (user.id,) if user else ()
         level = max(state.level, self.level)
@@ -86,51 +86,54 @@ class RecoveredAnswer:
             "level": level,
             "channel": self.answer.channel,
         }
-        return self.with_its_digest(state).model_copy(update=updates)
+        return self.restore_digest(state).model_copy(update=updates)
 
-    def with_its_digest(self, state: RequestState) -> RequestState:
+    def restore_digest(self, state: RequestState) -> RequestState:
         """Return *state* with this answer's digest, if the request began under the previous formula."""
         digest = self.answer.digest or ""
-        if digest.startswith(V2) and state.is_about(digest):
+        if digest.startswith(V2_PREFIX) and state.has_digest(digest):
             return state.model_copy(update={"digest": digest})
         return state
 
-    def is_about(self, state: RequestState) -> bool:
+    def matches_question(self, state: RequestState) -> bool:
         """Return whether this answer belongs to the current question."""
         user = self.answer.respondent
         assignees = state.question.assigned_users
-        if self.asked and state.policy and assignees and not (user and user.is_one_of(assignees)):
+        if self.row_question and state.policy and assignees and not (user and user.is_one_of(assignees)):
             return False  # The row does not record whose quorum slot a delegate filled.
-        if self.asked is None:
-            return self.answer.digest is None or state.is_about(self.answer.digest)
+        if self.row_question is None:
+            return self.answer.digest is None or state.has_digest(self.answer.digest)
         if state.held is not None:
             return False  # The HITL row does not identify a result pending approval.
         question = state.question
-        if self.asked["subject"] != question.subject or tuple(self.asked["options"]) != question.options:
+        if (
+            self.row_question["subject"] != question.subject
+            or tuple(self.row_question["options"]) != question.options
+        ):
             return False
-        row_body: str = self.asked["body"] or ""
+        row_body: str = self.row_question["body"] or ""
         body = question.body or ""
         if state.policy is None:
             return row_body == body
-        return row_body.startswith(body) and _PROGRESS.fullmatch(row_body.removeprefix(body)) is not None
+        return row_body.startswith(body) and _PROGRESS_LINE.fullmatch(row_body.removeprefix(body)) is not None
 
     def evaluate(self, state: RequestState) -> Accepted | Counted | None:
         """Evaluate the answer against *state*. Return ``None`` if it does not count."""
         answer = self.answer
-        if not self.is_about(state):
+        if not self.matches_question(state):
             return None
         responded_at = answer.responded_at or datetime.now(timezone.utc)
-        decision = decide(self.restore_state(state), answer, responded_at)
+        decision = evaluate_event(self.restore_state(state), answer, responded_at)
         return decision if isinstance(decision, (Accepted, Counted)) else None
 
 
-def read(record: Mapping[str, Any]) -> RecoveredAnswer:
+def parse_recovered_answer(record: Mapping[str, Any]) -> RecoveredAnswer:
     """Parse an answer returned by the plugin or by :meth:`RecoveredAnswer.serialize`."""
     delegator = record.get("on_behalf_of")
     return RecoveredAnswer(
         Answer.model_validate(record),
         level=int(record.get("level") or 0),
-        stands=bool(record.get("stands")),
-        on_behalf_of=Respondent.of(delegator) if delegator else None,
-        asked=record.get("asked"),
+        is_in_row=bool(record.get("stands")),
+        on_behalf_of=Respondent.from_value(delegator) if delegator else None,
+        row_question=record.get("asked"),
     )

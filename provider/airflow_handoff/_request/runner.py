@@ -32,7 +32,7 @@ from airflow_handoff._request import (
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff._request.notify import Notifications
 from airflow_handoff._request.outcomes import (
-    Decided,
+    DecidedRequest,
     HumanTimeout,
     RequestLost,
     RequestWithdrawn,
@@ -47,7 +47,7 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import delegation, events, transitions
 from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.fields import display
-from airflow_handoff.hitl.question import APPROVE, APPROVED, REJECT, Answer, Question
+from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT, Answer, Question
 from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
 from airflow_handoff.hitl.verdict import (
     Accepted,
@@ -62,11 +62,11 @@ from airflow_handoff.hitl.verdict import (
     RetryNotifications,
     Revised,
     TimedOut,
-    after,
-    decide,
+    apply_decision,
+    evaluate_event,
     validate_defaults,
 )
-from airflow_handoff.hitl.votes import progress
+from airflow_handoff.hitl.votes import compute_progress
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -103,24 +103,26 @@ class RequestOperator(Protocol):
     ) -> RequestState:
         """Return the state with its result recalculated for these form values."""
 
-    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _find_answer_errors(
+        self, runner: RequestRunner, state: RequestState, answer: Answer
+    ) -> Sequence[str]:
         """Run the checks that need Dag code."""
 
-    def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
+    def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return the outcome of an answer, and the error name if it fails the task."""
 
-    def _release_value(
+    def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         """Compute the task's return value from the standard result."""
 
-    def _finish(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+    def _finish_request(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         """Act on the answer, for example by skipping tasks."""
 
-    def _show(self, state: RequestState) -> Mapping[str, Any]:
+    def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the task's attributes, and return Airflow's form for it."""
 
-    def _replay(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
+    def _replay_answer(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         """Resume the task with a recovered answer, so that a subclass sees it too."""
 
     def _call_error_hook(self, event: Mapping[str, Any]) -> None:
@@ -143,135 +145,142 @@ class RequestRunner:
         extra_kwargs: Mapping[str, Any],
     ) -> None:
         self.arguments = request_args
-        self.policy = request_args.written
+        self.policy = request_args.effective_policy
         self.task = task
         self.log = task.log
         self.context = context
-        self.resumed = resumed
+        self.resumed_state = resumed
         self.extra_kwargs = dict(extra_kwargs)
-        self.notifications = Notifications(request_args, context, self.log, task._show)
-        self._is_due_date = arguments.due_date(request_args.response_timeout) is not None
+        self.notifications = Notifications(request_args, context, self.log, task._expose_question)
+        self._is_due_date = arguments.parse_due_date(request_args.response_timeout) is not None
         #: The ``HeldResult`` of ``@task.approval``. Its class is in a higher layer, which narrows the type.
         self.held_result: object = None
 
     # -- Start
 
-    def state_for(self, request_args: RequestArguments, *, may_approve: bool = False) -> RequestState:
+    def build_state(self, request_args: RequestArguments, *, may_approve: bool = False) -> RequestState:
         """Build a request from the task's arguments, of which a decorated function may have replaced some.
 
         :param may_approve: Whether to evaluate ``approve_if``, which applies only before the request opens.
         """
-        self._is_due_date = arguments.due_date(request_args.response_timeout) is not None
+        self._is_due_date = arguments.parse_due_date(request_args.response_timeout) is not None
         return opening.create_state(request_args, self.context, may_approve=may_approve)
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
         state = self.task._create_state(self, may_approve=True)
-        if (self.arguments.notifiers or self.policy.called) and self._began_before:
-            state = state.model_copy(update={"threads": plugin_calls.threads(self.context["ti"])})
-        self.notifications.remember(state)
+        if (self.arguments.notifiers or self.policy.callables) and self._began_before:
+            state = state.model_copy(
+                update={"threads": plugin_calls.fetch_notification_threads(self.context["ti"])}
+            )
+        self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
         if state.policy is None:
-            return self.ask_unless_answered(state)
+            return self.open_unless_answered(state)
         if self.context["ti"].try_number > 1:
             self.notifications.send(state, "cancelled")
-        if state.policy is opening.BY_RULE:
-            return self.finish(self._approved_by_rule(state))
+        if state.policy is opening.APPROVED_BY_RULE:
+            return self.finish(self._approve_by_rule(state))
         if state.kind != "approval":
-            return self.ask_unless_answered(state)
+            return self.open_unless_answered(state)
         return self._recover_votes(state)
 
     def _recover_votes(self, state: RequestState) -> Any:
         """Count the votes of earlier attempts, and open the request unless they decide it."""
-        for recovered in self.earlier():
+        for recovered in self.fetch_earlier_answers():
             decision = self.evaluate_recovered(state, recovered)
             if not isinstance(decision, Counted):
                 continue
             vote = decision.vote
-            state = recovered.with_its_digest(state)
+            state = recovered.restore_digest(state)
             self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
             if isinstance(decision, Revised):
                 state = self._run_revision(state, decision)
             elif isinstance(decision, (Approved, Rejected)):
                 return self.finish(self._count_vote(state, decision))
             else:
-                state = transitions.with_recovered_vote(state, decision, utcnow())
+                state = transitions.add_recovered_vote(state, decision, utcnow())
         if state.votes:
             self._push_votes(state)
-        self.ask(state)
+        self.open_and_suspend(state)
 
     def _skip_if_superseded(self, state: RequestState) -> None:
         """Skip the task if a newer run was approved. Each start and resume checks, so no race is lost."""
         if not self.policy.fields.get("supersede"):
             return
-        if (run_id := superseding.newer_run(self.context["ti"], state.approval_key)) is not None:
-            self.end(state, "superseded", None)
+        if (run_id := superseding.find_superseding_run(self.context["ti"], state.approval_key)) is not None:
+            self.report_outcome(state, "superseded", None)
             raise AirflowSkipException(f"Request {state.approval_key!r} was superseded by run {run_id}.")
 
-    def _approved_by_rule(self, state: RequestState) -> Decided:
+    def _approve_by_rule(self, state: RequestState) -> DecidedRequest:
         self.log.info("Approved by rule (approve_if). No request was created.")
         if state.kind == "approval":
-            return Decided(state, outcomes.automatic_answer(state, APPROVE), outcome="approved_by_rule")
+            return DecidedRequest(
+                state, outcomes.build_automatic_answer(state, APPROVE), outcome="approved_by_rule"
+            )
         verdict = validate_defaults(state)
         if isinstance(verdict, Refused):
             raise InvalidQuestion(f'"approve_if" is true, but {" ".join(verdict.reasons)}')
         answer = verdict.answer.model_copy(update={"responded_at": utcnow()})
-        return Decided(state, answer, outcome="answered_by_rule")
+        return DecidedRequest(state, answer, outcome="answered_by_rule")
 
-    def earlier(self) -> Sequence[RecoveredAnswer]:
+    def fetch_earlier_answers(self) -> Sequence[RecoveredAnswer]:
         """Return the answers accepted before this process started.
 
         Empty after a resume, because a subclass may ask again while the row still has the previous answer.
         """
-        if self.resumed is not None or not self._began_before:
+        if self.resumed_state is not None or not self._began_before:
             return ()
-        return [recovery.read(item) for item in plugin_calls.answers(self.context, self.arguments.retries)]
+        return [
+            recovery.parse_recovered_answer(item)
+            for item in plugin_calls.fetch_answers(self.context, self.arguments.retries)
+        ]
 
     @property
     def _began_before(self) -> bool:
         """Whether the task was retried or rescheduled, and so may have an earlier request."""
         return self.context["ti"].try_number > 1 or bool(self.context.get("task_reschedule_count"))
 
-    def _reassignments(self) -> tuple[Delegation, ...]:
+    def _fetch_reassignments(self) -> tuple[Delegation, ...]:
         """Return the reassignments made on this task's earlier requests."""
-        if self.resumed is not None:
-            return self.resumed.reassignments
+        if self.resumed_state is not None:
+            return self.resumed_state.reassignments
         if not self._began_before:
             return ()
-        return delegation.read_reassignments(plugin_calls.reassignments(self.context["ti"]))
+        return delegation.parse_reassignments(plugin_calls.fetch_reassignments(self.context["ti"]))
 
     def evaluate_recovered(
         self, state: RequestState, recovered: RecoveredAnswer
     ) -> Accepted | Counted | None:
         """Evaluate a recovered answer. Return ``None`` if it is no longer valid."""
         decision = recovered.evaluate(state)
-        if decision is None or self._answer_errors(state, decision.answer):
+        if decision is None or self._find_answer_errors(state, decision.answer):
             return None
         return decision
 
-    def _answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _find_answer_errors(self, state: RequestState, answer: Answer) -> Sequence[str]:
         """Run the checks that only the task can make."""
-        if error := exclusions.unverifiable(state, answer, self.context):
+        if error := exclusions.find_identity_error(state, answer, self.context):
             return [error]
-        if error := exclusions.undecided(self.arguments, self.context["ti"]):
+        if error := exclusions.find_undecided_task_error(self.arguments, self.context["ti"]):
             return [error]
-        return self.task._answer_errors(self, state, answer)
+        return self.task._find_answer_errors(self, state, answer)
 
-    def ask_unless_answered(self, state: RequestState) -> Any:
+    def open_unless_answered(self, state: RequestState) -> Any:
         """Resume with a recovered answer if there is one, and otherwise open the request."""
-        for recovered in self.earlier():
-            if recovered.stands and recovered.is_about(state):
+        for recovered in self.fetch_earlier_answers():
+            if recovered.is_in_row and recovered.matches_question(state):
                 user = recovered.answer.respondent
                 name = user.name if user else "an unknown user"
                 self.log.info("Recovered an earlier answer from %s.", name)
-                return self.task._replay(self, recovered.restore_state(state), recovered.event)
-            if recovered.stands:
+                return self.task._replay_answer(self, recovered.restore_state(state), recovered.event)
+            if recovered.is_in_row:
                 self.log.warning("The question has changed since it was answered. Asking again.")
-        self.ask(state)
+        self.open_and_suspend(state)
 
     # -- Opening the request
 
-    def ask(
+    def open_and_suspend(
         self, state: RequestState, *, notifiers: Iterable[Notifier] | None = None, write: bool = True
     ) -> NoReturn:
         """Notify, write the HITL row and suspend. Time spent in notifiers extends the deadline.
@@ -280,31 +289,31 @@ class RequestRunner:
         :param write: Whether to write the row. This clears any response, so it must be false after a timer.
         """
         if state.result is not None and state.result.is_outdated:
-            state = self.task._apply_corrections(self, state, display.defaults(state.question.form))
+            state = self.task._apply_corrections(self, state, display.get_default_values(state.question.form))
         if state.question.assigned_users:
-            all_delegations = delegation.read(variables.of_task(delegation.VARIABLE))
-            delegations = delegation.concerning(all_delegations, state, utcnow())
+            all_delegations = delegation.parse_delegations(variables.read_in_task(delegation.VARIABLE))
+            delegations = delegation.select_for_request(all_delegations, state, utcnow())
             # The inbox finds delegates through the row. With the plugin, no answer arrives while this runs.
             if not write and set(delegations) != set(state.delegations):
-                write = bool(plugin_calls.attempts(self.context["ti"]))
-            reassignments = state.reassignments or self._reassignments()
+                write = bool(plugin_calls.fetch_attempts(self.context["ti"]))
+            reassignments = state.reassignments or self._fetch_reassignments()
             state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
-        self.task._show(state)  # Notifiers read the question from the task.
+        self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
         selected_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
         if selected_notifiers:
             state = self.notifications.send(state, "asked", selected_notifiers)
-            state = telemetry.noted(state, "notified", len(selected_notifiers))
-        self.notifications.update(state)
+            state = telemetry.record_event(state, "notified", len(selected_notifiers))
+        self.notifications.update_messages(state)
         if not self._is_due_date:
-            state = transitions.extended(state, utcnow() - notifying_started_at)
+            state = transitions.extend_deadline(state, utcnow() - notifying_started_at)
         resumed_by_server = False
-        params = self.task._show(state)  # The deadline may have changed.
+        params = self.task._expose_question(state)  # The deadline may have changed.
         if write:
             state, resumed_by_server = self._write_row(state, params)
-            if traces.recording():
-                state = telemetry.asked(self.context, state)
-        suspend.wait(
+            if traces.is_recording():
+                state = telemetry.record_opening(self.context, state)
+        suspend.suspend_until_event(
             self.context,
             state,
             params,
@@ -318,44 +327,46 @@ class RequestRunner:
 
     # -- Resuming
 
-    def resume(self, event: Mapping[str, Any]) -> Decided:
+    def resume(self, event: Mapping[str, Any]) -> DecidedRequest:
         """Process an answer or a timer. Suspend the task again unless the request is decided.
 
         :param event: The resume event from the scheduler, API server or trigger.
         """
-        state = self.resumed
+        state = self.resumed_state
         if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.task._create_state(self)
-            deadline = self.arguments.deadline(self.context["ti"].start_date)
+            deadline = self.arguments.compute_deadline(self.context["ti"].start_date)
             state = state.model_copy(
                 update={"row_people": state.question.assigned_users, "deadline": deadline}
             )
-        self.task._show(state)
-        self.notifications.remember(state)
+        self.task._expose_question(state)
+        self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
-        state = transitions.with_exclusions(state, exclusions.excluded_since(self.arguments, self.context))
-        resume_event = events.parse(event, state)
-        now = events.time_of(resume_event, state, utcnow())
+        state = transitions.add_exclusions(state, exclusions.refresh_exclusions(self.arguments, self.context))
+        resume_event = events.parse_event(event, state)
+        now = events.get_event_time(resume_event, state, utcnow())
         answer = resume_event if isinstance(resume_event, Answer) else None
-        decision = decide(state, resume_event, now)
+        decision = evaluate_event(state, resume_event, now)
         match decision:
             case Refused():
                 self.discard_answer(state, replace(decision, answer=answer))
             case Accepted() | Counted():
-                if reasons := self._answer_errors(state, decision.answer):
+                if reasons := self._find_answer_errors(state, decision.answer):
                     self.discard_answer(state, Refused(tuple(reasons), answer=answer))
                 if isinstance(decision, Counted):
                     return self._count_vote(state, decision)
-                return Decided(state, decision.answer)
+                return DecidedRequest(state, decision.answer)
             case TimedOut():
-                if postponed := delayed.postponed(state, self.context["ti"], self.log):
+                if postponed := delayed.postpone_timeout(state, self.context["ti"], self.log):
                     # Writing the row removes the defaults with which Airflow has answered.
-                    self.ask(postponed, notifiers=(), write=isinstance(resume_event, events.DefaultsApplied))
-                return self._timed_out(after(state, decision, utcnow()), event)
+                    self.open_and_suspend(
+                        postponed, notifiers=(), write=isinstance(resume_event, events.DefaultsApplied)
+                    )
+                return self._handle_timeout(apply_decision(state, decision, utcnow()), event)
             case events.Withdrawn(by=requester, note=note):
                 self.task.hitl_summary_extra["error_type"] = event["error_type"]
                 withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
-                self.end(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
+                self.report_outcome(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
                 raise RequestWithdrawn(state.approval_key, requester.name)
             case events.Lost(error=error):
                 self.task.hitl_summary_extra["error_type"] = event.get("error_type")
@@ -371,17 +382,17 @@ class RequestRunner:
         notifiers: Sequence[Notifier] = ()
         match decision:
             case Escalate():
-                state = timers.escalate(self.notifications, state, decision)
+                state = timers.escalate_request(self.notifications, state, decision)
             case Remind():
-                state = timers.remind(self.notifications, state, decision, now)
+                state = timers.send_reminder(self.notifications, state, decision, now)
             case RetryNotifications() | events.AssigneesChanged():
                 self.notifications.note = getattr(decision, "note", "")
-                notifiers = self.notifications.for_steps(range(state.level))
+                notifiers = self.notifications.get_escalation_notifiers(range(state.level))
         # The user who caused the lookup is waiting for the row to list them.
         write = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
-        self.ask(state, notifiers=notifiers, write=write)
+        self.open_and_suspend(state, notifiers=notifiers, write=write)
 
-    def _timed_out(self, state: RequestState, event: Mapping[str, Any]) -> Decided:
+    def _handle_timeout(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
         """Apply ``on_timeout`` or the defaults."""
         action = state.policy.on_timeout if state.policy else None
         if "error" in event:
@@ -389,9 +400,9 @@ class RequestRunner:
         if action in ("reject", "auto_approve"):
             self.log.info("The request timed out. Applying on_timeout=%r.", action)
             if action == "reject":
-                return Decided(state, outcomes.automatic_answer(state, REJECT), timedout=True)
-            return Decided(
-                state, outcomes.automatic_answer(state, APPROVE), timedout=True, outcome="auto_approved"
+                return DecidedRequest(state, outcomes.build_automatic_answer(state, REJECT), timedout=True)
+            return DecidedRequest(
+                state, outcomes.build_automatic_answer(state, APPROVE), timedout=True, outcome="auto_approved"
             )
         reasons: Sequence[str] = ("no decision was made.",)
         uses_defaults = action in (None, "default")
@@ -400,18 +411,18 @@ class RequestRunner:
             if isinstance(verdict, Refused):
                 reasons = verdict.reasons
             else:
-                reasons = self.task._answer_errors(self, state, verdict.answer)
+                reasons = self.task._find_answer_errors(self, state, verdict.answer)
             if isinstance(verdict, Accepted) and not reasons:
-                responded_at = events.answer_from(event).responded_at or utcnow()
+                responded_at = events.extract_answer(event).responded_at or utcnow()
                 self.log.info(
                     "The request timed out. Using the defaults %s.", list(verdict.answer.chosen_options)
                 )
-                return Decided(
+                return DecidedRequest(
                     state, verdict.answer.model_copy(update={"responded_at": responded_at}), timedout=True
                 )
         self.task.hitl_summary_extra["error_type"] = "timeout"
         error_code = None if action == "skip" else HumanTimeout.__name__
-        self.end(state, "timed_out", error_code, timedout=True)
+        self.report_outcome(state, "timed_out", error_code, timedout=True)
         if action == "skip":
             raise AirflowSkipException(f"Request {state.approval_key!r} timed out.")
         if uses_defaults and "error" in event:
@@ -428,22 +439,22 @@ class RequestRunner:
             for key in (keys.XCom.INVALID_ANSWERS, keys.XCom.VOTES)
         )
         state_with_votes = state
-        digest = comms.pull_plainly(ti, keys.XCom.VOTED_ON) if votes else None
+        digest = comms.pull_from_database(ti, keys.XCom.VOTED_ON) if votes else None
         for vote in votes or ():  # Without guard_airflow_api, the audit log does not have them.
-            decision = self.evaluate_recovered(state_with_votes, recovery.read(vote))
+            decision = self.evaluate_recovered(state_with_votes, recovery.parse_recovered_answer(vote))
             if isinstance(decision, Counted):
-                state_with_votes = transitions.with_recovered_vote(state_with_votes, decision, utcnow())
+                state_with_votes = transitions.add_recovered_vote(state_with_votes, decision, utcnow())
         # A function may have computed another question, or a revision may have been lost with the kwargs.
-        if digest and state_with_votes.is_about(digest):
+        if digest and state_with_votes.has_digest(digest):
             state = state_with_votes
         invalid_answers = tuple(InvalidAnswer.model_validate(record) for record in invalid_records or ())
-        deadline = self.arguments.deadline(ti.start_date)
+        deadline = self.arguments.compute_deadline(ti.start_date)
         state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
         self.discard_answer(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
     def discard_answer(self, state: RequestState, verdict: Refused) -> NoReturn:
         """Record an invalid answer and reopen the request, or fail if there have been too many."""
-        state = after(state, verdict, utcnow())
+        state = apply_decision(state, verdict, utcnow())
         invalid_answers = state.refused
         self.log.warning(
             "Invalid answer (%d of %d allowed). %s",
@@ -454,12 +465,12 @@ class RequestRunner:
         records = [invalid_answer.model_dump(mode="json") for invalid_answer in invalid_answers]
         self.context["ti"].xcom_push(key=keys.XCom.INVALID_ANSWERS, value=records)
         if len(invalid_answers) >= MAX_INVALID_ANSWERS:
-            self.end(state, "refused", TooManyRefused.__name__)
+            self.report_outcome(state, "refused", TooManyRefused.__name__)
             raise TooManyRefused(state.approval_key, invalid_answers)
         self.task.hitl_summary_extra["refused"] = [str(item) for item in invalid_answers]
-        self.ask(state)
+        self.open_and_suspend(state)
 
-    def finish(self, decided: Decided) -> Any:
+    def finish(self, decided: DecidedRequest) -> Any:
         """Record the outcome, send notifications and act on the decision.
 
         :returns: The task's return value.
@@ -467,27 +478,27 @@ class RequestRunner:
         state = decided.state
         answer = decided.answer
         timedout = decided.timedout
-        outcome, code = self.task._outcome(state, answer)
+        outcome, code = self.task._determine_outcome(state, answer)
         outcome = decided.outcome or outcome
-        standard_result = outcomes.result(answer, timedout=timedout)
+        standard_result = outcomes.build_result(answer, timedout=timedout)
         if state.policy is not None:
-            standard_result.update(outcomes.decided(state, outcome, code))
+            standard_result.update(outcomes.build_policy_result(state, outcome, code))
         responded_at = answer.responded_at.isoformat() if answer.responded_at else None
         summary = {
             name: standard_result[name] for name in ("chosen_options", "params_input", "responded_by_user")
         }
         self.task.hitl_summary_extra.update(summary, responded_at=responded_at)
-        value = self.task._release_value(self, state, answer, standard_result)
+        value = self.task._build_return_value(self, state, answer, standard_result)
         if APPROVE in answer.chosen_options:
             final_values = answer.params_input
         else:
-            final_values = display.defaults(state.question.form)
+            final_values = display.get_default_values(state.question.form)
         final_state = self.task._apply_corrections(self, state, final_values)
-        self.end(final_state, outcome, code, answer, timedout=timedout)
-        self.task._finish(self.context, state, answer, value)
+        self.report_outcome(final_state, outcome, code, answer, timedout=timedout)
+        self.task._finish_request(self.context, state, answer, value)
         return value
 
-    def end(
+    def report_outcome(
         self,
         state: RequestState,
         outcome: str,
@@ -500,46 +511,46 @@ class RequestRunner:
         recording.record_outcome(
             self.arguments, self.context, state, outcome, code, answer, timedout=timedout
         )
-        if self.policy.fields.get("supersede") and outcome in APPROVED:
-            superseding.cancel_older(self.context["ti"], state.approval_key)
-        self.notifications.close(state, outcome, answer, timedout=timedout)
+        if self.policy.fields.get("supersede") and outcome in APPROVED_OUTCOMES:
+            superseding.cancel_older_requests(self.context["ti"], state.approval_key)
+        self.notifications.announce_outcome(state, outcome, answer, timedout=timedout)
 
     # -- votes
 
-    def _count_vote(self, state: RequestState, verdict: Counted) -> Decided:
+    def _count_vote(self, state: RequestState, verdict: Counted) -> DecidedRequest:
         """Count a vote, then return the decision or reopen the request."""
         state_before_vote = state
-        state = after(state, verdict, utcnow())
+        state = apply_decision(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
-            self.ask(self.refresh_assignees(self._run_revision(state_before_vote, verdict)))
+            self.open_and_suspend(self.refresh_assignees(self._run_revision(state_before_vote, verdict)))
         if isinstance(verdict, Approved):
-            return Decided(state, verdict.answer)
+            return DecidedRequest(state, verdict.answer)
         if isinstance(verdict, Rejected):
             if verdict.exhausted:
                 self.log.info("All approvers have voted without reaching the quorum.")
             if rejections := [vote for vote in verdict.votes if REJECT in vote.chosen_options]:
-                return Decided(state, rejections[-1].plain)
-            return Decided(state, outcomes.automatic_answer(state, REJECT))
+                return DecidedRequest(state, rejections[-1].plain)
+            return DecidedRequest(state, outcomes.build_automatic_answer(state, REJECT))
         # After a correction, notify the earlier voters that they must vote again.
         notifiers = self.arguments.notifiers if isinstance(verdict, Corrected) else ()
-        self.ask(self.refresh_assignees(state), notifiers=notifiers)
+        self.open_and_suspend(self.refresh_assignees(state), notifiers=notifiers)
 
     def _push_votes(self, state: RequestState) -> None:
-        vote_progress = progress(state)
+        vote_progress = compute_progress(state)
         if vote_progress is not None:
             self.log.info("%s", vote_progress.sentence)
-        self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.votes(state.votes))
-        comms.push_plainly(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
+        self.context["ti"].xcom_push(key=keys.XCom.VOTES, value=outcomes.serialize_votes(state.votes))
+        comms.push_to_database(self.context["ti"], keys.XCom.VOTED_ON, state.digest)
 
     def _run_revision(self, state: RequestState, verdict: Revised) -> RequestState:
         """Call ``revise`` and return the state for the next round.
 
         :raises InvalidQuestion: If it returns an invalid question.
         """
-        revision = self.policy.called["revise"](self.context, verdict.vote.comment)
+        revision = self.policy.callables["revise"](self.context, verdict.vote.comment)
         if isinstance(revision, QuestionChange) and "attachments" in (revised_fields := revision.said()):
-            attachments = uploads.attach(self.context["ti"], revised_fields["attachments"])
+            attachments = uploads.store_attachments(self.context["ti"], revised_fields["attachments"])
             state = state.model_copy(update={"attachments": attachments})
         revised_state = self.task._apply_revision(self, state, revision)
         new_question = revised_state.question
@@ -548,18 +559,18 @@ class RequestRunner:
         if new_question.options != options or new_question.multiple:
             raise InvalidQuestion(f'"revise" must not change the options {list(options)!r}.')
         question = new_question.model_copy(update={"assigned_users": users})
-        if problems := arguments.question_problems(question):
+        if problems := arguments.find_question_problems(question):
             raise InvalidQuestion(" ".join(problems))
-        state = after(state, replace(verdict, question=question), utcnow())
+        state = apply_decision(state, replace(verdict, question=question), utcnow())
         if revised_state.held is not None:
             update = {
                 "result": revised_state.result,
                 "result_round": state.round,
                 "attachments": revised_state.attachments,
             }
-            state = state.model_copy(update=update).asking(question, held=revised_state.held)
+            state = state.model_copy(update=update).replace_question(question, held=revised_state.held)
         self.log.info("Changes were requested. Starting round %d.", state.round)
-        return state.model_copy(update={"deadline": self.arguments.deadline()})
+        return state.model_copy(update={"deadline": self.arguments.compute_deadline()})
 
     def refresh_assignees(self, state: RequestState) -> RequestState:
         """Call the resolver again and add any new users.
@@ -572,7 +583,7 @@ class RequestRunner:
         state = state.model_copy(update={"people_at": utcnow()})
         try:
             rules = current_rules.joined_by(
-                policy.read(self.policy, vars(self.arguments), current_rules.excluded)
+                policy.resolve_policy(self.policy, vars(self.arguments), current_rules.excluded)
             )
         except Exception as error:
             self.log.warning("Keeping the current assignees because the resolver failed: %s", error)
@@ -582,7 +593,7 @@ class RequestRunner:
         current_ids = {user.id for user in current_rules.named}
         names = [user.name for user in rules.named if user.id not in current_ids]
         self.log.info("Added assignees: %s.", ", ".join(names))
-        return transitions.with_rules(state, rules)
+        return transitions.replace_rules(state, rules)
 
     def log_progress(self, state: RequestState) -> None:
         """Log a callback's recent progress updates."""
@@ -590,7 +601,7 @@ class RequestRunner:
             self.log.info("Progress at %s: %s", timestamp, message or "no message")
 
 
-def revised_question(state: RequestState, revision: object) -> Question:
+def build_revised_question(state: RequestState, revision: object) -> Question:
     """Convert what ``revise`` returned to a complete question.
 
     :raises InvalidQuestion: If it is not a question.

@@ -14,16 +14,16 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request.dagchecks import downstream_of, rejected_items_warning
-from airflow_handoff._request.expansion import mapping_of, matcher_of
+from airflow_handoff._request.dagchecks import build_rejected_items_warning, list_skippable_tasks
+from airflow_handoff._request.expansion import build_index_matcher, build_task_mapping
 from airflow_handoff._request.outcomes import SkipImpossible
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
-from airflow_handoff.compat.comms import count_instances, pull_of_all_indexes
+from airflow_handoff.compat.comms import count_instances, pull_from_all_indexes
 from airflow_handoff.compat.errors import DownstreamTasksSkipped
 from airflow_handoff.compat.versions import HAS_GROUP_SKIP_BY_INDEX, HAS_SAFE_SKIP
 from airflow_handoff.hitl.guards import indexes
-from airflow_handoff.hitl.guards.routing import Routing, votes_needed
+from airflow_handoff.hitl.guards.routing import Routing, count_votes_needed
 from airflow_handoff.hitl.presentation import text
 
 if TYPE_CHECKING:
@@ -34,13 +34,13 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 RejectPolicy = Literal["any", "majority", "all"]
-EXPANSION_WAIT = 120.0
-EXPANSION_POLL = 0.25
-_UNTOUCHABLE = ("running", "success", "failed")
+EXPANSION_WAIT_SECONDS = 120.0
+EXPANSION_POLL_SECONDS = 0.25
+_STARTED_STATES = ("running", "success", "failed")
 
 
 @dataclass(frozen=True)
-class Reach:
+class SkipPlan:
     """The tasks to skip, grouped by their relation to the deciding task instance.
 
     :param own_index: Tasks in the same mapped group. Only this map index is skipped.
@@ -56,13 +56,13 @@ class Reach:
     shared: tuple[str, ...] = ()
     unmatched: tuple[str, ...] = ()
     expanded: frozenset[str] = frozenset()
-    checked: frozenset[str] = frozenset()
+    start_checked: frozenset[str] = frozenset()
 
 
-def reach(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> Reach:
+def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstanceProtocol) -> SkipPlan:
     """Group *targets* by their relation to *task*."""
-    matcher = matcher_of(task)
-    mappings = {target.task_id: mapping_of(target) for target in targets}
+    matcher = build_index_matcher(task)
+    mappings = {target.task_id: build_task_mapping(target) for target in targets}
     decider = matcher.decider
     upstream = task.get_flat_relative_ids(upstream=True)
     count_task_instances = functools.cache(lambda name: count_instances(ti, [name]))
@@ -73,13 +73,15 @@ def reach(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstancePr
         if not (target.inherits_from_empty_operator or getattr(target, "start_from_trigger", False))
     }
 
-    def has_same_indexes(target: indexes.Mapping) -> bool:
-        names = matcher.to_count(target)
+    def has_same_indexes(target: indexes.TaskMapping) -> bool:
+        names = matcher.find_tasks_to_count(target)
         if names is None or (decider.groups and not HAS_GROUP_SKIP_BY_INDEX):
             return False
         # Only the start check can count the tasks that may not have finished yet.
         needs_start_check = bool((names - upstream) & target.producers)
-        if needs_start_check and not (target.task_id in start_checked and plugin_calls.checks_starts(ti)):
+        if needs_start_check and not (
+            target.task_id in start_checked and plugin_calls.is_start_check_enabled(ti)
+        ):
             return False
         return all(
             count_task_instances(name) == count_task_instances(task.task_id) for name in names & upstream
@@ -87,13 +89,13 @@ def reach(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInstancePr
 
     mapped = {name: mapping for name, mapping in mappings.items() if mapping.axes}
     shared = tuple(name for name in mappings if not decider.axes or name not in mapped)
-    own_index = tuple(name for name, mapping in mapped.items() if mapping.is_in_group_of(decider))
+    own_index = tuple(name for name, mapping in mapped.items() if mapping.has_same_groups(decider))
     outside_group = [name for name in mapped if name not in (*shared, *own_index)]
     index_wise = tuple(name for name in outside_group if has_same_indexes(mapped[name]))
     unmatched = tuple(name for name in outside_group if name not in index_wise)
     # A task over literal lists is expanded when the run is created, so the scheduler can skip its index 0.
     start_checked &= {name for name in index_wise if mapped[name].producers}
-    return Reach(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(start_checked))
+    return SkipPlan(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(start_checked))
 
 
 def record_items(context: Context, *, has_failed_with_result: bool = False) -> None:
@@ -101,17 +103,17 @@ def record_items(context: Context, *, has_failed_with_result: bool = False) -> N
 
     :param has_failed_with_result: Whether this item is in the task's output although the task fails.
     """
-    if not comms.is_running(context):
+    if not comms.is_task_running(context):
         return
-    matcher = matcher_of(context["task"])
+    matcher = build_index_matcher(context["task"])
     if matcher.decider.axes:
-        items = matcher.items()
+        items = matcher.match_items()
         if has_failed_with_result:
             items = replace(items, results=frozenset())
-        comms.push_plainly(context["ti"], keys.XCom.ITEMS, items.serialize())
+        comms.push_to_database(context["ti"], keys.XCom.ITEMS, items.serialize())
 
 
-def exclude(
+def exclude_tasks(
     task: BaseOperator,
     context: Context,
     value: object,
@@ -121,7 +123,7 @@ def exclude(
     later_tasks: bool = True,
     all_levels: bool = False,
 ) -> None:
-    """Record for the start check that *targets* must not run, and :func:`skip` them.
+    """Record for the start check that *targets* must not run, and :func:`skip_tasks` them.
 
     Without *targets* and *later_tasks*, the record says that even a rejection excludes nothing.
 
@@ -132,18 +134,20 @@ def exclude(
     names = frozenset(target.task_id for target in targets)
     followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
     routing = Routing(names, followed, all_levels, policy)
-    if comms.is_running(context):
-        routing = replace(routing, absent=matcher_of(task).absent(names, has_result=value is not None))
-        comms.push_plainly(context["ti"], keys.XCom.ROUTING, routing.serialize())
-        if targets and later_tasks and not all_levels and (warning := rejected_items_warning(task)):
+    if comms.is_task_running(context):
+        routing = replace(
+            routing, absent=build_index_matcher(task).find_absent_tasks(names, has_result=value is not None)
+        )
+        comms.push_to_database(context["ti"], keys.XCom.ROUTING, routing.serialize())
+        if targets and later_tasks and not all_levels and (warning := build_rejected_items_warning(task)):
             log.warning("%s", warning)
             plugin_calls.add_run_note(
-                context["ti"], text.escaped(f"Item {context['ti'].map_index}: {warning}")
+                context["ti"], text.escape_markdown(f"Item {context['ti'].map_index}: {warning}")
             )
-    skip(task, context, value, targets, routing)
+    skip_tasks(task, context, value, targets, routing)
 
 
-def skip(
+def skip_tasks(
     task: BaseOperator, context: Context, value: object, targets: Sequence[Operator], routing: Routing
 ) -> None:
     """Skip *targets* and finish the task with *value*. Returns only if there is nothing to skip.
@@ -153,11 +157,11 @@ def skip(
     children = None if routing.followed is None else task.downstream_task_ids
     if not targets:
         task.log.info("There is nothing downstream to skip.")
-        if children is not None and comms.is_running(context):
-            _record(context["ti"], [], children)
-    elif comms.is_running(context):
+        if children is not None and comms.is_task_running(context):
+            _record_skip(context["ti"], [], children)
+    elif comms.is_task_running(context):
         comms.push_result(context["ti"], value, task.log)
-        plan = reach(
+        plan = plan_skips(
             task, [target for target in targets if target.task_id not in routing.absent], context["ti"]
         )
         skip_instances(context["ti"], plan, policy=routing.reject_policy, children=children)
@@ -166,17 +170,17 @@ def skip(
         if not isinstance(index, int):
             index = -1
         raise DownstreamTasksSkipped(tasks=[(target.task_id, index) for target in targets])  # type: ignore[no-untyped-call]
-    if value is None and comms.is_running(context) and comms.is_expanded_over(context["ti"]):
+    if value is None and comms.is_task_running(context) and comms.is_expanded_over(context["ti"]):
         # If this returned, Airflow would fail the task for having no result.
         raise DownstreamTasksSkipped(tasks=[])  # type: ignore[no-untyped-call]
 
 
-def next_tasks(task: BaseOperator, names: Collection[str]) -> list[Operator]:
+def select_direct_downstream(task: BaseOperator, names: Collection[str]) -> list[Operator]:
     """Return the direct downstream tasks listed in *names*."""
-    return [target for target in downstream_of(task, all_levels=False) if target.task_id in names]
+    return [target for target in list_skippable_tasks(task, all_levels=False) if target.task_id in names]
 
 
-def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
+def list_other_branches(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
     """Return the direct downstream tasks that are alternatives to the chosen ones."""
     followed = set(chosen)
     dag = task.get_dag()
@@ -184,21 +188,25 @@ def alternatives(task: BaseOperator, chosen: Sequence[str]) -> list[Operator]:
         for name in chosen:
             # A task downstream of a chosen branch is a join, and must not be skipped.
             followed |= dag.get_task(name).get_flat_relative_ids(upstream=False)
-    return [target for target in downstream_of(task, all_levels=False) if target.task_id not in followed]
+    return [
+        target for target in list_skippable_tasks(task, all_levels=False) if target.task_id not in followed
+    ]
 
 
-def _record(ti: RuntimeTaskInstanceProtocol, skipped: list[str], children: Collection[str] | None) -> None:
+def _record_skip(
+    ti: RuntimeTaskInstanceProtocol, skipped: list[str], children: Collection[str] | None
+) -> None:
     """Store the decision. The scheduler skips every direct downstream task that is not ``followed``."""
     decision = {"skipped": skipped}
     if children is not None:
         decision["followed"] = sorted(set(children) - set(skipped))
     # The scheduler cannot read a value that a custom XCom backend stores.
-    comms.push_plainly(ti, keys.XCom.SKIPPED, decision)
+    comms.push_to_database(ti, keys.XCom.SKIPPED, decision)
 
 
 def skip_instances(
     ti: RuntimeTaskInstanceProtocol,
-    plan: Reach,
+    plan: SkipPlan,
     *,
     policy: str,
     children: Collection[str] | None = None,
@@ -217,23 +225,23 @@ def skip_instances(
         return
     # If the scheduler skips index 0 in the pass that expands a task, it can end the run before the other
     # indexes have started. The start check skips it later.
-    if index == 0 and plan.checked and plugin_calls.checks_starts(ti):
-        _record(ti, [name for name in names if name not in plan.checked], children)
+    if index == 0 and plan.start_checked and plugin_calls.is_start_check_enabled(ti):
+        _record_skip(ti, [name for name in names if name not in plan.start_checked], children)
     else:
-        _record(ti, names, children)
+        _record_skip(ti, names, children)
     instances = [(name, index) for name in (*plan.own_index, *plan.index_wise)]
     if plan.unmatched:
         _report_unmatched(ti, plan.unmatched)
     for name in (*shared, *plan.unmatched):
-        instances += _instances(ti, name, expanded=name in plan.expanded, shared=index >= 0)
+        instances += _list_instances(ti, name, expanded=name in plan.expanded, shared=index >= 0)
     if plan.own_index:
         _wait_for_expansion(ti, plan.own_index, index)
-    if not HAS_SAFE_SKIP and count_instances(ti, names, states=_UNTOUCHABLE):
+    if not HAS_SAFE_SKIP and count_instances(ti, names, states=_STARTED_STATES):
         # A task with one_success may have run before this decision.
         instances = [
             (name, map_index)
             for name, map_index in instances
-            if not count_instances(ti, [name], map_index=map_index, states=_UNTOUCHABLE)
+            if not count_instances(ti, [name], map_index=map_index, states=_STARTED_STATES)
         ]
     log.info("Skipping %s", instances)
     raise DownstreamTasksSkipped(tasks=instances)  # type: ignore[no-untyped-call]
@@ -245,15 +253,15 @@ def _report_unmatched(ti: RuntimeTaskInstanceProtocol, names: Sequence[str]) -> 
         "cannot be matched with this decision. Expand both tasks over the same input."
     )
     log.warning("%s", message)
-    plugin_calls.add_run_note(ti, text.escaped(message))
+    plugin_calls.add_run_note(ti, text.escape_markdown(message))
 
 
-def _instances(
+def _list_instances(
     ti: RuntimeTaskInstanceProtocol, name: str, *, expanded: bool, shared: bool
 ) -> list[tuple[str, int]]:
     """List every instance of a task, which may already have been expanded."""
     # Another map index may have let this task start.
-    if shared and count_instances(ti, [name], states=_UNTOUCHABLE):
+    if shared and count_instances(ti, [name], states=_STARTED_STATES):
         log.warning("Not skipping %s because it has already started", name)
         return []
     count = count_instances(ti, [name]) if expanded else 0
@@ -270,9 +278,9 @@ def _vote_to_skip(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], policy:
     ti.xcom_push(key=keys.XCom.SKIP_VOTES, value={"tasks": list(names)})
     total = count_instances(ti, [ti.task_id])
     votes: Counter[str] = Counter()
-    for vote in pull_of_all_indexes(ti, keys.XCom.SKIP_VOTES):
+    for vote in pull_from_all_indexes(ti, keys.XCom.SKIP_VOTES):
         votes.update(set(vote.get("tasks", ())))
-    needed = votes_needed(policy, total)
+    needed = count_votes_needed(policy, total)
     return [name for name in names if votes[name] >= needed]
 
 
@@ -281,8 +289,8 @@ def _wait_for_expansion(ti: RuntimeTaskInstanceProtocol, names: Sequence[str], i
 
     :raises SkipImpossible: If they do not appear in time, so that rejected tasks cannot run.
     """
-    deadline = time.monotonic() + EXPANSION_WAIT
+    deadline = time.monotonic() + EXPANSION_WAIT_SECONDS
     while (created_count := count_instances(ti, names, map_index=index)) < len(names):
         if time.monotonic() >= deadline:
             raise SkipImpossible(names, created_count, index)
-        time.sleep(EXPANSION_POLL)
+        time.sleep(EXPANSION_POLL_SECONDS)

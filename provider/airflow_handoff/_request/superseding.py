@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-def newer_run(ti: RuntimeTaskInstanceProtocol, approval_key: str) -> str | None:
+def find_superseding_run(ti: RuntimeTaskInstanceProtocol, approval_key: str) -> str | None:
     """Return the ID of a newer run in which the same request was approved."""
-    reply = plugin_calls.superseded_by(ti, approval_key)
+    reply = plugin_calls.fetch_superseding_run(ti, approval_key)
     if reply is None:
         raise EnvironmentUnfit(
             "supersede=True requires the Handoff plugin on the API server that workers call."
@@ -24,9 +24,9 @@ def newer_run(ti: RuntimeTaskInstanceProtocol, approval_key: str) -> str | None:
     return reply["run_id"]
 
 
-def cancel_older(ti: RuntimeTaskInstanceProtocol, approval_key: str) -> None:
+def cancel_older_requests(ti: RuntimeTaskInstanceProtocol, approval_key: str) -> None:
     """After an approval, have the pending requests of older runs cancel themselves."""
     try:
-        plugin_calls.resume_older(ti, approval_key)
+        plugin_calls.resume_older_requests(ti, approval_key)
     except Exception as error:
         log.warning("Older requests will be cancelled only when they next resume: %s", error)

@@ -10,13 +10,13 @@ from airflow.sdk.timezone import utcnow
 from airflow_handoff._store.sql import MYSQL_MAX_BYTES
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.suspension import (
+    get_timer_delay,
     suspend_task,
-    timer_delay,
 )
 from airflow_handoff.hitl import transitions
-from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.presentation import result, text
-from airflow_handoff.hitl.question import RESUMES, Respondent
+from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
 from airflow_handoff.hitl.state import (
     RequestState,
 )
@@ -24,7 +24,7 @@ from airflow_handoff.hitl.verdict import (
     Accepted,
     validate_defaults,
 )
-from airflow_handoff.hitl.votes import progress
+from airflow_handoff.hitl.votes import compute_progress
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
@@ -41,14 +41,14 @@ def write_row(
         whether the API server will resume the task when it is answered.
     """
     question = state.question
-    users = open_to(state) if question.assigned_users else ()
+    users = list_assignees_and_delegates(state) if question.assigned_users else ()
     log.info("Asking %s: %s", state.approval_key, question.subject)
-    row = _upsert(
+    row = _upsert_row(
         ti_id=context["ti"].id,
         subject=question.subject,
-        body=_with_progress(state),
+        body=_render_body_with_progress(state),
         options=question.options,
-        defaults=_row_defaults(state),
+        defaults=_choose_row_defaults(state),
         multiple=question.multiple,
         params=params,
         assigned_users=[approver.model_dump() for approver in users],
@@ -65,10 +65,10 @@ def write_row(
     row_users = getattr(row, "assigned_users", None) or ()
     row_people = tuple(Respondent(id=user.id, name=user.name) for user in row_users)
     state = state.model_copy(update={"row_people": row_people, "admitted": ()})
-    return state, RESUMES in (getattr(row, "params", None) or {})
+    return state, RESUMES_KEY in (getattr(row, "params", None) or {})
 
 
-def _upsert(body: str | None, **row: Any) -> Any:
+def _upsert_row(body: str | None, **row: Any) -> Any:
     """Write the row, truncating the body if MySQL rejects it. Handoff's pages read it from the state."""
     try:
         return comms.upsert_hitl_detail(body=body, **row)
@@ -80,7 +80,7 @@ def _upsert(body: str | None, **row: Any) -> Any:
     return comms.upsert_hitl_detail(body=truncated, **row)
 
 
-def _trigger(
+def _build_trigger(
     context: Context, state: RequestState, params: Mapping[str, Any], resumed_by_server: bool
 ) -> BaseTrigger:
     from airflow_handoff.triggers.hitl import HITLTrigger
@@ -89,25 +89,25 @@ def _trigger(
         ti_id=context["ti"].id,
         options=list(state.question.options),
         params=dict(params),
-        defaults=list(_row_defaults(state) or ()) or None,
+        defaults=list(_choose_row_defaults(state) or ()) or None,
         multiple=state.question.multiple,
         timeout_datetime=state.wakes_at,
         resumed_by_server=resumed_by_server,
     )
 
 
-def _with_progress(state: RequestState) -> str | None:
+def _render_body_with_progress(state: RequestState) -> str | None:
     """Append the voting progress to the body, the only place where the Airflow UI can show it."""
-    vote_progress = progress(state)
-    body = result.in_full(state)
+    vote_progress = compute_progress(state)
+    body = result.render_full_body(state)
     if vote_progress is None or (
         not state.votes and len(vote_progress.missing) == 1 and vote_progress.required_approvals == 1
     ):
         return body
-    return "\n\n".join(filter(None, (body, f"**{text.escaped(vote_progress.sentence)}**")))
+    return "\n\n".join(filter(None, (body, f"**{text.escape_markdown(vote_progress.sentence)}**")))
 
 
-def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
+def _choose_row_defaults(state: RequestState) -> tuple[str, ...] | None:
     """Return the defaults that Airflow itself may apply on timeout."""
     # With several timers, Airflow cannot distinguish the deadline from the others.
     has_only_deadline = state.policy is None and state.undelivered is None
@@ -116,7 +116,7 @@ def _row_defaults(state: RequestState) -> tuple[str, ...] | None:
     return None
 
 
-def wait(
+def suspend_until_event(
     context: Context,
     state: RequestState,
     params: Mapping[str, Any],
@@ -133,13 +133,13 @@ def wait(
     now = utcnow()
     # Like an answer, a timer must not resume the task before the resume delay has passed. After a timer,
     # wait longer, so that a delayed answer can be delivered before the next one.
-    min_delay = timer_delay()
+    min_delay = get_timer_delay()
     if not reopened:
         min_delay *= 3
-    state = transitions.suspended(state, now, min_delay)
+    state = transitions.schedule_next_timer(state, now, min_delay)
     suspend_task(
         cast("BaseOperator", context["task"]),
-        trigger=lambda: _trigger(context, state, params, resumed_by_server),
+        trigger=lambda: _build_trigger(context, state, params, resumed_by_server),
         method_name="execute_complete",
         kwargs={**state.to_kwargs(), **extra_kwargs},
         timeout=None if state.wakes_at is None else state.wakes_at - now,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow import traces
 from airflow_handoff.compat import comms
 from airflow_handoff.hitl.question import Answer
-from airflow_handoff.hitl.state import Event, EventName, RequestState
+from airflow_handoff.hitl.state import EventName, RequestState, TraceEvent
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
 
 #: The span that covers a request from creation to resume.
-SPAN = "handoff.request"
+REQUEST_SPAN = "handoff.request"
 #: Incremented when a request finishes, tagged by kind and outcome.
-ENDED = "handoff.requests"
+FINISHED_METRIC = "handoff.requests"
 #: Incremented when no assignee could be notified.
-UNDELIVERED = "handoff.untold"
+UNDELIVERED_METRIC = "handoff.untold"
 #: The span attribute for each event's detail. Other events have no detail.
-_DETAILS: dict[str, str] = {
+_DETAIL_ATTRIBUTES: dict[str, str] = {
     "notified": "handoff.notifiers",
     "reminded": "handoff.reminder",
     "escalated": "handoff.level",
@@ -36,32 +36,32 @@ _DETAILS: dict[str, str] = {
 }
 
 
-def noted(
+def record_event(
     state: RequestState, name: EventName, detail: object = "", *, at: datetime | None = None
 ) -> RequestState:
     """Append an event to the state if tracing is enabled.
 
     :param detail: A code or number. Never user-provided text.
     """
-    if not traces.recording():
+    if not traces.is_recording():
         return state
-    state = state.with_event(Event(at=at or datetime.now(timezone.utc), name=name, detail=str(detail)))
+    state = state.add_event(TraceEvent(at=at or datetime.now(timezone.utc), name=name, detail=str(detail)))
     if state.asked_in:
         return state
-    return state.model_copy(update={"asked_in": traces.current()})
+    return state.model_copy(update={"asked_in": traces.get_current_traceparent()})
 
 
-def asked(context: Context, state: RequestState) -> RequestState:
+def record_opening(context: Context, state: RequestState) -> RequestState:
     """Record the ``asked`` event and the span of the task that opened the request."""
-    state = noted(state, "asked")
-    if state.asked_in or not traces.recording():
+    state = record_event(state, "asked")
+    if state.asked_in or not traces.is_recording():
         return state
     # On Airflow 3.1, the task's span belongs to the scheduler and not to the task process.
     carrier = getattr(context["ti"], "context_carrier", None) or {}
     return state.model_copy(update={"asked_in": carrier.get("traceparent")})
 
 
-def ended(
+def emit_request_span(
     context: Context,
     state: RequestState,
     outcome: str,
@@ -72,13 +72,13 @@ def ended(
 ) -> None:
     """Emit the span of a finished request."""
     opening_event = next((event for event in state.events if event.name == "asked"), None)
-    if opening_event is None or not traces.recording():
+    if opening_event is None or not traces.is_recording():
         return
     ti: Any = context["ti"]
     now = datetime.now(timezone.utc)
-    carrier, links = _parent_and_links(ti, state)
-    span = traces.begin(
-        SPAN,
+    carrier, links = _find_parent_and_links(ti, state)
+    span = traces.start_span(
+        REQUEST_SPAN,
         carrier=carrier,
         links=links,
         start=state.events[0].at,
@@ -96,28 +96,28 @@ def ended(
         },
     )
     for event in state.events:
-        attribute_name = _DETAILS.get(event.name)
+        attribute_name = _DETAIL_ATTRIBUTES.get(event.name)
         attributes = {}
         if attribute_name and event.detail:
             attributes[attribute_name] = event.detail
-        traces.event(span, event.name, attributes, event.at)
+        traces.add_span_event(span, event.name, attributes, event.at)
     if answer is not None and answer.responded_at is not None and not timedout:
         waited_seconds = (answer.responded_at - opening_event.at).total_seconds()
         channel = answer.channel or state.channel or "airflow"
-        traces.event(
+        traces.add_span_event(
             span,
             "answered",
             {"handoff.channel": channel, "handoff.waited_seconds": waited_seconds},
             answer.responded_at,
         )
-    traces.event(span, "resumed", {}, now)
-    traces.end(span, at=now, error=error)
+    traces.add_span_event(span, "resumed", {}, now)
+    traces.end_span(span, timestamp=now, error=error)
 
 
-def _parent_and_links(ti: RuntimeTaskInstanceProtocol, state: RequestState) -> tuple[Any, list[str]]:
+def _find_parent_and_links(ti: RuntimeTaskInstanceProtocol, state: RequestState) -> tuple[Any, list[str]]:
     """Return the carrier of the request's parent span, and the spans of the task that it links to."""
     carrier = getattr(ti, "context_carrier", None)
-    if (resuming_span := traces.current()) is not None:
+    if (resuming_span := traces.get_current_traceparent()) is not None:
         return carrier, [span for span in dict.fromkeys((state.asked_in, resuming_span)) if span]
     # On Airflow 3.1, the task process has no span to link to. It does not even get a parent if it resumes
     # before the scheduler has seen it defer.

@@ -9,23 +9,25 @@ from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._request import telemetry
 from airflow_handoff._request.notify import Notifications
-from airflow_handoff.hitl.approvers import at_level
+from airflow_handoff.hitl.approvers import list_users_at_level
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Escalate, Remind, after
-from airflow_handoff.hitl.votes import progress
+from airflow_handoff.hitl.verdict import Escalate, Remind, apply_decision
+from airflow_handoff.hitl.votes import compute_progress
 
 
-def remind(
+def send_reminder(
     notifications: Notifications, state: RequestState, decision: Remind, now: datetime
 ) -> RequestState:
     """Send a reminder."""
-    state = after(state, decision, now)
+    state = apply_decision(state, decision, now)
     notifications.log.info("Reminder %d.", decision.reminders)
-    return notifications.send(state, "reminded", notifications.for_reminders(), **_facts(state, now))
+    return notifications.send(
+        state, "reminded", notifications.get_reminder_notifiers(), **_build_progress_facts(state, now)
+    )
 
 
-def escalate(notifications: Notifications, state: RequestState, decision: Escalate) -> RequestState:
+def escalate_request(notifications: Notifications, state: RequestState, decision: Escalate) -> RequestState:
     """Move to the next escalation level and notify its users."""
     now = utcnow()
     steps = range(state.level, decision.level)
@@ -35,25 +37,27 @@ def escalate(notifications: Notifications, state: RequestState, decision: Escala
     is_reminder_due = decision.reminders > state.reminders and not any(
         step.exclusive and step.people for step in reached_steps
     )
-    state = after(state, decision, now)
-    eligible_users = at_level(rules, decision.level)
+    state = apply_decision(state, decision, now)
+    eligible_users = list_users_at_level(rules, decision.level)
     names = [user.name for user in eligible_users] or ["any user"]
     notifications.log.info("Escalated to level %d. %s can now answer.", decision.level, ", ".join(names))
-    notifiers = notifications.for_steps(steps)
-    state = notifications.send(state, "escalated", notifiers, **_facts(state, now))
+    notifiers = notifications.get_escalation_notifiers(steps)
+    state = notifications.send(state, "escalated", notifiers, **_build_progress_facts(state, now))
     if not is_reminder_due:
         return state
     # Skip a simultaneous reminder for notifiers that just sent the escalation.
-    other_notifiers = [notifier for notifier in notifications.for_reminders() if notifier not in notifiers]
+    other_notifiers = [
+        notifier for notifier in notifications.get_reminder_notifiers() if notifier not in notifiers
+    ]
     if other_notifiers:
-        state = telemetry.noted(state, "reminded", decision.reminders)
-        state = notifications.send(state, "reminded", other_notifiers, **_facts(state, now))
+        state = telemetry.record_event(state, "reminded", decision.reminders)
+        state = notifications.send(state, "reminded", other_notifiers, **_build_progress_facts(state, now))
     return state
 
 
-def _facts(state: RequestState, now: datetime) -> dict[str, Any]:
+def _build_progress_facts(state: RequestState, now: datetime) -> dict[str, Any]:
     """Return the request's progress for notifiers."""
-    vote_progress = progress(state, now)
+    vote_progress = compute_progress(state, now)
     pending_users = vote_progress.waiting_for if vote_progress else ()
     return {
         "level": state.level,

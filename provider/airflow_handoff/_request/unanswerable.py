@@ -31,10 +31,10 @@ class TooManyExcluded(InvalidQuestion):
         self.assignees = rules.first
 
 
-def publish(ti: RuntimeTaskInstanceProtocol, subject: str, error: TooManyExcluded) -> None:
+def publish_reason(ti: RuntimeTaskInstanceProtocol, subject: str, error: TooManyExcluded) -> None:
     """Store the reason, and a HITL row with only the subject, through which lists find the task."""
     try:
-        comms.push_plainly(ti, XCom.NOT_OPENED, str(error))
+        comms.push_to_database(ti, XCom.NOT_OPENED, str(error))
         comms.upsert_hitl_detail(
             ti_id=ti.id,
             subject=subject,

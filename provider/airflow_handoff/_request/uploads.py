@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._schema import formats, keys
-from airflow_handoff._schema.file_parts import joined
+from airflow_handoff._schema.file_parts import join_file_parts
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.files import (
@@ -15,10 +15,10 @@ from airflow_handoff.hitl.files import (
     MAX_TOTAL_BYTES,
     MB,
     File,
-    packed,
-    unpacked,
+    pack_content,
+    unpack_content,
 )
-from airflow_handoff.hitl.question import json_problems
+from airflow_handoff.hitl.question import find_json_problems
 
 if TYPE_CHECKING:
     from airflow_handoff.compat.structure import RuntimeTaskInstanceProtocol
@@ -28,29 +28,31 @@ _MAX_NAME_CHARS = 200
 _PART_CHARS = 100_000
 
 
-def push(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes, *, is_table: bool = False) -> File:
+def push_file(ti: RuntimeTaskInstanceProtocol, name: str, content: bytes, *, is_table: bool = False) -> File:
     """Store a file. The plugin copies tables and small attachments to the audit log."""
-    file = File.of(name, content)
-    data = packed(content)
+    file = File.from_content(name, content)
+    data = pack_content(content)
     parts = [data[start : start + _PART_CHARS] for start in range(0, len(data), _PART_CHARS)]
     first_part = {"version": 1, "data": parts[0], "is_table": is_table, "name": name}
     if len(parts) > 1:
         first_part |= {"version": formats.FILE.version, "parts": len(parts)}
     for number, part in enumerate(parts[1:], 1):
         value = {"version": formats.FILE.version, "data": part}
-        comms.push_plainly(ti, keys.file_part(file.sha256, number), value)
+        comms.push_to_database(ti, keys.build_file_part_key(file.sha256, number), value)
     # The first part comes last, because the plugin reads the whole file when it sees that one.
-    comms.push_plainly(ti, keys.file_part(file.sha256, 0), first_part)
+    comms.push_to_database(ti, keys.build_file_part_key(file.sha256, 0), first_part)
     return file
 
 
-def pull(ti: RuntimeTaskInstanceProtocol, file: File) -> bytes | None:
+def pull_file(ti: RuntimeTaskInstanceProtocol, file: File) -> bytes | None:
     """Return a file that this attempt has stored, or ``None`` if a part of it was deleted or changed."""
-    data = joined(lambda number: comms.pull_plainly(ti, keys.file_part(file.sha256, number)))
-    return unpacked(data, file.sha256)
+    data = join_file_parts(
+        lambda number: comms.pull_from_database(ti, keys.build_file_part_key(file.sha256, number))
+    )
+    return unpack_content(data, file.sha256)
 
 
-def attach(ti: RuntimeTaskInstanceProtocol, attachments: object) -> tuple[File, ...]:
+def store_attachments(ti: RuntimeTaskInstanceProtocol, attachments: object) -> tuple[File, ...]:
     """Read and store attachments.
 
     :raises InvalidQuestion: If one cannot be read, or they exceed a limit.
@@ -66,11 +68,15 @@ def attach(ti: RuntimeTaskInstanceProtocol, attachments: object) -> tuple[File, 
     contents = {}
     total_bytes = 0
     for name, source in attachments.items():
-        if not isinstance(name, str) or not 0 < len(name.strip()) <= _MAX_NAME_CHARS or json_problems(name):
+        if (
+            not isinstance(name, str)
+            or not 0 < len(name.strip()) <= _MAX_NAME_CHARS
+            or find_json_problems(name)
+        ):
             raise InvalidQuestion(
                 f"The attachment name {name!r} must be text of 1 to {_MAX_NAME_CHARS} characters."
             )
-        content = _content(name, source)
+        content = _read_attachment(name, source)
         contents[name] = content
         total_bytes += len(content)
         if len(content) > MAX_FILE_BYTES:
@@ -79,10 +85,10 @@ def attach(ti: RuntimeTaskInstanceProtocol, attachments: object) -> tuple[File, 
             raise InvalidQuestion(
                 f"With {name!r}, the attachments exceed the limit of {MAX_TOTAL_BYTES // MB} MB in all."
             )
-    return tuple(push(ti, name, content) for name, content in contents.items())
+    return tuple(push_file(ti, name, content) for name, content in contents.items())
 
 
-def _content(name: str, source: Any) -> bytes:
+def _read_attachment(name: str, source: Any) -> bytes:
     if isinstance(source, str):
         return source.encode(errors="replace")
     if isinstance(source, bytes | bytearray | memoryview):

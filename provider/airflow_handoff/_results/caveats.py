@@ -9,19 +9,19 @@ from decimal import Decimal
 from typing import Any
 
 from airflow_handoff._results import keys
-from airflow_handoff._results.values import at, is_frame
+from airflow_handoff._results.values import format_location, is_frame
 from airflow_handoff.hitl.fields.base import Path
 
-_UNCHANGED = frozenset({str, int, float, bool, type(None), date, Decimal})
-_NAIVE_TIME = (
+_UNCHANGED_TYPES = frozenset({str, int, float, bool, type(None), date, Decimal})
+_NAIVE_TIME_WARNING = (
     "The result has a datetime without a time zone{}. Airflow shifts it if a worker in another time zone "
     "reads it. Give it a time zone."
 )
-_NESTED_DATACLASS = (
+_NESTED_DATACLASS_WARNING = (
     "The result has a dataclass inside a dataclass{}, which Airflow passes downstream as a dictionary. Use "
     "Pydantic models to keep the class."
 )
-_UNEVEN_KEYS = (
+_UNEVEN_KEYS_WARNING = (
     "The result has dictionaries with different keys{}. In a DataFrame, Airflow adds the missing keys with "
     "the value None. Convert the column with .map(json.dumps) to keep them as they are."
 )
@@ -32,7 +32,7 @@ def list_warnings(result: object) -> list[str]:
     first_paths: dict[str, Path] = {}
     for template, path in _find_changes(result, (), is_in_dataclass=False):
         first_paths.setdefault(template, path)
-    return [template.format(at(path)) for template, path in first_paths.items()]
+    return [template.format(format_location(path)) for template, path in first_paths.items()]
 
 
 def _find_changes(value: object, path: Path, *, is_in_dataclass: bool) -> Iterator[tuple[str, Path]]:
@@ -42,17 +42,17 @@ def _find_changes(value: object, path: Path, *, is_in_dataclass: bool) -> Iterat
     elif isinstance(value, list | tuple | set | frozenset):
         children = enumerate(value)
     elif isinstance(value, datetime) and value.tzinfo is None:
-        yield _NAIVE_TIME, path
+        yield _NAIVE_TIME_WARNING, path
     elif dataclasses.is_dataclass(value) and not hasattr(value, "serialize"):
         if is_in_dataclass:
-            yield _NESTED_DATACLASS, path
+            yield _NESTED_DATACLASS_WARNING, path
         is_in_dataclass = True
-        children = keys.fields_of(value).items()
+        children = keys.get_field_values(value).items()
     elif is_frame(value):
         for name in _list_uneven_columns(value):
-            yield _UNEVEN_KEYS, (*path, name)
+            yield _UNEVEN_KEYS_WARNING, (*path, name)
     for step, child in children:
-        if type(child) not in _UNCHANGED:
+        if type(child) not in _UNCHANGED_TYPES:
             yield from _find_changes(child, (*path, step), is_in_dataclass=is_in_dataclass)
 
 

@@ -10,22 +10,22 @@ from typing import Any, NamedTuple
 from pydantic import BaseModel, RootModel
 
 from airflow_handoff._results import keys
-from airflow_handoff._results.values import is_frame, to_json
+from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff.hitl.fields.base import Path
 
 #: Stands for a field that one side does not have.
 MISSING: Any = object()
 
 
-class Difference(NamedTuple):
+class Mismatch(NamedTuple):
     """A position whose JSON values differ. Either can be :data:`MISSING`.
 
     :param value: The Python value that is shown.
     """
 
     path: Path
-    shown: Any
-    read: Any
+    shown_json: Any
+    received_json: Any
     value: Any
 
 
@@ -35,25 +35,27 @@ class _Side(NamedTuple):
     python: Any
     json: Any
 
-    def child(self, step: str | int) -> _Side:
+    def get_child(self, step: str | int) -> _Side:
         if isinstance(self.json, dict) and step not in self.json:
             return _Side(MISSING, MISSING)
-        return _Side(_child(self.python, step), self.json[step])
+        return _Side(_get_child_value(self.python, step), self.json[step])
 
 
-def first_difference(shown_result: Any, received_result: Any, path: Path = ()) -> Difference | None:
+def find_first_mismatch(shown_result: Any, received_result: Any, path: Path = ()) -> Mismatch | None:
     """Compare two results by meaning. The order of a set or the notation of a number does not matter."""
     if is_frame(shown_result) and is_frame(received_result) and shown_result.equals(received_result):
         return None
     return next(
-        _differences(
-            _Side(shown_result, to_json(shown_result)), _Side(received_result, to_json(received_result)), path
+        _find_mismatches(
+            _Side(shown_result, to_jsonable(shown_result)),
+            _Side(received_result, to_jsonable(received_result)),
+            path,
         ),
         None,
     )
 
 
-def _differences(shown_side: _Side, received_side: _Side, path: Path) -> Iterator[Difference]:
+def _find_mismatches(shown_side: _Side, received_side: _Side, path: Path) -> Iterator[Mismatch]:
     if shown_side.json == received_side.json or _is_equivalent(shown_side, received_side):
         return
     steps: list[Any]
@@ -66,10 +68,12 @@ def _differences(shown_side: _Side, received_side: _Side, path: Path) -> Iterato
     ):
         steps = list(range(len(shown_side.json)))
     else:
-        yield Difference(path, shown_side.json, received_side.json, shown_side.python)
+        yield Mismatch(path, shown_side.json, received_side.json, shown_side.python)
         return
     for step in steps:
-        for mismatch in _differences(shown_side.child(step), received_side.child(step), (*path, step)):
+        for mismatch in _find_mismatches(
+            shown_side.get_child(step), received_side.get_child(step), (*path, step)
+        ):
             if not _depends_on_the_clock(shown_side, step):
                 yield mismatch
 
@@ -86,7 +90,7 @@ def _is_equivalent(shown_side: _Side, received_side: _Side) -> bool:
         is_respelled = (
             isinstance(shown_side.json, dict) and shown_side.json.keys() != received_side.json.keys()
         )
-        return is_respelled and to_json(with_text_keys) == received_side.json
+        return is_respelled and to_jsonable(with_text_keys) == received_side.json
     if isinstance(shown_side.json, dict | list) and not isinstance(shown_side.python, set | frozenset):
         return False
     with suppress(TypeError, ValueError):
@@ -96,16 +100,18 @@ def _is_equivalent(shown_side: _Side, received_side: _Side) -> bool:
 
 def _depends_on_the_clock(record: _Side, key: str | int) -> bool:
     """Return whether a computed field gives another value now than it did a moment ago."""
-    if not isinstance(record.python, BaseModel) or key not in keys.computed_attributes(type(record.python)):
+    if not isinstance(record.python, BaseModel) or key not in keys.get_computed_attributes_by_key(
+        type(record.python)
+    ):
         return False
-    return bool(to_json(record.python).get(key) != record.json.get(key))
+    return bool(to_jsonable(record.python).get(key) != record.json.get(key))
 
 
-def _child(value: object, step: str | int) -> object:
+def _get_child_value(value: object, step: str | int) -> object:
     if isinstance(value, RootModel):
         value = value.root
     if isinstance(step, str):
-        return keys.fields_of(value).get(step, MISSING)
+        return keys.get_field_values(value).get(step, MISSING)
     if isinstance(value, list | tuple) and step < len(value):
         return value[step]
     return MISSING

@@ -12,18 +12,18 @@ from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._results import display, keys, modelform, models
 from airflow_handoff._results.display import VALUE_FIELD
-from airflow_handoff._results.modelform import to_json_value
-from airflow_handoff._results.shapes import Shape, members_of
+from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results.shapes import Shape, get_members
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields import FieldType
-from airflow_handoff.hitl.fields.base import to_json
-from airflow_handoff.hitl.presentation.text import titled
-from airflow_handoff.hitl.question import field_name
+from airflow_handoff.hitl.fields.base import dump_sorted_json
+from airflow_handoff.hitl.presentation.text import humanize_name
+from airflow_handoff.hitl.question import to_field_name
 
 _NANOSECONDS = re.compile(r"(\d{4}-\d\d-\d\d.)?\d\d:\d\d:\d\d\.\d{6,20}[1-9]")
 
 
-def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Param]:
+def build_correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Param]:
     """Return the form in which a reviewer corrects *value*.
 
     :param value: A Pydantic model or a mapping with string keys gets one field per key. Anything else gets a
@@ -34,60 +34,60 @@ def correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str, Para
     """
     names = None
     if isinstance(edit, str):
-        names = [keys.key_of(value, edit)]
+        names = [keys.resolve_key(value, edit)]
     elif edit is not True:
-        names = [keys.key_of(value, name) for name in edit]
+        names = [keys.resolve_key(value, name) for name in edit]
     if isinstance(value, BaseModel):
-        params = models.correction_params(value)
+        params = models.build_correction_params(value)
         available = list(params)
     else:
         result_shape = Shape([value], hint)
         shapes = {VALUE_FIELD: result_shape}
         if display.is_edited_by_field(value, names):
             shapes = result_shape.members
-        params = {key: _param(shape) for key, shape in shapes.items() if names is None or key in names}
+        params = {key: _build_param(shape) for key, shape in shapes.items() if names is None or key in names}
         available = list(shapes)
     if unknown := [name for name in names or () if name not in available]:
         raise InvalidQuestion(f'"edit" names {unknown!r}, but the result has only {available!r}.')
     for key, param in params.items():
-        if field_name(key) != key:
-            param.schema = {"title": titled(key), **param.schema}
-    return {field_name(key): params[key] for key in names or params}
+        if to_field_name(key) != key:
+            param.schema = {"title": humanize_name(key), **param.schema}
+    return {to_field_name(key): params[key] for key in names or params}
 
 
-def _param(shape: Shape) -> Param:
-    return Param(to_json_value(shape.values[0]), **_schema(shape))
+def _build_param(shape: Shape) -> Param:
+    return Param(to_form_value(shape.values[0]), **_build_inline_schema(shape))
 
 
-def _schema(shape: Shape) -> dict[str, Any]:
+def _build_inline_schema(shape: Shape) -> dict[str, Any]:
     definitions: dict[str, Any] = {}
-    schema = modelform.inlined(shape.schema(definitions), definitions)
+    schema = modelform.inline_references(shape.build_schema(definitions), definitions)
     schema.pop("default", None)
     return schema
 
 
-def member_schemas(rows: Shape) -> dict[str, dict[str, Any]]:
+def build_member_schemas(rows: Shape) -> dict[str, dict[str, Any]]:
     """Return the JSON Schema for a correction of each column of dictionaries or dataclasses."""
     schemas = {}
     for name, column in rows.members.items():
         if column.values:
-            schemas[name] = _schema(column)
+            schemas[name] = _build_inline_schema(column)
             # Nothing tells the type of a column that is empty and has no annotation.
-            if not schemas[name] and not column.present:
+            if not schemas[name] and not column.non_null_values:
                 schemas[name] = {"type": ["string", "null"]}
     return schemas
 
 
-def editable_keys(value: object) -> list[str]:
+def list_editable_keys(value: object) -> list[str]:
     """Return the fields of a model, dataclass or mapping that are not calculated."""
     if isinstance(value, BaseModel):
-        return list(keys.attributes(type(value)))
-    return list(members_of(value))
+        return list(keys.get_attributes_by_key(type(value)))
+    return list(get_members(value))
 
 
-def entered(value: Any, form: Mapping[str, Any], fields: Sequence[str]) -> dict[str, Any]:
+def select_entered_values(value: Any, form: Mapping[str, Any], fields: Sequence[str]) -> dict[str, Any]:
     """Return the values of those form *fields* that correct *value*, by their key in it."""
-    key_by_field_name = {field_name(key): key for key in editable_keys(value)}
+    key_by_field_name = {to_field_name(key): key for key in list_editable_keys(value)}
     if display.is_edited_by_field(value, fields):
         return {
             key_by_field_name[name]: form[name]
@@ -99,7 +99,7 @@ def entered(value: Any, form: Mapping[str, Any], fields: Sequence[str]) -> dict[
     return {}
 
 
-def corrected(
+def apply_corrections(
     value: Any,
     form: Mapping[str, Any],
     fields: Sequence[str],
@@ -112,16 +112,16 @@ def corrected(
     :param rows: The corrected rows of a table, under the key of its field.
     :raises ValueError: If a correction is not valid for its type.
     """
-    changes = entered(value, form, fields)
+    changes = select_entered_values(value, form, fields)
     shape = Shape([value], hint)
     if display.is_edited_by_field(value, fields):
-        return corrected_record(shape, value, changes, rows)
+        return correct_record(shape, value, changes, rows)
     if not changes:
         return value
-    return shape.restore(changes[VALUE_FIELD], value, (VALUE_FIELD,))
+    return shape.restore_type(changes[VALUE_FIELD], value, (VALUE_FIELD,))
 
 
-def corrected_record(
+def correct_record(
     shape: Shape, record: Any, changes: Mapping[str, Any], rows: Mapping[str, Any] | None = None
 ) -> Any:
     """Apply JSON values to a model, a dataclass or a mapping.
@@ -129,11 +129,11 @@ def corrected_record(
     :param shape: The position of *record*, which has the types of its fields.
     """
     if isinstance(record, BaseModel):
-        return models.corrected(record, changes, rows=rows)
-    current_values = members_of(record)
+        return models.correct_model(record, changes, rows=rows)
+    current_values = get_members(record)
     updates = dict(rows or {})
     for key, new in changes.items():
-        restored = shape.members.get(key, Shape([])).restore(new, current_values.get(key), (key,))
+        restored = shape.members.get(key, Shape([])).restore_type(new, current_values.get(key), (key,))
         if restored is not current_values.get(key):
             updates[key] = restored
     if not updates:
@@ -148,22 +148,22 @@ def corrected_record(
         raise ValueError(f"invalid {type(record).__name__}: {error}.") from None
 
 
-def form_values(value: Any, fields: Sequence[str], table_field: str | None) -> dict[str, Any]:
+def get_form_values(value: Any, fields: Sequence[str], table_field: str | None) -> dict[str, Any]:
     """Return the JSON values that the form *fields* would start with, by key."""
     if isinstance(value, BaseModel):
-        return models.form_values(value)
+        return models.get_form_values(value)
     if display.is_edited_by_field(value, fields):
-        values: dict[str, Any] = display.json_without(value, table_field, round_trip=True)
+        values: dict[str, Any] = display.to_jsonable_without(value, table_field, round_trip=True)
         return values
-    return {VALUE_FIELD: to_json_value(value)}
+    return {VALUE_FIELD: to_form_value(value)}
 
 
 def is_lost(value_type: FieldType, old: object, new: object, released: object) -> bool:
     """Return whether a correction from *old* to *new* has had no effect. All three are JSON values."""
     return (
-        value_type.same(released, old)
-        and not value_type.same(new, old)
-        and _unordered(new) != _unordered(old)
+        value_type.are_equal(released, old)
+        and not value_type.are_equal(new, old)
+        and _sort_lists(new) != _sort_lists(old)
     )
 
 
@@ -177,18 +177,18 @@ def is_rounded(new: object, released: object) -> bool:
 def list_opaque_keys(value: object) -> list[str]:
     """Return the fields of a mapping or a dataclass that no form can edit, such as a DataFrame."""
     opaque = []
-    for key, item in members_of(value).items():
+    for key, item in get_members(value).items():
         try:
-            to_json_value(item)
+            to_form_value(item)
         except InvalidQuestion:
             opaque.append(key)
     return opaque
 
 
-def _unordered(value: object) -> object:
+def _sort_lists(value: object) -> object:
     """Sort lists, because the order of a set differs between processes."""
     if isinstance(value, dict):
-        return {key: _unordered(item) for key, item in value.items()}
+        return {key: _sort_lists(item) for key, item in value.items()}
     if isinstance(value, list):
-        return sorted(map(_unordered, value), key=to_json)
+        return sorted(map(_sort_lists, value), key=dump_sorted_json)
     return value

@@ -19,79 +19,81 @@ from airflow_handoff._results import keys
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.compat import decimals, envelopes
 
-_UNCHANGED = frozenset({str, int, float, bool, type(None), date})
+_UNCHANGED_TYPES = frozenset({str, int, float, bool, type(None), date})
 _COLLECTIONS = (list, tuple, set, frozenset)
 #: The version of Airflow's serializer for Pydantic models.
 _MODEL_VERSION = 1
 
 
-def encodable(value: Any, *, is_in_dataclass: bool = False) -> Any:
+def prepare_for_xcom(value: Any, *, is_in_dataclass: bool = False) -> Any:
     """Return what to push instead of *value*. Parts that need no change are not copied."""
-    if type(value) in _UNCHANGED:
+    if type(value) in _UNCHANGED_TYPES:
         return value
     if isinstance(value, Decimal):
-        return decimals.preserved(value)
+        return decimals.preserve_digits(value)
     if isinstance(value, dict):
         return _encode_dictionary(value, is_in_dataclass=is_in_dataclass)
     if isinstance(value, _COLLECTIONS):
-        items = [encodable(item, is_in_dataclass=is_in_dataclass) for item in value]
+        items = [prepare_for_xcom(item, is_in_dataclass=is_in_dataclass) for item in value]
         if all(new is old for new, old in zip(items, value, strict=True)):
             return value
         builtin_class = next(cls for cls in _COLLECTIONS if isinstance(value, cls))
         return builtin_class(items)
     if isinstance(value, BaseModel):
-        return _model(value)
+        return _encode_model(value)
     if isinstance(value, datetime):
-        return _datetime(value)
+        return _encode_datetime(value)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return _dataclass(value, is_nested=is_in_dataclass)
-    return envelopes.for_frame(value) if is_frame(value) else value
+        return _encode_dataclass(value, is_nested=is_in_dataclass)
+    return envelopes.make_frame_serializable(value) if is_frame(value) else value
 
 
 def _encode_dictionary(value: dict[Any, Any], *, is_in_dataclass: bool) -> dict[Any, Any]:
     replacements = {}
     for key, item in value.items():
-        if type(item) in _UNCHANGED:
+        if type(item) in _UNCHANGED_TYPES:
             continue
-        encoded = encodable(item, is_in_dataclass=is_in_dataclass)
+        encoded = prepare_for_xcom(item, is_in_dataclass=is_in_dataclass)
         if encoded is not item:
             replacements[key] = encoded
     return {**value, **replacements} if replacements else value
 
 
-def _model(model: BaseModel) -> Any:
+def _encode_model(model: BaseModel) -> Any:
     """Write a model under the keys that it accepts, but only if Airflow's own form would lose something."""
     cls = type(model)
-    if keys.reads_what_it_writes(cls):
+    if keys.accepts_own_output(cls):
         return model
-    input_data = keys.as_input(cls, model.model_dump(mode="json", by_alias=True, round_trip=True))
-    intended_model = _validated(cls, input_data)
-    if intended_model is None or _validated(cls, model.model_dump(mode="json")) == intended_model:
+    input_data = keys.rename_to_input_keys(cls, model.model_dump(mode="json", by_alias=True, round_trip=True))
+    intended_model = _try_validate(cls, input_data)
+    if intended_model is None or _try_validate(cls, model.model_dump(mode="json")) == intended_model:
         return model
-    return envelopes.stand_in(model, input_data, _MODEL_VERSION)
+    return envelopes.create_stand_in(model, input_data, _MODEL_VERSION)
 
 
-def _validated(cls: type[BaseModel], data: object) -> BaseModel | None:
+def _try_validate(cls: type[BaseModel], data: object) -> BaseModel | None:
     try:
         return cls.model_validate(data)
     except ValidationError:
         return None
 
 
-def _dataclass(record: Any, *, is_nested: bool) -> Any:
+def _encode_dataclass(record: Any, *, is_nested: bool) -> Any:
     fields = dataclasses.fields(record)
     prepared = copy.copy(record)
     for field in fields:
-        object.__setattr__(prepared, field.name, encodable(getattr(record, field.name), is_in_dataclass=True))
+        object.__setattr__(
+            prepared, field.name, prepare_for_xcom(getattr(record, field.name), is_in_dataclass=True)
+        )
     # Airflow turns a nested dataclass into a dictionary, so its constructor is never called.
     if is_nested or hasattr(record, "serialize") or all(field.init for field in fields):
         return prepared
     data = dataclasses.asdict(prepared)
     arguments = {field.name: data[field.name] for field in fields if field.init}
-    return envelopes.stand_in(record, arguments, getattr(record, "__version__", 0))
+    return envelopes.create_stand_in(record, arguments, getattr(record, "__version__", 0))
 
 
-def _datetime(timestamp: datetime) -> datetime:
+def _encode_datetime(timestamp: datetime) -> datetime:
     if hasattr(timestamp, "to_pydatetime"):  # A Timestamp of pandas, or NaT.
         if timestamp != timestamp:  # Only NaT differs from itself.
             return timestamp

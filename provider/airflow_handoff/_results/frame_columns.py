@@ -15,7 +15,7 @@ import pandas as pd  # type: ignore[import-untyped]
 from pydantic_core import to_json
 
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.fields.registry import column_type
+from airflow_handoff.hitl.fields.registry import find_column_type
 from airflow_handoff.hitl.fields.temporal import ZONED
 
 try:
@@ -44,7 +44,7 @@ _PYTHON_TYPES = (
 
 
 @dataclass(frozen=True)
-class Column:
+class FrameColumn:
     """A column or an index level.
 
     :param position: Its position among the columns, or ``None`` for an index level.
@@ -59,7 +59,7 @@ class Column:
     is_described: bool
 
     @classmethod
-    def of(cls, name: str, position: int | None, values: pd.Series | pd.Index) -> Column:
+    def from_pandas(cls, name: str, position: int | None, values: pd.Series | pd.Index) -> FrameColumn:
         """Convert a Series or an Index.
 
         :raises InvalidQuestion: If Airflow cannot pass its values.
@@ -72,7 +72,7 @@ class Column:
         try:
             array = pa.array(values, from_pandas=True)
         except (pa.ArrowException, TypeError, ValueError, OverflowError) as error:
-            _refuse_mixed(name, values, error)
+            _raise_for_mixed_types(name, values, error)
         if isinstance(array, pa.ChunkedArray):
             array = array.combine_chunks()
         if pa.types.is_dictionary(array.type):
@@ -86,7 +86,7 @@ class Column:
     @property
     def is_editable(self) -> bool:
         """Whether approvers can correct its values."""
-        return self.position is not None and not self.is_described and bool(self.schema())
+        return self.position is not None and not self.is_described and bool(self.build_schema())
 
     @functools.cached_property
     def values(self) -> list[Any]:
@@ -104,16 +104,16 @@ class Column:
     @property
     def shown_values(self) -> list[Any]:
         """Its values, with text for those that JSON cannot hold."""
-        if self.is_described or pa.types.is_floating(self.array.type) or not self.schema():
+        if self.is_described or pa.types.is_floating(self.array.type) or not self.build_schema():
             return [_describe_value(value) for value in self.values]
         return self.values
 
-    def schema(self) -> dict[str, Any]:
+    def build_schema(self) -> dict[str, Any]:
         """Return the JSON Schema of its values. It is empty for lists and dictionaries."""
         if self.is_described:
             return {"type": "string"}
         cls = next((cls for test, cls in _PYTHON_TYPES if test(self.array.type)), object)
-        registered_type = column_type(cls)
+        registered_type = find_column_type(cls)
         if registered_type is None:
             return {}
         if cls is datetime:
@@ -153,14 +153,14 @@ def _describe_value(value: Any) -> Any:
     return value
 
 
-def list_columns(frame: pd.DataFrame, *, with_row_numbers: bool) -> list[Column]:
+def list_columns(frame: pd.DataFrame, *, with_row_numbers: bool) -> list[FrameColumn]:
     """Return the index levels, followed by the columns.
 
     :param with_row_numbers: Whether to include an unnamed integer index.
     :raises InvalidQuestion: If two have the same name, or Airflow cannot pass one.
     """
     data_columns = [
-        Column.of(_name(label), position, frame.iloc[:, position])
+        FrameColumn.from_pandas(_format_label(label), position, frame.iloc[:, position])
         for position, label in enumerate(frame.columns)
     ]
     columns = data_columns
@@ -177,23 +177,23 @@ def list_columns(frame: pd.DataFrame, *, with_row_numbers: bool) -> list[Column]
 def list_records(frame: pd.DataFrame) -> list[dict[str, Any]]:
     """Return each row as a dictionary of Python values, without its row number."""
     columns = list_columns(frame, with_row_numbers=False)
-    return rows_from({column.name: column.values for column in columns}, len(frame))
+    return transpose_to_rows({column.name: column.values for column in columns}, len(frame))
 
 
 def list_shown_rows(frame: pd.DataFrame) -> list[dict[str, Any]]:
     """Return each row as approvers see it, before its conversion to JSON."""
     columns = list_columns(frame, with_row_numbers=not has_default_index(frame))
-    return rows_from({column.name: column.shown_values for column in columns}, len(frame))
+    return transpose_to_rows({column.name: column.shown_values for column in columns}, len(frame))
 
 
-def rows_from(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]:
+def transpose_to_rows(columns: dict[str, list[Any]], count: int) -> list[dict[str, Any]]:
     """Turn columns into *count* rows."""
     if not columns:
         return [{} for _ in range(count)]
     return [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
 
 
-def fingerprint(frame: pd.DataFrame) -> str:
+def hash_frame(frame: pd.DataFrame) -> str:
     """Return a hash of a frame's content. Its Parquet file also depends on the versions of libraries."""
     columns = {column.name: column.values for column in list_columns(frame, with_row_numbers=False)}
     numbers = frame.index.tolist() if has_row_numbers(frame) else None
@@ -213,13 +213,13 @@ def has_default_index(frame: pd.DataFrame) -> bool:
     return has_row_numbers(frame) and frame.index.tolist() == list(range(len(frame)))
 
 
-def _list_index_levels(frame: pd.DataFrame, columns: list[Column]) -> list[Column]:
+def _list_index_levels(frame: pd.DataFrame, columns: list[FrameColumn]) -> list[FrameColumn]:
     by_name = {column.name: column for column in columns}
     levels = []
     for number, name in enumerate(frame.index.names):
         if name is None:
             name = INDEX if frame.index.nlevels == 1 else f"level_{number}"
-        level = Column.of(_name(name), None, frame.index.get_level_values(number))
+        level = FrameColumn.from_pandas(_format_label(name), None, frame.index.get_level_values(number))
         namesake = by_name.get(level.name)
         if namesake is None:
             levels.append(level)
@@ -229,7 +229,7 @@ def _list_index_levels(frame: pd.DataFrame, columns: list[Column]) -> list[Colum
     return levels
 
 
-def _name(label: object) -> str:
+def _format_label(label: object) -> str:
     if isinstance(label, tuple):
         return " / ".join(str(part) for part in label if part != "")
     return str(label)
@@ -239,7 +239,7 @@ def _has_intervals(values: pd.Series | pd.Index) -> bool:
     return isinstance(values.dtype, pd.IntervalDtype)
 
 
-def _refuse_mixed(name: str, values: pd.Series | pd.Index, error: Exception) -> NoReturn:
+def _raise_for_mixed_types(name: str, values: pd.Series | pd.Index, error: Exception) -> NoReturn:
     numbered_cells = [(row, cell) for row, cell in enumerate(values, 1) if pd.isna(cell) is not True]
     first_type = type(numbered_cells[0][1]) if numbered_cells else object
     odd_cells = [(row, cell) for row, cell in numbered_cells if type(cell) is not first_type]

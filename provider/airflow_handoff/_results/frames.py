@@ -14,11 +14,11 @@ import numpy as np
 import pandas as pd  # type: ignore[import-untyped]
 
 from airflow_handoff._results import frame_columns, keys, modelform
-from airflow_handoff._results.frame_columns import Column
-from airflow_handoff._results.rows import Schemas, Selected
-from airflow_handoff._results.values import is_frame, to_json
+from airflow_handoff._results.frame_columns import FrameColumn
+from airflow_handoff._results.rows import Schemas, SelectedRow
+from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.fields import type_of
+from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.tables.review import Row
 
 #: A column with more categories gets an ordinary input, and only the task checks a correction.
@@ -28,7 +28,7 @@ _CONVERSION_ERRORS = (TypeError, ValueError, ArithmeticError, NotImplementedErro
 
 
 @dataclass(frozen=True, eq=False)
-class Frame:
+class FrameRows:
     """A DataFrame. See :class:`airflow_handoff._results.rows.Rows`.
 
     :param shows_row_numbers: Whether an unnamed integer index is a column.
@@ -39,7 +39,7 @@ class Frame:
     shows_row_numbers: bool
 
     @classmethod
-    def wrap(cls, value: pd.DataFrame, key_columns: tuple[str, ...]) -> Frame:
+    def wrap(cls, value: pd.DataFrame, key_columns: tuple[str, ...]) -> FrameRows:
         """Show the index unless it only counts the rows."""
         is_key = frame_columns.INDEX in key_columns and frame_columns.INDEX not in value.columns
         return cls(value, key_columns, is_key or not frame_columns.has_default_index(value))
@@ -48,7 +48,7 @@ class Frame:
         return len(self.value)
 
     @functools.cached_property
-    def _columns(self) -> dict[str, Column]:
+    def _columns(self) -> dict[str, FrameColumn]:
         columns = frame_columns.list_columns(self.value, with_row_numbers=self.shows_row_numbers)
         return {column.name: column for column in columns}
 
@@ -69,40 +69,42 @@ class Frame:
     def json(self) -> Sequence[Row]:
         """The rows as JSON values."""
         shown_columns = {name: column.shown_values for name, column in self._columns.items()}
-        return frame_columns.rows_from(to_json(shown_columns), len(self))
+        return frame_columns.transpose_to_rows(to_jsonable(shown_columns), len(self))
 
-    def key_of(self, name: str) -> str:
+    def resolve_column_name(self, name: str) -> str:
         """Return *name*, because a column has only one."""
         return name
 
-    def display_schemas(self) -> Schemas:
+    def build_display_schemas(self) -> Schemas:
         """Take the types from Arrow."""
-        return {name: column.schema() for name, column in self._columns.items()}
+        return {name: column.build_schema() for name, column in self._columns.items()}
 
-    def input_schemas(self) -> Schemas:
+    def build_input_schemas(self) -> Schemas:
         """Allow only what each column's dtype can hold. The index cannot be corrected."""
-        return {name: _input_schema(column) for name, column in self._columns.items() if column.is_editable}
+        return {
+            name: _build_input_schema(column) for name, column in self._columns.items() if column.is_editable
+        }
 
-    def wrap_released(self, value: pd.DataFrame) -> Frame:
+    def wrap_released(self, value: pd.DataFrame) -> FrameRows:
         """Show the same columns, whatever exclusions have left of the index."""
         return replace(self, value=value)
 
-    def wrap_before(self, value: Any) -> Frame:
+    def wrap_before(self, value: Any) -> FrameRows:
         """Convert records to a DataFrame with the same index levels."""
         if len(value) == 0:
             return replace(self, value=self.value.iloc[:0])
         if not is_frame(value):
             # With the object dtype, pandas does not turn integers with missing values into floats.
-            value = pd.DataFrame([keys.fields_of(row) for row in value], dtype=object).convert_dtypes()
+            value = pd.DataFrame([keys.get_field_values(row) for row in value], dtype=object).convert_dtypes()
             levels = list(self.value.index.names)
             if set(levels) <= set(value.columns):
                 value = value.set_index(levels, drop=set(levels).isdisjoint(self.value.columns))
-        old = Frame.wrap(value, self.key_columns)
+        old = FrameRows.wrap(value, self.key_columns)
         if old.row_number_column and not self.row_number_column:
             return replace(old, shows_row_numbers=False)
         return old
 
-    def check_restorable(self, old: Frame) -> None:
+    def check_restorable(self, old: FrameRows) -> None:
         """Require the old rows to fit these columns without changing a value."""
         if len(old) == 0 or not self._columns:
             return
@@ -116,7 +118,7 @@ class Frame:
         converted = replace(old, value=self._convert_columns(old.value))
         for name, cells in old.columns.items():
             if converted.columns[name] != cells:
-                raise InvalidQuestion(self._does_not_fit(name))
+                raise InvalidQuestion(self._describe_dtype_conflict(name))
 
     def _convert_columns(self, old: pd.DataFrame) -> pd.DataFrame:
         converted = old[self.value.columns].copy()
@@ -126,21 +128,21 @@ class Frame:
             try:
                 values = _convert_values(converted.iloc[:, column.position], column.dtype)
             except _CONVERSION_ERRORS as error:
-                raise InvalidQuestion(self._does_not_fit(column.name)) from error
+                raise InvalidQuestion(self._describe_dtype_conflict(column.name)) from error
             converted.isetitem(column.position, values)
         return converted
 
-    def _does_not_fit(self, name: str) -> str:
+    def _describe_dtype_conflict(self, name: str) -> str:
         return (
             f'"before" has a value in the column {name!r} that the result\'s dtype '
             f"{self._columns[name].dtype} cannot hold, so its change could not be excluded. Give the column "
             "a dtype that fits both, such as Int64 for integers with missing values."
         )
 
-    def select(self, selection: Sequence[Selected], old: Frame) -> pd.DataFrame:
+    def select_rows(self, selection: Sequence[SelectedRow], old: FrameRows) -> pd.DataFrame:
         """Return a new frame. Each row keeps its index label, as after ``DataFrame.drop``."""
         frame = self._apply_corrections([row for row in selection if row.cells])
-        restored: list[Selected] = []
+        restored: list[SelectedRow] = []
         positions = []
         for row in selection:
             if row.old_position is None:
@@ -155,7 +157,7 @@ class Frame:
             return frame
         return frame.iloc[positions]
 
-    def _restore_rows(self, restored: Sequence[Selected], old: Frame) -> pd.DataFrame:
+    def _restore_rows(self, restored: Sequence[SelectedRow], old: FrameRows) -> pd.DataFrame:
         """Return rows of ``before`` with these dtypes, so that appending them changes no other row."""
         rows = old.value.iloc[[row.old_position for row in restored]]
         if not self._columns:
@@ -173,7 +175,7 @@ class Frame:
                 "rows. Correct the row instead, or reject the request."
             ) from None
 
-    def _number_rows(self, restored: Sequence[Selected], old: Frame) -> list[int]:
+    def _number_rows(self, restored: Sequence[SelectedRow], old: FrameRows) -> list[int]:
         """Give a changed row the number of its new version. A removed row keeps a number that was shown."""
         numbers = self.value.index.tolist()
         old_numbers = old.value.index.tolist() if old.row_number_column else []
@@ -201,14 +203,17 @@ class Frame:
         for number in range(index.nlevels):
             labels = old.get_level_values(number)
             converted = _convert_values(labels, index.get_level_values(number).dtype)
-            if Column.of("", None, converted).values != Column.of("", None, labels).values:
+            if (
+                FrameColumn.from_pandas("", None, converted).values
+                != FrameColumn.from_pandas("", None, labels).values
+            ):
                 raise ValueError("A label would change.")
             levels.append(converted)
         if isinstance(index, pd.MultiIndex):
             return pd.MultiIndex.from_arrays(levels)
         return levels[0]
 
-    def _apply_corrections(self, selection: Sequence[Selected]) -> pd.DataFrame:
+    def _apply_corrections(self, selection: Sequence[SelectedRow]) -> pd.DataFrame:
         frame = self.value.copy()
         for name in dict.fromkeys(name for row in selection for name in row.cells):
             column = self._columns[name]
@@ -226,10 +231,10 @@ def _convert_values(values: Any, dtype: Any) -> Any:
         return values.astype(dtype)
 
 
-def _set_cell(values: Any, column: Column, selected: Selected) -> None:
+def _set_cell(values: Any, column: FrameColumn, selected: SelectedRow) -> None:
     """Store a correction, unless the dtype cannot hold it exactly."""
     correction = selected.cells[column.name]
-    column_type = type_of(column.schema())
+    column_type = resolve_schema_type(column.build_schema())
     try:
         value = column_type.to_python(correction)
         if isinstance(value, datetime) and value.tzinfo is not None:
@@ -238,10 +243,10 @@ def _set_cell(values: Any, column: Column, selected: Selected) -> None:
                 value = value.to_pydatetime()
         with np.errstate(over="raise"):
             values[selected.position] = value
-        stored_column = Column.of(
+        stored_column = FrameColumn.from_pandas(
             column.name, None, pd.Series(values[[selected.position]], dtype=column.dtype)
         )
-        fits = column_type.same(to_json(stored_column.values[0]), correction)
+        fits = column_type.are_equal(to_jsonable(stored_column.values[0]), correction)
     except _CONVERSION_ERRORS:
         fits = False
     if not fits:
@@ -251,23 +256,25 @@ def _set_cell(values: Any, column: Column, selected: Selected) -> None:
         )
 
 
-def _input_schema(column: Column) -> dict[str, Any]:
-    schema = column.schema()
+def _build_input_schema(column: FrameColumn) -> dict[str, Any]:
+    schema = column.build_schema()
     dtype = column.dtype
     if isinstance(dtype, pd.CategoricalDtype):
         if len(dtype.categories) <= _MAX_CHOICES:
-            schema["enum"] = to_json(Column.of(column.name, None, dtype.categories).shown_values)
+            schema["enum"] = to_jsonable(
+                FrameColumn.from_pandas(column.name, None, dtype.categories).shown_values
+            )
     elif schema["type"] == "integer":
-        schema |= _integer_limits(column)
+        schema |= _get_integer_limits(column)
     elif schema.get("format") == "decimal":
         schema["type"] = ["string", "number"]
         if isinstance(dtype, pd.ArrowDtype):
             schema["decimalPlaces"] = column.array.type.scale
     is_required = isinstance(dtype, np.dtype) and dtype.kind in "biu"
-    return schema if is_required else modelform.nullable(schema)
+    return schema if is_required else modelform.make_nullable(schema)
 
 
-def _integer_limits(column: Column) -> Mapping[str, int]:
+def _get_integer_limits(column: FrameColumn) -> Mapping[str, int]:
     """Return the range of a small integer type. That of 64 bits would only clutter the page."""
     limits = np.iinfo(column.array.type.to_pandas_dtype())
     if limits.bits < 64:
@@ -275,7 +282,7 @@ def _integer_limits(column: Column) -> Mapping[str, int]:
     return {"minimum": 0} if limits.min == 0 else {}
 
 
-def changed_dtypes(frame: pd.DataFrame, received_frame: pd.DataFrame) -> list[str]:
+def describe_changed_dtypes(frame: pd.DataFrame, received_frame: pd.DataFrame) -> list[str]:
     """Describe the columns whose dtype is different after Airflow has passed the frame as Parquet."""
     pairs = zip(frame.columns, frame.dtypes, received_frame.dtypes, strict=False)
     return [

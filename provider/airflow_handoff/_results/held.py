@@ -11,17 +11,17 @@ from pydantic import BaseModel, ValidationError
 
 from airflow_handoff._request import uploads
 from airflow_handoff._results import caveats, display, earlier, overflow, transport
-from airflow_handoff._results.encoding import encodable
+from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._results.pending import PendingResult, Release
 from airflow_handoff._results.proposal import Proposal
-from airflow_handoff._results.table import BEFORE, RESULT, Table
-from airflow_handoff._results.values import is_frame, to_json
+from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
+from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
-from airflow_handoff.hitl.fields.display import defaults
+from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState, ShownResult
@@ -53,21 +53,21 @@ class StoredProposal:
     """
 
     proposal: Proposal
-    shown: ShownResult | None
+    shown_result: ShownResult | None
     digest: str
     text_diff: tuple[File, ...]
 
-    def bound(self, state: RequestState) -> RequestState:
+    def attach_to_request(self, state: RequestState) -> RequestState:
         """Return *state* as a request about this result."""
         attachments = state.attachments
         if state.result and state.result.attached:  # It belongs to the result that a revision replaces.
             attachments = tuple(file for file in attachments if file != state.result.attached.file)
-        if self.shown and self.shown.attached:
-            attachments = (self.shown.attached.file, *attachments)
+        if self.shown_result and self.shown_result.attached:
+            attachments = (self.shown_result.attached.file, *attachments)
         if self.text_diff:
             attachments = (*self.text_diff, *(file for file in attachments if file.name != _TEXT_DIFF))
-        state = state.model_copy(update={"result": self.shown, "attachments": attachments})
-        return state.asking(state.question, held=self.digest)
+        state = state.model_copy(update={"result": self.shown_result, "attachments": attachments})
+        return state.replace_question(state.question, held=self.digest)
 
 
 class HeldResult:
@@ -78,106 +78,110 @@ class HeldResult:
 
     def __init__(self, options: ResultOptions, runner: RequestRunner, *, has_multiple_outputs: bool) -> None:
         self.options = options
-        self.run = runner
+        self.runner = runner
         self._ti = runner.context["ti"]
         self._has_multiple_outputs = has_multiple_outputs
         #: An answer is checked, shown and released in one process, and reading a large result is slow.
-        self._last: tuple[dict[str, Any], Release] | None = None
+        self._cached_release: tuple[dict[str, Any], Release] | None = None
 
     @property
     def fields(self) -> Sequence[str]:
         """The form fields that correct the result, apart from the patch of its table."""
-        fields: Sequence[str] = self.run.extra_kwargs.get("edited", ())
+        fields: Sequence[str] = self.runner.extra_kwargs.get("edited", ())
         return fields
 
     # -- Before asking
 
-    def store(self, result: Any, before: Any, body: str | None) -> StoredProposal:
+    def store_proposal(self, result: Any, before: Any, body: str | None) -> StoredProposal:
         """Store a result and what approvers see of it, and check that the two agree.
 
         :param body: The request's own body, if it has one.
         :raises InvalidQuestion: If the result cannot be shown faithfully.
         """
-        proposal = Proposal.of(result, before, body, self.options)
+        proposal = Proposal.from_result(result, before, body, self.options)
         self._check_outputs(proposal.result)
-        self._last = None
-        stored_result = transport.store(self._ti, keys.XCom.PENDING_RESULT, proposal.result, RESULT)
+        self._cached_release = None
+        stored_result = transport.push_and_verify(
+            self._ti, keys.XCom.PENDING_RESULT, proposal.result, RESULT_LABEL
+        )
         stored_before = None
         if proposal.before is not None:
-            stored_before = transport.store(self._ti, keys.XCom.BEFORE, proposal.before, BEFORE)
+            stored_before = transport.push_and_verify(
+                self._ti, keys.XCom.BEFORE, proposal.before, BEFORE_LABEL
+            )
 
-        result_digest = _digest(stored_result, computed=True)
-        shown_result = proposal.shown
+        result_digest = _hash_result(stored_result, computed=True)
+        shown_result = proposal.shown_result
         if shown_result is not None:
             stored_digest = result_digest
             if _has_computed_fields(stored_result):
-                stored_digest = _digest(stored_result, computed=False)
+                stored_digest = _hash_result(stored_result, computed=False)
             shown_result = shown_result.model_copy(update={"stored_digest": stored_digest})
         if shown_result is not None and proposal.table is not None:
             self._check_rows(proposal.table.table, stored_result)
             self._push_files(proposal.table.files)
-            before_digest = None if stored_before is None else _digest(stored_before, computed=False)
-            table = proposal.table.shown.model_copy(update={"before_digest": before_digest})
+            before_digest = None if stored_before is None else _hash_result(stored_before, computed=False)
+            table = proposal.table.shown_table.model_copy(update={"before_digest": before_digest})
             shown_result = shown_result.model_copy(update={"table": table})
         if proposal.attached_content is not None:
             self._push_files({overflow.FILE_NAME: proposal.attached_content})
-        text = proposal.text_difference()
-        text_diff = () if text is None else uploads.attach(self._ti, {_TEXT_DIFF: text})
+        text = proposal.build_text_diff()
+        text_diff = () if text is None else uploads.store_attachments(self._ti, {_TEXT_DIFF: text})
 
         self._log_warnings(proposal)
         if self.options.edit or proposal.table:
-            self.run.extra_kwargs = {"edited": list(proposal.fields)} if proposal.fields else {}
+            self.runner.extra_kwargs = {"edited": list(proposal.fields)} if proposal.fields else {}
         return StoredProposal(proposal, shown_result, result_digest, text_diff)
 
     def _check_outputs(self, result: Any) -> None:
-        if reserved := [name for name in _RESERVED_KEYS if self._is_replaced(name, result)]:
+        if reserved := [name for name in _RESERVED_KEYS if self._is_replaced_by_output(name, result)]:
             raise InvalidQuestion(
                 f"The result has the key {reserved[0]!r}, which would replace the XCom of that name. Rename "
                 "the key, or set multiple_outputs=False."
             )
 
-    def _check_rows(self, table: Table, stored_result: Any) -> None:
-        rows = Table(stored_result, table.field).rows.value
+    def _check_rows(self, table: ResultTable, stored_result: Any) -> None:
+        rows = ResultTable(stored_result, table.field).rows.value
         if is_frame(rows):
-            from airflow_handoff._results.frames import changed_dtypes  # It imports pandas.
+            from airflow_handoff._results.frames import describe_changed_dtypes  # It imports pandas.
 
-            if changed := changed_dtypes(table.rows.value, rows):
-                self.run.log.warning("Airflow's XCom changes the dtype of %s.", ", ".join(changed))
+            if changed := describe_changed_dtypes(table.rows.value, rows):
+                self.runner.log.warning("Airflow's XCom changes the dtype of %s.", ", ".join(changed))
         elif isinstance(stored_result, BaseModel):
             # A model writes its rows as the class in its annotation, but the table shows each as its own.
-            transport.check_same(table.rows.value, rows, RESULT, table.path)
+            transport.check_received_as_shown(table.rows.value, rows, RESULT_LABEL, table.path)
 
     def _push_files(self, contents: Mapping[str, bytes]) -> None:
         for name, content in contents.items():
-            uploads.push(self._ti, name, content, is_table=True)
+            uploads.push_file(self._ti, name, content, is_table=True)
 
     def _log_warnings(self, proposal: Proposal) -> None:
         for warning in caveats.list_warnings(proposal.result):
-            self.run.log.warning("%s", warning)
-        if hidden := proposal.hidden:
-            self.run.log.warning(
+            self.runner.log.warning("%s", warning)
+        if hidden := proposal.hidden_names:
+            self.runner.log.warning(
                 "Approvers cannot see the values of %s, which are masked as secrets. List a name in "
                 '"not_secret" if it only sounds like one.',
                 ", ".join(map(repr, hidden)),
             )
         if proposal.read_only:
-            self.run.log.warning(
+            self.runner.log.warning(
                 "Approvers cannot correct %s, because an answer cannot hold values of that size or type.",
                 ", ".join(map(repr, proposal.read_only)),
             )
 
     # -- After an answer
 
-    def stored(self, key: str = keys.XCom.PENDING_RESULT) -> Any:
+    def read_stored_result(self, key: str = keys.XCom.PENDING_RESULT) -> Any:
         """Read the result or ``before``, without checking it."""
-        return transport.pull(self._ti, key)
+        return transport.pull_own_xcom(self._ti, key)
 
-    def errors(self, state: RequestState, values: Mapping[str, Any]) -> list[str]:
+    def find_approval_errors(self, state: RequestState, values: Mapping[str, Any]) -> list[str]:
         """Return why an approval with these form values must not count."""
         if not (self.fields or state.table):
             return []
         try:
-            release = self._release(state, values)
+            release = self._compute_release(state, values)
         except ResultChanged:
             return []  # The request is asked again instead of releasing anything.
         except ValueError as error:
@@ -195,20 +199,20 @@ class HeldResult:
         if previous_result is None or not (previous_result.is_correctable or previous_result.table):
             return state
         try:
-            release = self._release(state, values)
+            release = self._compute_release(state, values)
         except (ResultChanged, ValueError):  # Only an approval must have valid values.
             return state
         table = None
         if release.table is not None:
-            table, contents = release.table.described(release.rows, previous_result.not_secret)
+            table, contents = release.table.describe_release(release.rows, previous_result.not_secret)
             stored_hashes = {file.sha256 for file in state.files}
             new_contents = {
                 name: content
                 for name, content in contents.items()
-                if File.of(name, content).sha256 not in stored_hashes
+                if File.from_content(name, content).sha256 not in stored_hashes
             }
             self._push_files(new_contents)
-        shown_result = display.shown(
+        shown_result = display.build_shown_result(
             release.result,
             self.fields,
             is_private=previous_result.is_private,
@@ -218,38 +222,40 @@ class HeldResult:
             attached=previous_result.attached,
         )
         retained = {"notice": previous_result.notice, "stored_digest": previous_result.stored_digest}
-        shown_result = display.in_order_of(shown_result, previous_result).model_copy(update=retained)
+        shown_result = display.restore_field_order(shown_result, previous_result).model_copy(update=retained)
         return state.model_copy(update={"result": shown_result})
 
-    def approved(self, state: RequestState, answer: Answer) -> Release:
+    def compute_approved_release(self, state: RequestState, answer: Answer) -> Release:
         """Return what an accepted approval releases.
 
         :raises ResultChanged: If the request must be asked again.
         """
-        return self._release(state, answer.params_input)
+        return self._compute_release(state, answer.params_input)
 
-    def publish(self, state: RequestState, answer: Answer, release: Release) -> Any:
+    def publish_release(self, state: RequestState, answer: Answer, release: Release) -> Any:
         """Push the corrections and the excluded rows, and return the task's return value."""
         if self.fields or state.table:
-            self.run.log.info(
+            self.runner.log.info(
                 "The reviewer corrected %s.", _abbreviate_names(list(release.diff)) or "nothing"
             )
             self._push_output(DIFF_KEY, dict(release.diff), release.result)
         if release.table is not None:
-            corrections = authors.released(state, release.table.review, answer)
+            corrections = authors.list_released_corrections(state, release.table.review, answer)
             author_by_key = {
                 correction.key: correction.by for correction in corrections if correction.action == "excluded"
             }
             self._push_output(
-                EXCLUDED_KEY, encodable(release.table.excluded_rows(author_by_key)), release.result
+                EXCLUDED_KEY,
+                prepare_for_xcom(release.table.list_excluded_rows(author_by_key)),
+                release.result,
             )
-        if state.votes and self._is_replaced(keys.XCom.VOTES, release.result):
-            self._push_output(keys.XCom.VOTES, self.stored(keys.XCom.VOTES), release.result)
-        return encodable(release.result)
+        if state.votes and self._is_replaced_by_output(keys.XCom.VOTES, release.result):
+            self._push_output(keys.XCom.VOTES, self.read_stored_result(keys.XCom.VOTES), release.result)
+        return prepare_for_xcom(release.result)
 
     def _push_output(self, key: str, value: object, result: object) -> None:
-        if self._is_replaced(key, result):
-            self.run.log.warning(
+        if self._is_replaced_by_output(key, result):
+            self.runner.log.warning(
                 "The result has the key %r, which replaces the XCom of that name. Read handoff_%s instead.",
                 key,
                 key,
@@ -257,75 +263,75 @@ class HeldResult:
             key = f"handoff_{key}"
         self._ti.xcom_push(key=key, value=value)
 
-    def _is_replaced(self, key: str, result: object) -> bool:
+    def _is_replaced_by_output(self, key: str, result: object) -> bool:
         return self._has_multiple_outputs and isinstance(result, Mapping) and key in result
 
-    def _release(self, state: RequestState, values: Mapping[str, Any]) -> Release:
+    def _compute_release(self, state: RequestState, values: Mapping[str, Any]) -> Release:
         form = state.question.form
-        all_values = {**defaults(form), **values}
+        all_values = {**get_default_values(form), **values}
         correction_values = {
             name: all_values[name] for name in (*self.fields, *PATCH_FIELDS) if name in all_values
         }
-        if self._last is not None:
-            cached_values, cached_release = self._last
+        if self._cached_release is not None:
+            cached_values, cached_release = self._cached_release
             if cached_values == correction_values:
                 return cached_release
-        release = self._load(state).release(form, correction_values)
-        self._last = (correction_values, release)
+        release = self._load_pending_result(state).compute_release(form, correction_values)
+        self._cached_release = (correction_values, release)
         return release
 
-    def _load(self, state: RequestState) -> PendingResult:
+    def _load_pending_result(self, state: RequestState) -> PendingResult:
         """Read the stored result.
 
         :raises ResultChanged: If it is not the one that was shown.
         """
         stored_digest = state.result.stored_digest if state.result else None
         is_verified = stored_digest is not None
-        result = self._read(keys.XCom.PENDING_RESULT, stored_digest or state.held, is_verified)
+        result = self._read_and_verify(keys.XCom.PENDING_RESULT, stored_digest or state.held, is_verified)
         hint = self.options.hint
         pending = PendingResult(result, self.fields, hint)
         if shown_table := state.table:
             before = None
             if shown_table.before:
-                before = self._read(keys.XCom.BEFORE, shown_table.before_digest, is_verified)
-            review = Review.load(shown_table, functools.partial(uploads.pull, self._ti))
+                before = self._read_and_verify(keys.XCom.BEFORE, shown_table.before_digest, is_verified)
+            review = Review.load(shown_table, functools.partial(uploads.pull_file, self._ti))
             if review is None:
                 raise ResultChanged
             # The Dag's arguments may have changed since the request opened.
-            table = Table(result, shown_table.field, shown_table.key_columns, before, hint)
+            table = ResultTable(result, shown_table.field, shown_table.key_columns, before, hint)
             pending = PendingResult(result, self.fields, hint, table, review)
-        if not is_verified and not earlier.is_as_shown(state, pending):
+        if not is_verified and not earlier.matches_shown_result(state, pending):
             raise ResultChanged
         return pending
 
-    def _read(self, key: str, expected_digest: str | None, is_verified: bool) -> Any:
+    def _read_and_verify(self, key: str, expected_digest: str | None, is_verified: bool) -> Any:
         try:
-            value = self.stored(key)
+            value = self.read_stored_result(key)
         except ValidationError as error:  # The model or its data has changed.
             raise ResultChanged from error
         if is_verified:
-            actual_digest = _digest(value, computed=False)
+            actual_digest = _hash_result(value, computed=False)
         else:
-            actual_digest = digest.of_value(value, comms.encoded)  # The formula before 0.4.
+            actual_digest = digest.hash_value(value, comms.serialize_xcom)  # The formula before 0.4.
         if expected_digest is not None and actual_digest != expected_digest:
             raise ResultChanged
         return value
 
 
-def _digest(value: object, *, computed: bool) -> str:
-    return digest.of_value(value, _encoded, computed=computed)
+def _hash_result(value: object, *, computed: bool) -> str:
+    return digest.hash_value(value, _encode_for_hash, computed=computed)
 
 
-def _encoded(value: Any) -> Any:
+def _encode_for_hash(value: Any) -> Any:
     if is_frame(value):
-        from airflow_handoff._results.frame_columns import fingerprint  # It imports pandas.
+        from airflow_handoff._results.frame_columns import hash_frame  # It imports pandas.
 
-        return fingerprint(value)
-    return comms.encoded(value)
+        return hash_frame(value)
+    return comms.serialize_xcom(value)
 
 
 def _has_computed_fields(value: object) -> bool:
-    return not is_frame(value) and bool(to_json(value) != to_json(value, round_trip=True))
+    return not is_frame(value) and bool(to_jsonable(value) != to_jsonable(value, round_trip=True))
 
 
 def _abbreviate_names(names: Sequence[str], max_names: int = 20) -> str:

@@ -16,7 +16,7 @@ from typing import Annotated, Any, Union, get_args, get_origin
 from pydantic import AliasChoices, BaseModel, RootModel
 
 
-def json_key(model: type[BaseModel], name: str) -> str:
+def get_json_key(model: type[BaseModel], name: str) -> str:
     """Return the key of the attribute *name*."""
     if field := model.model_fields.get(name):
         return field.serialization_alias or field.alias or name
@@ -25,7 +25,7 @@ def json_key(model: type[BaseModel], name: str) -> str:
     return name
 
 
-def input_key(model: type[BaseModel], name: str) -> str:
+def get_input_key(model: type[BaseModel], name: str) -> str:
     """Return the name under which *model* accepts a value for the attribute *name*."""
     field = model.model_fields.get(name)
     if field is None or model.model_config.get("validate_by_alias") is False:
@@ -36,15 +36,17 @@ def input_key(model: type[BaseModel], name: str) -> str:
 
 
 @functools.lru_cache(maxsize=256)
-def attributes(model: type[BaseModel]) -> Mapping[str, str]:
+def get_attributes_by_key(model: type[BaseModel]) -> Mapping[str, str]:
     """Return the attribute of each field that the model writes, by key. Computed fields are omitted."""
-    return {json_key(model, name): name for name, field in model.model_fields.items() if not field.exclude}
+    return {
+        get_json_key(model, name): name for name, field in model.model_fields.items() if not field.exclude
+    }
 
 
 @functools.lru_cache(maxsize=256)
-def computed_attributes(model: type[BaseModel]) -> Mapping[str, str]:
+def get_computed_attributes_by_key(model: type[BaseModel]) -> Mapping[str, str]:
     """Return the attribute of each computed field, by key."""
-    return {json_key(model, name): name for name in model.model_computed_fields}
+    return {get_json_key(model, name): name for name in model.model_computed_fields}
 
 
 def is_record(value: object) -> bool:
@@ -56,72 +58,74 @@ def is_record(value: object) -> bool:
     return dataclasses.is_dataclass(value) and not isinstance(value, type)
 
 
-def fields_of(value: Any) -> Mapping[str, Any]:
+def get_field_values(value: Any) -> Mapping[str, Any]:
     """Return the values of a record by key, including calculated ones. Other values have none."""
     if isinstance(value, (dict, Mapping)):
         return value
     if isinstance(value, BaseModel):
         model = type(value)
-        declared = {key: getattr(value, name) for key, name in attributes(model).items()}
-        computed = {key: getattr(value, name) for key, name in computed_attributes(model).items()}
+        declared = {key: getattr(value, name) for key, name in get_attributes_by_key(model).items()}
+        computed = {key: getattr(value, name) for key, name in get_computed_attributes_by_key(model).items()}
         return {**declared, **(value.model_extra or {}), **computed}
     if is_record(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     return {}
 
 
-def names_of(value: object) -> Mapping[str, str]:
+def get_keys_by_name(value: object) -> Mapping[str, str]:
     """Return the key for each name by which a Dag may refer to a field of a record."""
-    by_key = {key: key for key in fields_of(value) if isinstance(key, str)}
+    by_key = {key: key for key in get_field_values(value) if isinstance(key, str)}
     if not isinstance(value, BaseModel):
         return by_key
     model = type(value)
-    declared = {**attributes(model), **computed_attributes(model)}
-    by_input = {input_key(model, name): key for key, name in declared.items()}
+    declared = {**get_attributes_by_key(model), **get_computed_attributes_by_key(model)}
+    by_input = {get_input_key(model, name): key for key, name in declared.items()}
     by_attribute = {name: key for key, name in declared.items()}
     return {**by_input, **by_attribute, **by_key}
 
 
-def key_of(value: object, name: str) -> str:
+def resolve_key(value: object, name: str) -> str:
     """Return the key of the field that *name* refers to, or *name* if the record has no such field."""
-    return names_of(value).get(name, name)
+    return get_keys_by_name(value).get(name, name)
 
 
-def as_input(annotation: Any, data: Any) -> Any:
+def rename_to_input_keys(annotation: Any, data: Any) -> Any:
     """Rename the keys in JSON *data*, at any depth, to those that the models in *annotation* accept."""
-    return _as_input([annotation], data)
+    return _rename_keys([annotation], data)
 
 
-def _as_input(annotations: Sequence[Any], data: Any) -> Any:
+def _rename_keys(annotations: Sequence[Any], data: Any) -> Any:
     if not annotations or not isinstance(data, dict | list):
         return data
-    alternatives = [alternative for annotation in annotations for alternative in _alternatives(annotation)]
+    alternatives = [
+        alternative for annotation in annotations for alternative in _iter_alternatives(annotation)
+    ]
     item_annotations = [argument for alternative in alternatives for argument in get_args(alternative)]
     if isinstance(data, list):
-        return [_as_input(item_annotations, item) for item in data]
+        return [_rename_keys(item_annotations, item) for item in data]
     models = [alternative for alternative in alternatives if _is_model(alternative)]
     if not models:
-        return {key: _as_input(item_annotations, item) for key, item in data.items()}
-    model = max(models, key=lambda alternative: len(attributes(alternative).keys() & data.keys()))
+        return {key: _rename_keys(item_annotations, item) for key, item in data.items()}
+    model = max(models, key=lambda alternative: len(get_attributes_by_key(alternative).keys() & data.keys()))
     renamed = {}
     for key, item in data.items():
-        if name := attributes(model).get(key):
-            renamed[input_key(model, name)] = _as_input([model.model_fields[name].annotation], item)
+        if name := get_attributes_by_key(model).get(key):
+            renamed[get_input_key(model, name)] = _rename_keys([model.model_fields[name].annotation], item)
         else:
             renamed[key] = item
     return renamed
 
 
-def _alternatives(annotation: Any) -> Iterator[Any]:
+def _iter_alternatives(annotation: Any) -> Iterator[Any]:
     """Yield the types that a value with this annotation can have in JSON."""
     origin = get_origin(annotation)
     if origin in (Union, UnionType):
         for argument in get_args(annotation):
-            yield from _alternatives(argument)
+            yield from _iter_alternatives(argument)
     elif origin is Annotated:
-        yield from _alternatives(get_args(annotation)[0])
+        yield from _iter_alternatives(get_args(annotation)[0])
     elif _is_model(annotation) and issubclass(annotation, RootModel):
-        yield from _alternatives(annotation.model_fields["root"].annotation)
+        yield from _iter_alternatives(annotation.model_fields["root"].annotation)
     else:
         yield annotation
 
@@ -131,7 +135,7 @@ def _is_model(annotation: Any) -> bool:
 
 
 @functools.lru_cache(maxsize=256)
-def reads_what_it_writes(model: type[BaseModel]) -> bool:
+def accepts_own_output(model: type[BaseModel]) -> bool:
     """Return whether a model and those inside it have no aliases, and accept their computed fields."""
     pending: list[Any] = [model]
     seen = set()

@@ -11,7 +11,7 @@ from airflow_handoff.hitl.tables.review import Row
 
 MASK = "***"
 #: Follows a masked value that differs from the one in ``before``, which would otherwise look the same.
-CHANGED = " (changed)"
+CHANGED_SUFFIX = " (changed)"
 
 
 def is_sensitive(name: str) -> bool:
@@ -19,25 +19,29 @@ def is_sensitive(name: str) -> bool:
     return secrets.build_task_masker().is_sensitive(name)
 
 
-def masked(value: Any, not_secret: Collection[str] = ()) -> Any:
+def mask_secrets(value: Any, not_secret: Collection[str] = ()) -> Any:
     """Apply the rule of ``compat/masking.py``."""
-    return secrets.redacted(value, not_secret)
+    return secrets.redact_in_task(value, not_secret)
 
 
-def hidden_names(value: object, not_secret: Collection[str]) -> list[str]:
-    """Return the names, at any depth, because of which :func:`masked` has hidden a part of *value*."""
-    return [name for name in dict.fromkeys(_names(value)) if name not in not_secret and is_sensitive(name)]
+def list_hidden_names(value: object, not_secret: Collection[str]) -> list[str]:
+    """Return the names, at any depth, because of which :func:`mask_secrets` has hidden a part of *value*."""
+    return [
+        name
+        for name in dict.fromkeys(_iter_masked_keys(value))
+        if name not in not_secret and is_sensitive(name)
+    ]
 
 
-def _names(value: object) -> Iterator[str]:
+def _iter_masked_keys(value: object) -> Iterator[str]:
     if isinstance(value, dict):
         for key, item in value.items():
             if is_masked(item):
                 yield key
-                yield from _names(item)
+                yield from _iter_masked_keys(item)
     elif isinstance(value, list):
         for item in value:
-            yield from _names(item)
+            yield from _iter_masked_keys(item)
 
 
 def is_masked(value: object) -> bool:
@@ -45,7 +49,7 @@ def is_masked(value: object) -> bool:
     return isinstance(value, str | dict | list) and MASK in to_text(value)
 
 
-def masked_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Collection[str]) -> list[Row]:
+def mask_rows(rows: Sequence[Row], columns: Mapping[str, Any], not_secret: Collection[str]) -> list[Row]:
     """Mask a table, and put its cells in the order of *columns*. Rows that need neither are not copied."""
     order = list(columns)
     suspect_columns = [name for name in order if _may_have_secrets(name, rows, not_secret)]
@@ -68,4 +72,4 @@ def _may_have_secrets(name: str, rows: Sequence[Row], not_secret: Collection[str
     if not {dict, list}.isdisjoint(map(type, cells)):
         return True
     text = "\n".join(cell for cell in cells if isinstance(cell, str))
-    return bool(secrets.redacted(text) != text)
+    return bool(secrets.redact_in_task(text) != text)

@@ -18,9 +18,9 @@ from airflow_handoff._results import keys
 from airflow_handoff._results.values import is_numpy_scalar
 from airflow_handoff.compat.taskflow import allow_deserialization
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.fields.schema import json_types
+from airflow_handoff.hitl.fields.schema import list_json_types
 
-_REFERENCE = "#/$defs/"
+_REFERENCE_PREFIX = "#/$defs/"
 _DECIMAL_KEYWORDS = {
     "ge": "minimum",
     "gt": "exclusiveMinimum",
@@ -49,7 +49,7 @@ class _ResultSchema(_FormSchema):
         json_schema = super().model_schema(schema)
         model = schema["cls"]
         key_by_input_name = {
-            keys.input_key(model, name): keys.json_key(model, name) for name in model.model_fields
+            keys.get_input_key(model, name): keys.get_json_key(model, name) for name in model.model_fields
         }
         if "properties" in json_schema:
             json_schema["properties"] = {
@@ -60,7 +60,7 @@ class _ResultSchema(_FormSchema):
         return json_schema
 
 
-def schema_of(annotation: Any, *, by_key: bool = False) -> dict[str, Any]:
+def build_schema(annotation: Any, *, by_key: bool = False) -> dict[str, Any]:
     """Return the JSON Schema of a type for use in a form.
 
     :param by_key: Whether the form corrects a value of this type, as opposed to creating one.
@@ -81,7 +81,7 @@ def is_model(form: object) -> TypeGuard[type[BaseModel]]:
     return isinstance(form, type(BaseModel))
 
 
-def params_of(form: object) -> dict[str, Any]:
+def convert_form_to_params(form: object) -> dict[str, Any]:
     """Convert the ``form`` argument to params.
 
     :param form: A mapping of ``Param`` objects or default values, a Pydantic model class, a model instance
@@ -91,29 +91,31 @@ def params_of(form: object) -> dict[str, Any]:
     if form is None:
         return {}
     if is_model(form):
-        return dict(model_params(form))
+        return dict(build_model_params(form))
     if isinstance(form, BaseModel):
-        values = keys.as_input(type(form), to_json_value(form, "the form"))
-        return dict(model_params(type(form), values))
+        values = keys.rename_to_input_keys(type(form), to_form_value(form, "the form"))
+        return dict(build_model_params(type(form), values))
     if isinstance(form, Mapping):
         return dict(form)
     raise InvalidQuestion(f'"form" must be a mapping of params or a pydantic model, got {form!r}.')
 
 
-def model_params(
+def build_model_params(
     model: type[BaseModel], values: Mapping[str, Any] | None = None, *, by_key: bool = False
 ) -> dict[str, Param]:
     """Return a ``Param`` for each field of *model*, with its type, default, description and constraints.
 
     :param values: Overrides the model's defaults.
-    :param by_key: See :func:`schema_of`.
+    :param by_key: See :func:`build_schema`.
     """
-    json_schema = schema_of(model, by_key=by_key)
+    json_schema = build_schema(model, by_key=by_key)
     definitions = json_schema.get("$defs", {})
-    json_schema = inlined(json_schema, definitions)  # The schema of a recursive model is a reference.
+    json_schema = inline_references(
+        json_schema, definitions
+    )  # The schema of a recursive model is a reference.
     params = {}
     for name, schema in json_schema.get("properties", {}).items():
-        field = inlined(schema, definitions)
+        field = inline_references(schema, definitions)
         description = field.pop("description", None)
         declared_default = field.pop("default", None)
         if values is not None and name in values:
@@ -121,46 +123,46 @@ def model_params(
         elif name in json_schema.get("required", ()):
             params[name] = Param(description=description, **field)
         else:
-            default = _default(model, name) if declared_default is None else declared_default
+            default = _compute_default(model, name) if declared_default is None else declared_default
             params[name] = Param(default, description=description, **field)
     return params
 
 
-def _default(model: type[BaseModel], name: str) -> Any:
+def _compute_default(model: type[BaseModel], name: str) -> Any:
     """Compute a default that is not in the schema, such as that of a default factory."""
     for field_name, field in model.model_fields.items():
-        if name in (field_name, keys.input_key(model, field_name)):
-            return to_json_value(field.get_default(call_default_factory=True), f"the default of {name!r}")
+        if name in (field_name, keys.get_input_key(model, field_name)):
+            return to_form_value(field.get_default(call_default_factory=True), f"the default of {name!r}")
     return None
 
 
-def inlined(schema: Mapping[str, Any], definitions: Mapping[str, Any]) -> dict[str, Any]:
+def inline_references(schema: Mapping[str, Any], definitions: Mapping[str, Any]) -> dict[str, Any]:
     """Make a field's schema self-contained, in a shape that the Airflow UI can render."""
     field = dict(schema)
     if reference := field.pop("$ref", None):
-        target = definitions.get(reference.removeprefix(_REFERENCE), {})
+        target = definitions.get(reference.removeprefix(_REFERENCE_PREFIX), {})
         # The class name and docstring do not describe this field.
         field = {key: value for key, value in target.items() if key not in ("title", "description")} | field
     choices = field.get("anyOf")
     if isinstance(choices, list):
-        field = _without_union(field, [inlined(choice, definitions) for choice in choices])
-    if _REFERENCE in json.dumps(field):
+        field = _flatten_optional(field, [inline_references(choice, definitions) for choice in choices])
+    if _REFERENCE_PREFIX in json.dumps(field):
         field["$defs"] = dict(definitions)
     return field
 
 
-def _without_union(field: dict[str, Any], choices: list[dict[str, Any]]) -> dict[str, Any]:
+def _flatten_optional(field: dict[str, Any], choices: list[dict[str, Any]]) -> dict[str, Any]:
     """Rewrite an optional type as one schema that also allows null. Other unions are unchanged."""
     non_null = [choice for choice in choices if choice.get("type") != "null"]
     if len(non_null) != 1 or len(choices) != 2 or "type" not in non_null[0]:
         return {**field, "anyOf": choices}
-    return nullable(non_null[0]) | {key: value for key, value in field.items() if key != "anyOf"}
+    return make_nullable(non_null[0]) | {key: value for key, value in field.items() if key != "anyOf"}
 
 
-def nullable(schema: Mapping[str, Any]) -> dict[str, Any]:
+def make_nullable(schema: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of a typed schema that also allows null."""
     # The Airflow UI renders the first type, which must be "string" for a decimal.
-    merged = {**schema, "type": [*sorted(json_types(schema), reverse=True), "null"]}
+    merged = {**schema, "type": [*sorted(list_json_types(schema), reverse=True), "null"]}
     if "const" in merged:
         merged["enum"] = [merged.pop("const")]
     if "enum" in merged:
@@ -168,7 +170,7 @@ def nullable(schema: Mapping[str, Any]) -> dict[str, Any]:
     return merged
 
 
-def validated(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> Any:
+def validate_as(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> Any:
     """Convert a JSON value to a model or another type.
 
     :param path: The location of the value in the form, for error messages.
@@ -184,10 +186,10 @@ def validated(annotation: Any, value: Any, path: tuple[str | int, ...] = ()) -> 
 def describe_errors(error: ValidationError, path: tuple[str | int, ...] = ()) -> str:
     """Return one sentence for approvers about each of Pydantic's errors."""
     items = error.errors(include_url=False, include_context=False)
-    return " ".join(_sentence((*path, *item["loc"]), item["msg"]) for item in items)
+    return " ".join(_format_error((*path, *item["loc"]), item["msg"]) for item in items)
 
 
-def _sentence(path: tuple[str | int, ...], message: str) -> str:
+def _format_error(path: tuple[str | int, ...], message: str) -> str:
     """Word an error for approvers. A validator's own message needs no prefix."""
     message = re.sub(r"\A(Value error|Assertion failed), ", "", message).rstrip(".")
     if not path:
@@ -208,17 +210,17 @@ def register_model(model: type) -> None:
     allow_deserialization(model)
 
 
-def register_rows(annotation: Any) -> None:
+def register_row_classes(annotation: Any) -> None:
     """Like :func:`register_model`, for the models and dataclasses in an annotation such as ``list[Row]``."""
     is_class = isinstance(annotation, type) and get_origin(annotation) is None
     is_record = is_model(annotation) or bool(is_dataclass(annotation))
     if is_class and is_record and "." not in annotation.__qualname__:
         allow_deserialization(annotation)
     for inner in get_args(annotation):
-        register_rows(inner)
+        register_row_classes(inner)
 
 
-def to_json_value(value: Any, label: str = "the result") -> Any:
+def to_form_value(value: Any, label: str = "the result") -> Any:
     """Convert a value to JSON types, without computed fields.
 
     :raises InvalidQuestion: If that is not possible.

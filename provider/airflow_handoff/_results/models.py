@@ -10,79 +10,81 @@ from airflow.sdk import Param
 from pydantic import BaseModel
 
 from airflow_handoff._results import display, keys, modelform
-from airflow_handoff._results.modelform import to_json_value
-from airflow_handoff._results.values import to_json
-from airflow_handoff.hitl.fields import type_of
+from airflow_handoff._results.modelform import to_form_value
+from airflow_handoff._results.values import to_jsonable
+from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.fields.base import Path
 
 #: The rows that are examined for a serializer.
 _SAMPLE_ROWS = 20
 
 
-def form_values(model: BaseModel) -> dict[str, Any]:
+def get_form_values(model: BaseModel) -> dict[str, Any]:
     """Return the JSON value of each field by key, even if a serializer omits it."""
-    serialized = to_json_value(model)
+    serialized = to_form_value(model)
     if not isinstance(serialized, dict):
         serialized = {}
     values = {}
-    for key, name in keys.attributes(type(model)).items():
+    for key, name in keys.get_attributes_by_key(type(model)).items():
         if key in serialized:
             values[key] = serialized[key]
         else:
-            values[key] = to_json_value(getattr(model, name))
+            values[key] = to_form_value(getattr(model, name))
     return values
 
 
-def correction_params(model: BaseModel) -> dict[str, Param]:
+def build_correction_params(model: BaseModel) -> dict[str, Param]:
     """Return a form field for each field of *model*, with its current value."""
-    values = form_values(model)
-    params = modelform.model_params(type(model), values, by_key=True)
-    for key, schema in _serialized_schemas([model]).items():
+    values = get_form_values(model)
+    params = modelform.build_model_params(type(model), values, by_key=True)
+    for key, schema in _infer_serializer_schemas([model]).items():
         params[key] = Param(values[key], description=params[key].description, **schema)
     return {key: param for key, param in params.items() if key in values}
 
 
-def input_schemas(rows: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
+def build_input_schemas(rows: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
     """Return the JSON Schema for a correction of each column that is not calculated."""
-    params = correction_params(rows[0])
+    params = build_correction_params(rows[0])
     schemas = {key: dict(param.schema) for key, param in params.items()}
-    return schemas | _serialized_schemas(rows[:_SAMPLE_ROWS])
+    return schemas | _infer_serializer_schemas(rows[:_SAMPLE_ROWS])
 
 
-def _serialized_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
+def _infer_serializer_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str, Any]]:
     """Describe the fields that a serializer writes in other terms, such as an amount in cents.
 
     Approvers see and correct the written value, so the annotation of such a field does not apply to it.
     """
     cls = type(models[0])
-    rows = [form_values(model) for model in models if type(model) is cls]
+    rows = [get_form_values(model) for model in models if type(model) is cls]
     schemas = {}
-    for key, name in keys.attributes(cls).items():
+    for key, name in keys.get_attributes_by_key(cls).items():
         cells = [row[key] for row in rows]
         if any(isinstance(cell, dict | list) for cell in cells):
             continue
         pairs = zip((model for model in models if type(model) is cls), cells, strict=True)
         if any(_is_rewritten(model, name, cell) for model, cell in pairs):
-            schema = display.column_schema(cells)
+            schema = display.infer_column_schema(cells)
             if schema and None in cells:
-                schema = modelform.nullable(schema)
+                schema = modelform.make_nullable(schema)
             schemas[key] = schema
     return schemas
 
 
 def _is_rewritten(model: BaseModel, name: str, serialized: Any) -> bool:
     def differs_from_serialized(value: object) -> bool:
-        return not type_of(display.column_schema([value])).same(to_json(value), serialized)
+        return not resolve_schema_type(display.infer_column_schema([value])).are_equal(
+            to_jsonable(value), serialized
+        )
 
     if not differs_from_serialized(getattr(model, name)):
         return False
     with suppress(ValueError):  # A serializer that only rounds writes the same value once it is read back.
-        rebuilt_model = modelform.validated(type(model), _written_input(model))
+        rebuilt_model = modelform.validate_as(type(model), _serialize_as_input(model))
         return differs_from_serialized(getattr(rebuilt_model, name))
     return False
 
 
-def corrected(
+def correct_model(
     model: BaseModel, changes: Mapping[str, Any], path: Path = (), rows: Mapping[str, Any] | None = None
 ) -> Any:
     """Return a model with corrections.
@@ -91,21 +93,23 @@ def corrected(
     :param rows: Python values by key.
     :raises ValueError: If the model does not accept them.
     """
-    edited = _without_unchanged(model, changes) if changes else {}
+    edited = _drop_unchanged(model, changes) if changes else {}
     if not edited and not rows:
         return model
     cls = type(model)
-    arguments = {keys.input_key(cls, name): value for name, value in model}
+    arguments = {keys.get_input_key(cls, name): value for name, value in model}
     # Untouched fields bypass JSON if they can, because it loses secrets and the types of untyped values.
-    if not _rebuilds(model, arguments):
-        arguments = _written_input(model)
-        rows = to_json_value(rows)
-    return modelform.validated(cls, arguments | keys.as_input(cls, {**edited, **(rows or {})}), path)
+    if not _rebuilds_unchanged(model, arguments):
+        arguments = _serialize_as_input(model)
+        rows = to_form_value(rows)
+    return modelform.validate_as(
+        cls, arguments | keys.rename_to_input_keys(cls, {**edited, **(rows or {})}), path
+    )
 
 
-def _without_unchanged(model: BaseModel, changes: Mapping[str, Any]) -> dict[str, Any]:
-    current_values = form_values(model)
-    with_computed = to_json(model)  # The forms of 0.2 included nested computed fields.
+def _drop_unchanged(model: BaseModel, changes: Mapping[str, Any]) -> dict[str, Any]:
+    current_values = get_form_values(model)
+    with_computed = to_jsonable(model)  # The forms of 0.2 included nested computed fields.
     return {
         key: value
         for key, value in changes.items()
@@ -114,15 +118,15 @@ def _without_unchanged(model: BaseModel, changes: Mapping[str, Any]) -> dict[str
     }
 
 
-def _rebuilds(model: BaseModel, arguments: Mapping[str, Any]) -> bool:
+def _rebuilds_unchanged(model: BaseModel, arguments: Mapping[str, Any]) -> bool:
     """Return whether a model's validators leave its own Python values as they are."""
-    expected = to_json(model, round_trip=True)
+    expected = to_jsonable(model, round_trip=True)
     try:
-        return bool(to_json(modelform.validated(type(model), arguments), round_trip=True) == expected)
+        return bool(to_jsonable(modelform.validate_as(type(model), arguments), round_trip=True) == expected)
     except Exception:  # A validator may expect only the JSON form.
         return False
 
 
-def _written_input(model: BaseModel) -> Any:
+def _serialize_as_input(model: BaseModel) -> Any:
     """Return the data from which a task builds the model when it reads the XCom."""
-    return keys.as_input(type(model), to_json_value(model))
+    return keys.rename_to_input_keys(type(model), to_form_value(model))

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from airflow_handoff._results import display, keys, masking
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES
-from airflow_handoff.hitl.question import field_name
+from airflow_handoff.hitl.question import to_field_name
 
 FILE_NAME = "other-fields.json"
 #: Shorter fields stay on the page.
@@ -28,14 +28,14 @@ def extract_large_fields(
     """Return the large read-only fields, or ``None`` if there are none or they exceed the limit of a file."""
     values = {
         key: value
-        for key, value in display.json_without(result, table_field).items()
-        if field_name(key) not in form_fields and len(json.dumps(value)) >= _MIN_CHARS
+        for key, value in display.to_jsonable_without(result, table_field).items()
+        if to_field_name(key) not in form_fields and len(json.dumps(value)) >= _MIN_CHARS
     }
     if not values or len(json.dumps(values)) > MAX_TABLE_BYTES:
         return None
-    fields = keys.fields_of(result)
-    types = {key: display.schema([fields.get(key)]) for key in values}
-    document = {"values": masking.masked(values, not_secret), "types": types}
+    fields = keys.get_field_values(result)
+    types = {key: display.infer_schema([fields.get(key)]) for key in values}
+    document = {"values": masking.mask_secrets(values, not_secret), "types": types}
     content = json.dumps(document, ensure_ascii=False, indent=0).encode(errors="backslashreplace")
     return Overflow(content, {key: _build_placeholder(value) for key, value in values.items()})
 

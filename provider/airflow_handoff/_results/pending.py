@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from airflow_handoff._results import corrections, display, transport
-from airflow_handoff._results.table import Table
+from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.table_release import PatchedTable
 from airflow_handoff._results.values import build_diff, is_frame
-from airflow_handoff.hitl.fields import field_type
-from airflow_handoff.hitl.question import FormField, field_name
+from airflow_handoff.hitl.fields import resolve_field_type
+from airflow_handoff.hitl.question import FormField, to_field_name
 from airflow_handoff.hitl.tables.review import Patch, Review, Row
 from airflow_handoff.hitl.verdict import MAX_REASONS
 
@@ -34,7 +34,7 @@ class Release:
 class PendingResult:
     """A result that is known to be the one that approvers were shown.
 
-    Validators may change it in place, so :meth:`release` must be called only once.
+    Validators may change it in place, so :meth:`compute_release` must be called only once.
 
     :param fields: The form fields that correct it, apart from the patch of its table.
     :param hint: The return annotation of the function.
@@ -44,66 +44,70 @@ class PendingResult:
     result: Any
     fields: Sequence[str]
     hint: Any
-    table: Table | None = None
+    table: ResultTable | None = None
     review: Review | None = None
 
     @property
     def _table_field(self) -> str | None:
         return self.table.field if self.table else None
 
-    def release(self, form: Mapping[str, FormField], values: Mapping[str, Any]) -> Release:
+    def compute_release(self, form: Mapping[str, FormField], values: Mapping[str, Any]) -> Release:
         """Apply form values, and check that a downstream task would read the outcome.
 
         :raises ValueError: If they are invalid, or one would be lost or changed on the way.
         """
         if not self.fields and self.table is None:
             return Release(self.result, {}, None, {})
-        patched_table = self._patched(values)
-        old_fields = self._by_field(self.result)
-        old_values = self._form_values(self.result)
-        corrected_result, rows = self._corrected(values, patched_table)
+        patched_table = self._patch_table(values)
+        old_fields = self._serialize_fields(self.result)
+        old_values = self._get_form_values(self.result)
+        corrected_result, rows = self._apply_corrections(values, patched_table)
         received_result = corrected_result
         if corrected_result is not self.result:
             received_result = _read_back(corrected_result, rows, patched_table)
 
-        new_values = self._form_values(received_result)
-        for key, value in corrections.entered(self.result, values, self.fields).items():
-            value_type = field_type(form[field_name(key)])
+        new_values = self._get_form_values(received_result)
+        for key, value in corrections.select_entered_values(self.result, values, self.fields).items():
+            value_type = resolve_field_type(form[to_field_name(key)])
             if corrections.is_rounded(value, new_values.get(key)):
                 raise ValueError(f"field {key!r} cannot hold {value!r} exactly.")
             if corrections.is_lost(value_type, old_values.get(key), value, new_values.get(key)):
                 raise ValueError(
                     f"field {key!r}: the correction would be lost, because the old value is put back."
                 )
-        new_fields = self._by_field(received_result)
+        new_fields = self._serialize_fields(received_result)
         changed_keys = [key for key in old_fields | new_fields if old_fields.get(key) != new_fields.get(key)]
         diff = build_diff(old_fields, new_fields, changed_keys)
         if patched_table is None:
             return Release(corrected_result, diff, None, {})
-        released_rows = patched_table.verified(rows, corrected_result, received_result)
-        diff = _with_rows(diff, patched_table.cell_changes(released_rows), patched_table.table)
+        released_rows = patched_table.verify_released_rows(rows, corrected_result, received_result)
+        diff = _merge_row_diffs(diff, patched_table.build_row_diffs(released_rows), patched_table.table)
         return Release(corrected_result, diff, patched_table, released_rows)
 
-    def _patched(self, values: Mapping[str, Any]) -> PatchedTable | None:
+    def _patch_table(self, values: Mapping[str, Any]) -> PatchedTable | None:
         if self.table is None or self.review is None:
             return None
-        patch, errors = self.review.checked(values)
+        patch, errors = self.review.validate_patch(values)
         if errors:
             raise ValueError(" ".join(errors[:MAX_REASONS]))
         self.table.rows.json  # noqa: B018  # Read the old values before a validator can change them.
         return PatchedTable(self.table, self.review, patch)
 
-    def _corrected(self, values: Mapping[str, Any], patched_table: PatchedTable | None) -> tuple[Any, Any]:
+    def _apply_corrections(
+        self, values: Mapping[str, Any], patched_table: PatchedTable | None
+    ) -> tuple[Any, Any]:
         """Return the corrected result and the rows of its table."""
         try:
             if patched_table is None:
-                return corrections.corrected(self.result, values, self.fields, self.hint), None
+                return corrections.apply_corrections(self.result, values, self.fields, self.hint), None
             is_patched = patched_table.patch != Patch()
-            rows = patched_table.rows() if is_patched else patched_table.table.rows.value
+            rows = patched_table.build_rows() if is_patched else patched_table.table.rows.value
             if patched_table.table.field is None:
                 return rows, rows
             rows_by_field = {patched_table.table.field: rows} if is_patched else None
-            return corrections.corrected(self.result, values, self.fields, self.hint, rows_by_field), rows
+            return corrections.apply_corrections(
+                self.result, values, self.fields, self.hint, rows_by_field
+            ), rows
         except ValueError:
             raise
         except Exception as error:  # Pydantic does not convert other exceptions of a validator.
@@ -111,19 +115,19 @@ class PendingResult:
                 f"the corrections cannot be applied: {type(error).__name__}: {error}."
             ) from error
 
-    def _by_field(self, result: Any) -> dict[str, Any]:
+    def _serialize_fields(self, result: Any) -> dict[str, Any]:
         """Return the JSON value of each field, apart from the table."""
         if self.table is not None and self.table.field is None:
             return {}
-        json_result = display.json_without(result, self._table_field)
+        json_result = display.to_jsonable_without(result, self._table_field)
         if isinstance(json_result, dict):
             return json_result
         return {display.VALUE_FIELD: json_result}
 
-    def _form_values(self, result: Any) -> dict[str, Any]:
+    def _get_form_values(self, result: Any) -> dict[str, Any]:
         if not self.fields:
             return {}
-        return corrections.form_values(result, self.fields, self._table_field)
+        return corrections.get_form_values(result, self.fields, self._table_field)
 
 
 def _read_back(corrected_result: Any, rows: Any, patched_table: PatchedTable | None) -> Any:
@@ -143,7 +147,9 @@ def _read_back(corrected_result: Any, rows: Any, patched_table: PatchedTable | N
     return transport.check_round_trip(corrected_result, label)
 
 
-def _with_rows(fields: Mapping[str, Any], rows: Mapping[str, Any], table: Table) -> dict[str, Any]:
+def _merge_row_diffs(
+    fields: Mapping[str, Any], rows: Mapping[str, Any], table: ResultTable
+) -> dict[str, Any]:
     """Add the corrected rows to the corrected fields. A row with the name of such a field gets a prefix."""
     diff = dict(fields)
     for key, cells in rows.items():

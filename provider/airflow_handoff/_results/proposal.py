@@ -12,8 +12,8 @@ from typing import Any
 from airflow.sdk import Param
 
 from airflow_handoff._results import corrections, display, keys, masking, overflow, queries, table, transport
-from airflow_handoff._results.options import Names, ResultOptions, listed
-from airflow_handoff._results.table import BEFORE, RESULT, Table
+from airflow_handoff._results.options import Names, ResultOptions, list_names
+from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.table_proposal import TableProposal
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.exceptions import InvalidQuestion
@@ -38,43 +38,45 @@ class Proposal:
     table: TableProposal | None
     fields: Mapping[str, Param]
     read_only: tuple[str, ...]
-    shown: ShownResult | None
+    shown_result: ShownResult | None
     attached_content: bytes | None = None
 
     @classmethod
-    def of(cls, result: Any, before: Any, body: str | None, options: ResultOptions) -> Proposal:
+    def from_result(cls, result: Any, before: Any, body: str | None, options: ResultOptions) -> Proposal:
         """Describe a result.
 
         :param body: The request's own body, if it has one.
         :raises InvalidQuestion: If the result cannot be shown faithfully.
         """
-        result = queries.with_plain_rows(result, RESULT)
-        before = queries.with_plain_rows(before, BEFORE)
+        result = queries.convert_driver_rows(result, RESULT_LABEL)
+        before = queries.convert_driver_rows(before, BEFORE_LABEL)
         try:
-            return _Builder(body, options).proposal(result, before)
+            return _ProposalBuilder(body, options).build_proposal(result, before)
         except InvalidQuestion:
             raise
         except Exception:  # Pydantic does not say which value it cannot convert.
-            transport.check_storable(result, RESULT)
-            transport.check_storable(before, BEFORE)
+            transport.check_storable(result, RESULT_LABEL)
+            transport.check_storable(before, BEFORE_LABEL)
             raise
 
     @property
-    def hidden(self) -> list[str]:
+    def hidden_names(self) -> list[str]:
         """The fields and columns whose values approvers cannot see."""
-        if self.shown is None:
+        if self.shown_result is None:
             return []
-        names = masking.hidden_names(json.loads(self.shown.value or "null"), self.shown.not_secret)
-        if self.shown.table:
-            names += self.shown.table.hidden
+        names = masking.list_hidden_names(
+            json.loads(self.shown_result.value or "null"), self.shown_result.not_secret
+        )
+        if self.shown_result.table:
+            names += self.shown_result.table.hidden
         return names
 
-    def text_difference(self) -> str | None:
+    def build_text_diff(self) -> str | None:
         """Return a unified diff with secrets masked, if the result and ``before`` are texts."""
         if not isinstance(self.before, str):
             return None
-        old = masking.masked(self.before).splitlines(keepends=True)
-        new = masking.masked(self.result).splitlines(keepends=True)
+        old = masking.mask_secrets(self.before).splitlines(keepends=True)
+        new = masking.mask_secrets(self.result).splitlines(keepends=True)
         lines = []
         for line in difflib.unified_diff(old, new, "before", "after"):
             lines.append(line)
@@ -84,55 +86,58 @@ class Proposal:
 
 
 @dataclass(frozen=True)
-class _Builder:
+class _ProposalBuilder:
     body: str | None
     options: ResultOptions
 
-    def proposal(self, result: Any, before: Any) -> Proposal:
-        named_table = table.named_table(result, before, self.options)
+    def build_proposal(self, result: Any, before: Any) -> Proposal:
+        named_table = table.find_named_table(result, before, self.options)
         is_compared = self.options.row_key is not None or (
             isinstance(result, str) and isinstance(before, str)
         )
         if before is not None and not is_compared:
             raise InvalidQuestion('"before" requires "row_key", unless it and the result are both strings.')
         if named_table is not None:
-            return self._with_table(named_table)
-        largest_table = table.largest_table(result, self.options.hint)
+            return self._build_with_table(named_table)
+        largest_table = table.find_largest_table(result, self.options.hint)
         if largest_table is None:
-            return self._without_table(result, before)
+            return self._build_without_table(result, before)
         if not self._is_better_as_table(largest_table):
-            plain_proposal = self._without_table(result, before)
-            if _is_shown(plain_proposal):
+            plain_proposal = self._build_without_table(result, before)
+            if _fits_on_page(plain_proposal):
                 return plain_proposal
         try:
-            return self._with_table(largest_table)
+            return self._build_with_table(largest_table)
         except InvalidQuestion:
             # The Dag has not asked for a table, so its limits must not stop a result that can do without.
             if is_frame(largest_table.rows.value) and self.options.edit:
                 raise
-            plain_proposal = self._without_table(result, before)
-            if self.body is None and not _is_shown(plain_proposal):
+            plain_proposal = self._build_without_table(result, before)
+            if self.body is None and not _fits_on_page(plain_proposal):
                 raise
             return plain_proposal
 
-    def _is_better_as_table(self, result_table: Table) -> bool:
+    def _is_better_as_table(self, result_table: ResultTable) -> bool:
         options = self.options
         if is_frame(result_table.rows.value) or options.sum_columns or options.sum_by:
             return True
-        return bool(options.edit) and _size(result_table.rows.json) > MAX_INPUT_BYTES
+        return bool(options.edit) and _count_json_bytes(result_table.rows.json) > MAX_INPUT_BYTES
 
-    def _with_table(self, result_table: Table) -> Proposal:
-        names = listed(self.options.not_secret)
-        not_secret = {*self._not_secret(result_table.result), *map(result_table.column, names)}
-        table_proposal = TableProposal.of(result_table, self.options, not_secret)
-        fields, read_only = self._form(result_table.result, table_proposal.other_fields)
+    def _build_with_table(self, result_table: ResultTable) -> Proposal:
+        names = list_names(self.options.not_secret)
+        not_secret = {
+            *self._resolve_not_secret_keys(result_table.result),
+            *map(result_table.resolve_column, names),
+        }
+        table_proposal = TableProposal.from_table(result_table, self.options, not_secret)
+        fields, read_only = self._build_form(result_table.result, table_proposal.other_fields)
         build_display = functools.partial(
-            display.shown,
+            display.build_shown_result,
             result_table.result,
             list(fields),
             is_private=self.body is not None,
             markdown=self.options.markdown,
-            table=table_proposal.shown,
+            table=table_proposal.shown_table,
             not_secret=sorted(not_secret),
         )
         shown_result = build_display()
@@ -143,7 +148,7 @@ class _Builder:
             )
         ):
             content = large_fields.content
-            file = File.of(overflow.FILE_NAME, content)
+            file = File.from_content(overflow.FILE_NAME, content)
             shown_result = build_display(
                 attached=AttachedFields(file=file, placeholders=large_fields.placeholders)
             )
@@ -151,45 +156,45 @@ class _Builder:
             result_table.result, result_table.before, table_proposal, fields, read_only, shown_result, content
         )
 
-    def _without_table(self, result: Any, before: Any) -> Proposal:
-        fields, read_only = self._form(result, self.options.edit)
+    def _build_without_table(self, result: Any, before: Any) -> Proposal:
+        fields, read_only = self._build_form(result, self.options.edit)
         if result is None:
             return Proposal(None, None, None, fields, read_only, None)
         is_the_body = isinstance(result, str) and self.body == result
-        shown_result = display.shown(
+        shown_result = display.build_shown_result(
             result,
             list(fields),
             is_private=self.body is not None and not is_the_body,
             markdown=self.options.markdown,
-            not_secret=sorted(self._not_secret(result)),
+            not_secret=sorted(self._resolve_not_secret_keys(result)),
         )
         return Proposal(result, before, None, fields, read_only, shown_result)
 
-    def _not_secret(self, result: Any) -> set[str]:
-        name_parts = [table.split(name, result) for name in listed(self.options.not_secret)]
-        return {keys.key_of(result, column) for _, column in name_parts}
+    def _resolve_not_secret_keys(self, result: Any) -> set[str]:
+        name_parts = [table.split_column_name(name, result) for name in list_names(self.options.not_secret)]
+        return {keys.resolve_key(result, column) for _, column in name_parts}
 
-    def _form(self, result: Any, edit: bool | Names) -> tuple[dict[str, Param], tuple[str, ...]]:
+    def _build_form(self, result: Any, edit: bool | Names) -> tuple[dict[str, Param], tuple[str, ...]]:
         """Return the editable fields, and those that an answer could not hold."""
         read_only = []
         if edit and (opaque := corrections.list_opaque_keys(result)):
-            names = corrections.editable_keys(result) if edit is True else listed(edit)
+            names = corrections.list_editable_keys(result) if edit is True else list_names(edit)
             read_only = [name for name in names if name in opaque]
             edit = [name for name in names if name not in opaque]
         if not edit:
             return {}, tuple(read_only)
-        fields = corrections.correction_params(result, edit, self.options.hint)
+        fields = corrections.build_correction_params(result, edit, self.options.hint)
         values = {name: param.value for name, param in fields.items()}
-        while _size(values) > MAX_INPUT_BYTES:
-            largest = max(values, key=lambda name: _size(values[name]))
+        while _count_json_bytes(values) > MAX_INPUT_BYTES:
+            largest = max(values, key=lambda name: _count_json_bytes(values[name]))
             read_only.append(largest)
             del values[largest]
         return {name: fields[name] for name in values}, tuple(read_only)
 
 
-def _is_shown(proposal: Proposal) -> bool:
-    return proposal.shown is None or proposal.shown.value is not None
+def _fits_on_page(proposal: Proposal) -> bool:
+    return proposal.shown_result is None or proposal.shown_result.value is not None
 
 
-def _size(value: object) -> int:
+def _count_json_bytes(value: object) -> int:
     return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))

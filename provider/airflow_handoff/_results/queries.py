@@ -11,29 +11,31 @@ from airflow_handoff.compat import comms, envelopes
 from airflow_handoff.exceptions import InvalidQuestion
 
 
-def with_plain_rows(result: Any, label: str) -> Any:
+def convert_driver_rows(result: Any, label: str) -> Any:
     """Convert the rows that Airflow cannot store, in *result* or in its fields. Other values stay."""
-    result = _plain(result, label)
+    result = _convert_value(result, label)
     if not isinstance(result, dict):
         return result
-    fields = {key: _plain(value, label) for key, value in result.items()}
+    fields = {key: _convert_value(value, label) for key, value in result.items()}
     is_unchanged = all(fields[key] is value for key, value in result.items())
     return result if is_unchanged else fields
 
 
-def _plain(value: Any, label: str) -> Any:
+def _convert_value(value: Any, label: str) -> Any:
     if isinstance(value, Iterator):
-        value = _consumed(value, label)
+        value = _consume_iterator(value, label)
     if is_frame(value) and len(value.columns) == 0:
-        return comms.as_pulled(envelopes.for_frame(value))  # Parquet may drop rows that have no cells.
+        return comms.round_trip_xcom(
+            envelopes.make_frame_serializable(value)
+        )  # Parquet may drop rows that have no cells.
     if _is_driver_row(value):
-        return _as_dict(value, label)
+        return _convert_row_to_dict(value, label)
     if isinstance(value, list | tuple) and any(map(_is_driver_row, value)):
-        return [_as_dict(row, label) if _is_driver_row(row) else row for row in value]
+        return [_convert_row_to_dict(row, label) if _is_driver_row(row) else row for row in value]
     return value
 
 
-def _consumed(rows: Iterator[Any], label: str) -> list[Any]:
+def _consume_iterator(rows: Iterator[Any], label: str) -> list[Any]:
     try:
         return list(rows)
     except Exception as error:
@@ -49,18 +51,18 @@ def _is_driver_row(value: object) -> bool:
     return isinstance(value, Mapping | sqlite3.Row) or hasattr(type(value), "_mapping")
 
 
-def with_column_names(rows: Any, label: str) -> Any:
+def convert_named_rows(rows: Any, label: str) -> Any:
     """Convert namedtuples and similar rows of a table. Airflow would store them without their names."""
     if not isinstance(rows, list | tuple) or not any(map(_is_named_sequence, rows)):
         return rows
-    return [_as_dict(row, label) if _is_named_sequence(row) else row for row in rows]
+    return [_convert_row_to_dict(row, label) if _is_named_sequence(row) else row for row in rows]
 
 
 def _is_named_sequence(value: object) -> bool:
     return isinstance(value, list | tuple) and (hasattr(value, "_fields") or hasattr(value, "keys"))
 
 
-def _as_dict(row: Any, label: str) -> dict[str, Any]:
+def _convert_row_to_dict(row: Any, label: str) -> dict[str, Any]:
     names: Sequence[Any] = row._fields if hasattr(row, "_fields") else list(row.keys())
     if len(set(names)) < len(names):
         repeated = [name for name in names if names.count(name) > 1]

@@ -10,7 +10,7 @@ from airflow_handoff.hitl.tables.review import Row
 Schemas = dict[str, dict[str, Any]]
 
 
-class Selected(NamedTuple):
+class SelectedRow(NamedTuple):
     """A row to release.
 
     :param key: Its key as text, for error messages.
@@ -47,13 +47,13 @@ class Rows(Protocol):
     def row_number_column(self) -> str | None:
         """A column that is shown, but not compared with ``before``, because sorting alone changes it."""
 
-    def key_of(self, name: str) -> str:
+    def resolve_column_name(self, name: str) -> str:
         """Return the column that a Dag means by *name*."""
 
-    def display_schemas(self) -> Schemas:
+    def build_display_schemas(self) -> Schemas:
         """Return the label and the type of each column."""
 
-    def input_schemas(self) -> Schemas:
+    def build_input_schemas(self) -> Schemas:
         """Return the JSON Schema for a correction, for each column that can have one."""
 
     def wrap_released(self, value: Any) -> Rows:
@@ -65,7 +65,7 @@ class Rows(Protocol):
     def check_restorable(self, old: Any) -> None:
         """Raise ``InvalidQuestion`` unless any of the *old* rows could be released among these."""
 
-    def select(self, selection: Sequence[Selected], old: Any) -> Any:
+    def select_rows(self, selection: Sequence[SelectedRow], old: Any) -> Any:
         """Return a new :attr:`value`.
 
         :param old: The rows of ``before``, of the same kind, or ``None``.

@@ -22,11 +22,11 @@ from pydantic import BaseModel, ValidationError
 from typing_extensions import NotRequired, Required, is_typeddict
 
 from airflow_handoff._results import display, keys, modelform, models
-from airflow_handoff._results.modelform import to_json_value
+from airflow_handoff._results.modelform import to_form_value
 from airflow_handoff._results.values import is_numpy_scalar, to_builtin_class
-from airflow_handoff.hitl.fields.alignment import aligned
-from airflow_handoff.hitl.fields.base import Path, to_json
-from airflow_handoff.hitl.fields.registry import column_type
+from airflow_handoff.hitl.fields.alignment import align_items
+from airflow_handoff.hitl.fields.base import Path, dump_sorted_json
+from airflow_handoff.hitl.fields.registry import find_column_type
 
 _COLLECTIONS = (list, tuple, set, frozenset)
 
@@ -43,7 +43,7 @@ class Shape:
     hint: Any = None
 
     @functools.cached_property
-    def present(self) -> list[Any]:
+    def non_null_values(self) -> list[Any]:
         return [value for value in self.values if value is not None]
 
     @functools.cached_property
@@ -58,15 +58,17 @@ class Shape:
         return hint
 
     @functools.cached_property
-    def leaf(self) -> Any:
+    def leaf_type(self) -> Any:
         """The type that Pydantic validates, or ``None`` for containers and mixed types."""
         bare = self.bare_hint
-        types = {_leaf_type(cls) for cls in set(map(type, self.present))}
+        types = {_find_leaf_type(cls) for cls in set(map(type, self.non_null_values))}
         # Python does not enforce annotations, so one that contradicts the values is ignored.
         widened = {int} if bare in (float, Decimal) else set()
-        if get_origin(bare) is Literal or (bare and _leaf_type(bare) is bare and types <= {bare, *widened}):
+        if get_origin(bare) is Literal or (
+            bare and _find_leaf_type(bare) is bare and types <= {bare, *widened}
+        ):
             return self.hint
-        if types == {int} and all(map(is_numpy_scalar, self.present)):
+        if types == {int} and all(map(is_numpy_scalar, self.non_null_values)):
             return int
         if types in ({int, Decimal}, {int, float}, {int}):
             return Decimal if Decimal in types else float
@@ -74,13 +76,13 @@ class Shape:
 
     @functools.cached_property
     def members(self) -> dict[str, Shape]:
-        rows = [members_of(value) for value in self.present]
+        rows = [get_members(value) for value in self.non_null_values]
         if not all(rows):
             return {}
         declared = self.bare_hint
-        if rows and dataclasses.is_dataclass(self.present[0]):
-            declared = type(self.present[0])
-        hints = _member_hints(declared)
+        if rows and dataclasses.is_dataclass(self.non_null_values[0]):
+            declared = type(self.non_null_values[0])
+        hints = _get_member_hints(declared)
         value_hint = None
         if get_origin(declared) in (dict, Mapping) and get_args(declared):
             value_hint = get_args(declared)[-1]
@@ -91,65 +93,69 @@ class Shape:
         }
 
     @functools.cached_property
-    def item(self) -> Shape | None:
+    def item_shape(self) -> Shape | None:
         is_declared = get_origin(self.bare_hint) in (*_COLLECTIONS, Sequence)
-        if not self.present and not is_declared:
+        if not self.non_null_values and not is_declared:
             return None
-        if not all(isinstance(value, _COLLECTIONS) for value in self.present):
+        if not all(isinstance(value, _COLLECTIONS) for value in self.non_null_values):
             return None
         hints = [arg for arg in get_args(self.bare_hint) if arg is not ...]
         hint = hints[0] if hints and hints.count(hints[0]) == len(hints) else None
-        return Shape([item for value in self.present for item in value], hint)
+        return Shape([item for value in self.non_null_values for item in value], hint)
 
-    def schema(self, definitions: dict[str, Any], parents: tuple[Any, ...] = ()) -> dict[str, Any]:
+    def build_schema(self, definitions: dict[str, Any], parents: tuple[Any, ...] = ()) -> dict[str, Any]:
         """Return the JSON Schema, and add any referenced models to *definitions*."""
-        if not self.present and self.hint in parents:  # A recursive type.
+        if not self.non_null_values and self.hint in parents:  # A recursive type.
             return {}
         parents = (*parents, self.hint)
-        schema = self._schema_of_present(definitions, parents)
-        is_optional = len(self.present) < len(self.values) or type(None) in get_args(self.hint)
+        schema = self._build_non_null_schema(definitions, parents)
+        is_optional = len(self.non_null_values) < len(self.values) or type(None) in get_args(self.hint)
         if is_optional and "type" in schema:
-            return modelform.nullable(schema)
+            return modelform.make_nullable(schema)
         return schema
 
-    def _schema_of_present(self, definitions: dict[str, Any], parents: tuple[Any, ...]) -> dict[str, Any]:
-        if self.leaf is not None:
-            return self._leaf_schema(definitions)
+    def _build_non_null_schema(self, definitions: dict[str, Any], parents: tuple[Any, ...]) -> dict[str, Any]:
+        if self.leaf_type is not None:
+            return self._build_leaf_schema(definitions)
         if members := self.members:
-            required = [name for name, shape in members.items() if len(shape.values) == len(self.present)]
+            required = [
+                name for name, shape in members.items() if len(shape.values) == len(self.non_null_values)
+            ]
             return {
                 "type": "object",
-                "properties": {name: shape.schema(definitions, parents) for name, shape in members.items()},
+                "properties": {
+                    name: shape.build_schema(definitions, parents) for name, shape in members.items()
+                },
                 "propertyOrder": list(members),
                 "required": required,
             }
-        if item := self.item:
-            return {"type": "array", "items": item.schema(definitions, parents)}
-        if {type(value) for value in self.present} == {dict}:
+        if item := self.item_shape:
+            return {"type": "array", "items": item.build_schema(definitions, parents)}
+        if {type(value) for value in self.non_null_values} == {dict}:
             return {"type": "object"}
         return {}
 
-    def _leaf_schema(self, definitions: dict[str, Any]) -> dict[str, Any]:
-        schema = modelform.schema_of(self.leaf, by_key=True)
+    def _build_leaf_schema(self, definitions: dict[str, Any]) -> dict[str, Any]:
+        schema = modelform.build_schema(self.leaf_type, by_key=True)
         definitions.update(schema.pop("$defs", {}))
-        if isinstance(self.leaf, type):  # The class name and docstring do not describe this field.
+        if isinstance(self.leaf_type, type):  # The class name and docstring do not describe this field.
             schema = {key: value for key, value in schema.items() if key not in ("title", "description")}
-        if len(self.present) < len(self.values):  # An empty input has no value from which to tell.
-            schema |= display.zone_of(self.present)
+        if len(self.non_null_values) < len(self.values):  # An empty input has no value from which to tell.
+            schema |= display.infer_zone_keyword(self.non_null_values)
         return schema
 
-    def restore(self, new: Any, old: Any, path: Path) -> Any:
+    def restore_type(self, new: Any, old: Any, path: Path) -> Any:
         """Convert the JSON value *new*, which replaces *old*, to this position's Python type."""
-        old_json = to_json_value(old)
+        old_json = to_form_value(old)
         if new is None:
             return None
         if new == old_json and isinstance(new, bool) == isinstance(old_json, bool):
             return old
-        if self.leaf is not None:
+        if self.leaf_type is not None:
             return self._restore_leaf(new, old, path)
         if isinstance(new, Mapping) and self.members:
             return self._restore_members(new, old, path)
-        if isinstance(new, list) and (item := self.item):
+        if isinstance(new, list) and (item := self.item_shape):
             return self._restore_items(item, new, old, path)
         if isinstance(new, Mapping) and isinstance(old, Mapping):  # JSON turned its keys into strings.
             original_keys = dict(zip(old_json, old, strict=False))
@@ -158,19 +164,19 @@ class Shape:
             for json_key, new_value in new.items():
                 old_value = old.get(original_keys.get(json_key))
                 key = original_keys.get(json_key, json_key)
-                restored[key] = shape.restore(new_value, old_value, (*path, json_key))
+                restored[key] = shape.restore_type(new_value, old_value, (*path, json_key))
             return restored
         if len(self.values) > 1:  # The types are mixed, so follow the value that is replaced.
             with suppress(ValueError):
-                return Shape([old]).restore(new, old, path)
+                return Shape([old]).restore_type(new, old, path)
         return new
 
     def _restore_leaf(self, new: Any, old: Any, path: Path) -> Any:
         if isinstance(old, BaseModel) and isinstance(new, Mapping):
-            return models.corrected(old, new, path)
-        value = modelform.validated(self.leaf, keys.as_input(self.leaf, new), path)
-        example = old if old is not None else next(iter(self.present), None)
-        if type(example) is int and type(new) is int and self.leaf is float and self.hint is not float:
+            return models.correct_model(old, new, path)
+        value = modelform.validate_as(self.leaf_type, keys.rename_to_input_keys(self.leaf_type, new), path)
+        example = old if old is not None else next(iter(self.non_null_values), None)
+        if type(example) is int and type(new) is int and self.leaf_type is float and self.hint is not float:
             return new
         if isinstance(value, datetime) and value.tzinfo:
             # XCom cannot serialize the time zone class that Pydantic uses.
@@ -179,13 +185,13 @@ class Shape:
 
     def _restore_members(self, new: Mapping[str, Any], old: Any, path: Path) -> Any:
         members = self.members
-        old_members = members_of(old)
+        old_members = get_members(old)
         restored = {
-            name: members.get(name, Shape([])).restore(new[name], old_members.get(name), (*path, name))
+            name: members.get(name, Shape([])).restore_type(new[name], old_members.get(name), (*path, name))
             for name in {**members, **new}
             if name in new
         }
-        cls: Any = type(self.present[0]) if self.present else self.bare_hint
+        cls: Any = type(self.non_null_values[0]) if self.non_null_values else self.bare_hint
         if not (isinstance(cls, type) and dataclasses.is_dataclass(cls)):
             return restored
         try:
@@ -197,31 +203,31 @@ class Shape:
 
     def _restore_items(self, item_shape: Shape, new: list[Any], old: Any, path: Path) -> Any:
         old_items = list(old or ())
-        old_json = [to_json_value(value) for value in old_items]
+        old_json = [to_form_value(value) for value in old_items]
         # Rows may have moved, so unchanged ones are found by value.
-        unchanged = dict(zip(map(to_json, old_json), old_items, strict=True))
+        unchanged = dict(zip(map(dump_sorted_json, old_json), old_items, strict=True))
         restored = []
-        for old_index, new_index in aligned(old_json, new):
+        for old_index, new_index in align_items(old_json, new):
             if new_index is not None:
                 previous = None if old_index is None else old_items[old_index]
                 if old_index is None or old_json[old_index] != new[new_index]:
-                    previous = unchanged.get(to_json(new[new_index]), previous)
-                restored.append(item_shape.restore(new[new_index], previous, (*path, new_index)))
-        example: Any = next(iter(self.present), [])
+                    previous = unchanged.get(dump_sorted_json(new[new_index]), previous)
+                restored.append(item_shape.restore_type(new[new_index], previous, (*path, new_index)))
+        example: Any = next(iter(self.non_null_values), [])
         collection = next(cls for cls in _COLLECTIONS if isinstance(example, cls))
         return collection(restored)
 
 
-def _leaf_type(cls: Any) -> Any:
+def _find_leaf_type(cls: Any) -> Any:
     if get_origin(cls) or not isinstance(cls, type):
         return None
     if issubclass(cls, Enum | BaseModel):
         return cls
-    registered_type = column_type(to_builtin_class(cls))
+    registered_type = find_column_type(to_builtin_class(cls))
     return registered_type.python_type if registered_type else None
 
 
-def members_of(value: Any) -> Mapping[str, Any]:
+def get_members(value: Any) -> Mapping[str, Any]:
     """Return the fields of a dataclass or of a mapping with string keys. Other values have none."""
     if not isinstance(value, dict) and dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
@@ -230,7 +236,7 @@ def members_of(value: Any) -> Mapping[str, Any]:
     return {}
 
 
-def _member_hints(cls: Any) -> dict[str, Any]:
+def _get_member_hints(cls: Any) -> dict[str, Any]:
     if not (is_typeddict(cls) or dataclasses.is_dataclass(cls)):
         return {}
     try:

@@ -11,20 +11,20 @@ from pydantic import RootModel
 
 from airflow_handoff._results import corrections, keys, queries, transport
 from airflow_handoff._results.display import VALUE_FIELD
-from airflow_handoff._results.options import Names, ResultOptions, listed
-from airflow_handoff._results.records import Records
+from airflow_handoff._results.options import Names, ResultOptions, list_names
+from airflow_handoff._results.records import RecordRows
 from airflow_handoff._results.rows import Rows, Schemas
 from airflow_handoff._results.shapes import Shape
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.fields.base import Path
 
-RESULT = "The result"
-BEFORE = '"before"'
+RESULT_LABEL = "The result"
+BEFORE_LABEL = '"before"'
 
 
 @dataclass(frozen=True, eq=False)
-class Table:
+class ResultTable:
     """The rows of a result as Python objects.
 
     :param field: The key of the field of *result* that has the rows, or ``None`` if it is the rows itself.
@@ -47,48 +47,48 @@ class Table:
     @functools.cached_property
     def rows(self) -> Rows:
         """The proposed rows."""
-        rows = _rows_in(self.result, self.field)
+        rows = _get_rows(self.result, self.field)
         if is_frame(rows):
-            from airflow_handoff._results.frames import Frame  # It imports pandas.
+            from airflow_handoff._results.frames import FrameRows  # It imports pandas.
 
-            return Frame.wrap(rows, self.key_columns)
+            return FrameRows.wrap(rows, self.key_columns)
         shape: Shape | None = Shape([self.result], self.hint)
         if shape and self.field is not None:
             shape = shape.members.get(self.field)
-        row_hint = shape.item.hint if shape and shape.item else None
-        return Records(rows, row_hint)
+        row_hint = shape.item_shape.hint if shape and shape.item_shape else None
+        return RecordRows(rows, row_hint)
 
     @functools.cached_property
     def old_rows(self) -> Rows | None:
         """The rows of ``before``, as the same kind as the proposed ones."""
         if self.before is None:
             return None
-        return self.rows.wrap_before(_rows_in(self.before, self.field))
+        return self.rows.wrap_before(_get_rows(self.before, self.field))
 
     def find_released_rows(self, result: Any) -> Rows:
         """Return the rows of a corrected result."""
         if result is self.result:
             return self.rows
-        return self.rows.wrap_released(_rows_in(result, self.field))
+        return self.rows.wrap_released(_get_rows(result, self.field))
 
     @functools.cached_property
     def input_schemas(self) -> Schemas:
         """The JSON Schema of each column that can be corrected. Keys and nested values cannot."""
         return {
             name: schema
-            for name, schema in self.rows.input_schemas().items()
+            for name, schema in self.rows.build_input_schemas().items()
             if name not in self.key_columns and not _is_nested(name, self.rows)
         }
 
-    def column(self, name: str) -> str:
+    def resolve_column(self, name: str) -> str:
         """Return the column that a name such as ``amount`` or ``invoices.amount`` refers to."""
-        field, column = split(name, self.result)
+        field, column = split_column_name(name, self.result)
         rows = self.rows
         if len(rows) == 0 and self.old_rows:
             rows = self.old_rows
         if field == self.field:
-            return rows.key_of(column)
-        return rows.key_of(name)
+            return rows.resolve_column_name(column)
+        return rows.resolve_column_name(name)
 
     def split_edit(self, edit: bool | Names) -> tuple[list[str], list[str]]:
         """Return the other fields and the columns that *edit* makes editable.
@@ -96,16 +96,19 @@ class Table:
         :raises InvalidQuestion: If it names a column that cannot be corrected.
         """
         if edit is True:
-            other_fields = corrections.editable_keys(self.result) if self.field else []
+            other_fields = corrections.list_editable_keys(self.result) if self.field else []
             return [key for key in other_fields if key != self.field], list(self.input_schemas)
         other_fields = []
         columns: set[str] = set()
-        for name in listed(edit):
+        for name in list_names(edit):
             if self._is_whole_table(name):
                 columns.update(self.input_schemas)
-            elif name in keys.names_of(self.result) or split(name, self.result)[0] != self.field:
+            elif (
+                name in keys.get_keys_by_name(self.result)
+                or split_column_name(name, self.result)[0] != self.field
+            ):
                 other_fields.append(name)
-            elif (column := self.column(name)) in self.input_schemas:
+            elif (column := self.resolve_column(name)) in self.input_schemas:
                 columns.add(column)
             elif len(self.rows):
                 available = list(self.input_schemas)
@@ -117,10 +120,10 @@ class Table:
     def _is_whole_table(self, name: str) -> bool:
         if self.field is None:
             return name == VALUE_FIELD and name not in self.rows.columns
-        return keys.key_of(self.result, name) == self.field
+        return keys.resolve_key(self.result, name) == self.field
 
 
-def named_table(result: Any, before: Any, options: ResultOptions) -> Table | None:
+def find_named_table(result: Any, before: Any, options: ResultOptions) -> ResultTable | None:
     """Return the table that ``row_key`` or a column in ``edit`` refers to, if they refer to one.
 
     :raises InvalidQuestion: If the result has no rows where ``row_key`` says.
@@ -131,62 +134,62 @@ def named_table(result: Any, before: Any, options: ResultOptions) -> Table | Non
             "function with that type, as in `-> list[Invoice]`."
         )
     if options.row_key is not None:
-        return _keyed_table(result, before, options)
-    for name in listed(options.edit):
-        field, column = split(name, result)
-        if name == VALUE_FIELD or name in keys.names_of(result) or not column:
+        return _build_keyed_table(result, before, options)
+    for name in list_names(options.edit):
+        field, column = split_column_name(name, result)
+        if name == VALUE_FIELD or name in keys.get_keys_by_name(result) or not column:
             continue
-        converted_result = _with_column_names(result, field, RESULT)
-        if _is_rows(_rows_in(converted_result, field)):
-            return Table(converted_result, field, hint=options.hint)
+        converted_result = _convert_named_rows(result, field, RESULT_LABEL)
+        if _is_rows(_get_rows(converted_result, field)):
+            return ResultTable(converted_result, field, hint=options.hint)
     return None
 
 
-def _keyed_table(result: Any, before: Any, options: ResultOptions) -> Table:
-    names = listed(options.row_key)
-    field, _ = split(names[0], result)
-    result = _with_column_names(result, field, RESULT)
-    _check_rows(_rows_in(result, field), RESULT, names[0])
+def _build_keyed_table(result: Any, before: Any, options: ResultOptions) -> ResultTable:
+    names = list_names(options.row_key)
+    field, _ = split_column_name(names[0], result)
+    result = _convert_named_rows(result, field, RESULT_LABEL)
+    _check_rows(_get_rows(result, field), RESULT_LABEL, names[0])
     if before is not None:
-        before = _with_column_names(before, field, BEFORE)
-        _check_rows(_rows_in(before, field), BEFORE, names[0])
-    table = Table(result, field, (), before, options.hint)
-    return replace(table, key_columns=tuple(dict.fromkeys(map(table.column, names))))
+        before = _convert_named_rows(before, field, BEFORE_LABEL)
+        _check_rows(_get_rows(before, field), BEFORE_LABEL, names[0])
+    table = ResultTable(result, field, (), before, options.hint)
+    return replace(table, key_columns=tuple(dict.fromkeys(map(table.resolve_column, names))))
 
 
-def largest_table(result: Any, hint: Any) -> Table | None:
+def find_largest_table(result: Any, hint: Any) -> ResultTable | None:
     """Return the rows that a result is, or the most that one of its fields has. A DataFrame comes first."""
     if _is_rows(result):
         if not is_frame(result) and not result:
             return None
-        return Table(result, None, hint=hint)
-    fields = keys.fields_of(result) if keys.is_record(result) else {}
-    candidates = [key for key in corrections.editable_keys(result) if _is_rows(fields.get(key))]
+        return ResultTable(result, None, hint=hint)
+    fields = keys.get_field_values(result) if keys.is_record(result) else {}
+    candidates = [key for key in corrections.list_editable_keys(result) if _is_rows(fields.get(key))]
     candidates = [key for key in candidates if is_frame(fields[key]) or len(fields[key]) > 0]
     if not candidates:
         return None
     field = max(candidates, key=lambda key: (is_frame(fields[key]), len(fields[key])))
-    return Table(result, field, hint=hint)
+    return ResultTable(result, field, hint=hint)
 
 
-def split(name: str, result: Any) -> tuple[str | None, str]:
+def split_column_name(name: str, result: Any) -> tuple[str | None, str]:
     """Split ``invoices.number`` into the key of a field and a column. Either may contain a dot."""
-    for field, key in keys.names_of(result).items():
+    for field, key in keys.get_keys_by_name(result).items():
         if name.startswith(f"{field}."):
             return key, name.removeprefix(f"{field}.")
     return None, name
 
 
-def _rows_in(value: Any, field: str | None) -> Any:
+def _get_rows(value: Any, field: str | None) -> Any:
     if field is None:
         return value
-    return keys.fields_of(value).get(keys.key_of(value, field), value)
+    return keys.get_field_values(value).get(keys.resolve_key(value, field), value)
 
 
-def _with_column_names(value: Any, field: str | None, label: str) -> Any:
+def _convert_named_rows(value: Any, field: str | None, label: str) -> Any:
     if field is not None and isinstance(value, Mapping) and field in value:
-        return {**value, field: queries.with_column_names(value[field], label)}
-    return queries.with_column_names(value, label)
+        return {**value, field: queries.convert_named_rows(value[field], label)}
+    return queries.convert_named_rows(value, label)
 
 
 def _is_rows(value: object) -> bool:
@@ -207,18 +210,18 @@ def _check_rows(value: Any, label: str, row_key: str) -> None:
     if isinstance(value, list | tuple):
         number, row = next((number, row) for number, row in enumerate(value, 1) if not _is_row(row))
         raise InvalidQuestion(
-            f'{label} cannot be reviewed by "row_key", because row {number} {_not_a_row(row)}'
+            f'{label} cannot be reviewed by "row_key", because row {number} {_describe_invalid_row(row)}'
         )
-    if fields := [key for key, item in keys.fields_of(value).items() if _is_rows(item) and len(item)]:
+    if fields := [key for key, item in keys.get_field_values(value).items() if _is_rows(item) and len(item)]:
         advice = f'Name the field too, as in "{fields[0]}.{row_key}".'
     elif hasattr(value, "columns") or hasattr(value, "to_frame"):
-        advice = transport.conversion(value)
+        advice = transport.suggest_conversion(value)
     else:
         advice = "Return a list of rows, or a pandas DataFrame."
     raise InvalidQuestion(f'{label} is a {type(value).__name__}, but "row_key" needs rows. {advice}')
 
 
-def _not_a_row(row: object) -> str:
+def _describe_invalid_row(row: object) -> str:
     if isinstance(row, list | tuple):
         return (
             f"is a {type(row).__name__} without column names. Add them, as in "

@@ -6,7 +6,7 @@ import json
 
 from airflow_handoff.hitl.fields import rendering
 from airflow_handoff.hitl.presentation.result import ENGLISH
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch, Review
 
@@ -20,21 +20,23 @@ _PREVIEW_CHARS = 16_000
 _LISTED_CHANGES = 10
 
 
-def encoded(value: object) -> bytes:
+def encode_file(value: object) -> bytes:
     """Return the content of a file. The same rows must give the same bytes in every release."""
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
 
 
-def summarized(review: Review) -> ShownTable:
+def summarize_table(review: Review) -> ShownTable:
     """Add the counts, the first changes and the first rows to a table's description."""
-    changes = list(review.changes(Patch(), review.patch))
+    changes = list(review.compare_patches(Patch(), review.patch))
     rows = list(review.released.values())[:_PREVIEW_ROWS]
-    while len(preview := rendering.of_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
+    while len(preview := rendering.render_rows(review.columns, rows, ENGLISH)) > _PREVIEW_CHARS:
         rows.pop()
     summary = {
         "released_rows": len(review.released),
         "change_count": len(changes),
-        "changes": tuple(cut(str(change.shown(ENGLISH)), 300) for change in changes[:_LISTED_CHANGES]),
+        "changes": tuple(
+            truncate_at_word(str(change.format_change(ENGLISH)), 300) for change in changes[:_LISTED_CHANGES]
+        ),
         "preview": preview,
         "preview_rows": len(rows),
     }

@@ -13,16 +13,16 @@ from typing import Any
 from airflow.sdk import Param
 
 from airflow_handoff._results import masking, table_files
-from airflow_handoff._results.options import ResultOptions, listed
+from airflow_handoff._results.options import ResultOptions, list_names
 from airflow_handoff._results.rows import Rows, Schemas
-from airflow_handoff._results.table import BEFORE, RESULT, Table
+from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.values import is_frame
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.fields import type_of
+from airflow_handoff.hitl.fields import resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import Number
 from airflow_handoff.hitl.files import MAX_TABLE_BYTES, MB, File
-from airflow_handoff.hitl.presentation.text import titled
-from airflow_handoff.hitl.question import json_problems
+from airflow_handoff.hitl.presentation.text import humanize_name
+from airflow_handoff.hitl.question import find_json_problems
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import (
     CHANGES,
@@ -31,13 +31,13 @@ from airflow_handoff.hitl.tables.review import (
     Patch,
     Review,
     Row,
-    key_text,
-    keyed,
+    format_row_key,
+    index_rows,
 )
 
 MAX_ROWS = 20_000
 MAX_COLUMNS = 100
-_TOO_LARGE = "Show only the rows that differ, or map the approval over batches."
+_TOO_LARGE_ADVICE = "Show only the rows that differ, or map the approval over batches."
 
 
 @dataclass(frozen=True)
@@ -48,45 +48,47 @@ class TableProposal:
     :param other_fields: The fields of the result that ``edit`` names apart from the table.
     """
 
-    table: Table
-    shown: ShownTable
+    table: ResultTable
+    shown_table: ShownTable
     files: Mapping[str, bytes]
     other_fields: Sequence[str]
 
     @classmethod
-    def of(cls, table: Table, options: ResultOptions, not_secret: Collection[str]) -> TableProposal:
+    def from_table(
+        cls, table: ResultTable, options: ResultOptions, not_secret: Collection[str]
+    ) -> TableProposal:
         """Describe *table*.
 
         :raises InvalidQuestion: If it exceeds a limit, or its rows are not identified by their key.
         """
-        _check_rows(table.rows, RESULT)
+        _check_rows(table.rows, RESULT_LABEL)
         if table.old_rows is not None:
-            _check_rows(table.old_rows, BEFORE)
+            _check_rows(table.old_rows, BEFORE_LABEL)
             if options.allow_exclude:
                 table.rows.check_restorable(table.old_rows)
         other_fields, editable = table.split_edit(options.edit)
-        columns = _display_schemas(table) | {name: table.input_schemas[name] for name in editable}
+        columns = _merge_display_schemas(table) | {name: table.input_schemas[name] for name in editable}
         if len(columns.keys() - {table.rows.row_number_column}) > MAX_COLUMNS:
             raise InvalidQuestion(f"The table has {len(columns)} columns. The limit is {MAX_COLUMNS}.")
 
-        proposed = masking.masked_rows(table.rows.json, columns, not_secret)
-        _check_keys(table, table.rows.json, proposed, RESULT)
-        hidden = _hidden_columns(table.rows.json, proposed)
+        proposed = masking.mask_rows(table.rows.json, columns, not_secret)
+        _check_keys(table, table.rows.json, proposed, RESULT_LABEL)
+        hidden = _find_hidden_columns(table.rows.json, proposed)
         contents = {}
         before = None
         if table.old_rows is not None:
-            before = masking.masked_rows(table.old_rows.json, columns, not_secret)
-            _check_keys(table, table.old_rows.json, before, BEFORE)
-            hidden |= _hidden_columns(table.old_rows.json, before)
-            before = _with_keys_of_proposal(table, table.old_rows, before)
+            before = masking.mask_rows(table.old_rows.json, columns, not_secret)
+            _check_keys(table, table.old_rows.json, before, BEFORE_LABEL)
+            hidden |= _find_hidden_columns(table.old_rows.json, before)
+            before = _respell_keys(table, table.old_rows, before)
             before = _copy_row_numbers(table, proposed, before)
-            proposed = _with_hidden_changes(table, table.old_rows, proposed, before, hidden)
-            contents[table_files.BEFORE] = _encoded(before, BEFORE)
-        contents[table_files.PROPOSED] = _encoded(proposed, RESULT)
+            proposed = _mark_hidden_changes(table, table.old_rows, proposed, before, hidden)
+            contents[table_files.BEFORE] = _encode_rows(before, BEFORE_LABEL)
+        contents[table_files.PROPOSED] = _encode_rows(proposed, RESULT_LABEL)
 
-        files = {name: File.of(name, content) for name, content in contents.items()}
+        files = {name: File.from_content(name, content) for name, content in contents.items()}
         shown_table = ShownTable(
-            label=titled(table.field or "rows"),
+            label=humanize_name(table.field or "rows"),
             field=table.field,
             key=_compact_key_columns(table.key_columns),
             columns=json.dumps(columns),
@@ -97,14 +99,14 @@ class TableProposal:
             released=files[table_files.PROPOSED].model_copy(update={"name": table_files.RELEASED}),
             rows=len(proposed),
             hidden=tuple(name for name in columns if name in hidden),
-            sum_columns=_sum_columns(table, options, columns),
-            sum_by=options.sum_by and _existing(table, options.sum_by, "sum_by", columns),
+            sum_columns=_resolve_sum_columns(table, options, columns),
+            sum_by=options.sum_by and _resolve_existing_column(table, options.sum_by, "sum_by", columns),
         )
-        return cls(table, _with_summary(shown_table, proposed, before), contents, other_fields)
+        return cls(table, _add_summary(shown_table, proposed, before), contents, other_fields)
 
-    def form(self) -> dict[str, Param]:
+    def build_patch_params(self) -> dict[str, Param]:
         """Return the form fields that correct the table."""
-        shown_table = self.shown
+        shown_table = self.shown_table
         row = f"<{KEY_SEPARATOR.join(shown_table.key_columns) or 'row number'}>"
         descriptions = {}
         if shown_table.editable:
@@ -123,19 +125,21 @@ def _compact_key_columns(columns: tuple[str, ...]) -> str | tuple[str, ...] | No
     return columns or None
 
 
-def _with_summary(
+def _add_summary(
     shown_table: ShownTable, proposed: Sequence[Row], before: Sequence[Row] | None
 ) -> ShownTable:
-    rows = keyed(proposed, shown_table.key_columns)
-    old = None if before is None else keyed(before, shown_table.key_columns)
+    rows = index_rows(proposed, shown_table.key_columns)
+    old = None if before is None else index_rows(before, shown_table.key_columns)
     review = Review(shown_table, rows, old, rows, Patch())
-    differences = Counter(filter(None, map(review.difference, review.keys)))
-    return table_files.summarized(review).model_copy(update={"differences": dict(differences)})
+    differences = Counter(filter(None, map(review.classify_difference, review.keys)))
+    return table_files.summarize_table(review).model_copy(update={"differences": dict(differences)})
 
 
 def _check_rows(rows: Rows, label: str) -> None:
     if len(rows) > MAX_ROWS:
-        raise InvalidQuestion(f"{label} has {len(rows):,} rows. The limit is {MAX_ROWS:,}. {_TOO_LARGE}")
+        raise InvalidQuestion(
+            f"{label} has {len(rows):,} rows. The limit is {MAX_ROWS:,}. {_TOO_LARGE_ADVICE}"
+        )
     if is_frame(rows.value):
         if (count := len(rows.value.columns)) > MAX_COLUMNS:
             raise InvalidQuestion(f"{label} has {count} columns. The limit is {MAX_COLUMNS}.")
@@ -154,11 +158,11 @@ def _is_finite(number: float | Decimal) -> bool:
     return math.isfinite(number)
 
 
-def _display_schemas(table: Table) -> Schemas:
-    schemas = table.rows.display_schemas()
+def _merge_display_schemas(table: ResultTable) -> Schemas:
+    schemas = table.rows.build_display_schemas()
     if not table.old_rows:
         return schemas
-    for name, old in table.old_rows.display_schemas().items():
+    for name, old in table.old_rows.build_display_schemas().items():
         new = schemas.get(name, {})
         if "type" not in new:
             schemas[name] = {**old, **new}
@@ -168,37 +172,37 @@ def _display_schemas(table: Table) -> Schemas:
 
 
 def _is_comparable(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-    new_type = type_of(new)
-    old_type = type_of(old)
+    new_type = resolve_schema_type(new)
+    old_type = resolve_schema_type(old)
     return type(new_type) is type(old_type) or (isinstance(new_type, Number) and isinstance(old_type, Number))
 
 
-def _hidden_columns(rows: Sequence[Row], shown_rows: Sequence[Row]) -> set[str]:
+def _find_hidden_columns(rows: Sequence[Row], shown_rows: Sequence[Row]) -> set[str]:
     differing_pairs = (
         (row, shown_row) for row, shown_row in zip(rows, shown_rows, strict=True) if row != shown_row
     )
     return {name for row, shown_row in differing_pairs for name in row if row[name] != shown_row[name]}
 
 
-def _check_keys(table: Table, rows: Sequence[Row], shown_rows: Sequence[Row], label: str) -> None:
+def _check_keys(table: ResultTable, rows: Sequence[Row], shown_rows: Sequence[Row], label: str) -> None:
     if not table.key_columns:
         return
     number_by_key: dict[str, int] = {}
     for number, (row, shown_row) in enumerate(zip(rows, shown_rows, strict=True), 1):
-        if problem := _key_problem(table.key_columns, row, shown_row, number):
+        if problem := _find_key_problem(table.key_columns, row, shown_row, number):
             raise InvalidQuestion(f"{label} has {problem}")
-        key = key_text([row[column] for column in table.key_columns])
+        key = format_row_key([row[column] for column in table.key_columns])
         if number_by_key.setdefault(key, number) != number:
             key_name = KEY_SEPARATOR.join(table.key_columns)
             raise InvalidQuestion(
                 f"{label} has the {key_name} {key!r} in rows {number_by_key[key]} and "
                 f'{number}. "row_key" must be unique, and can be a list of several columns.'
             )
-    if problems := json_problems(dict.fromkeys(number_by_key)):
+    if problems := find_json_problems(dict.fromkeys(number_by_key)):
         raise InvalidQuestion(f'{label} has a key that {problems[0]}. Choose another "row_key".')
 
 
-def _key_problem(columns: Sequence[str], row: Row, shown_row: Row, number: int) -> str | None:
+def _find_key_problem(columns: Sequence[str], row: Row, shown_row: Row, number: int) -> str | None:
     for column in columns:
         if f"\ufeff{column}" in row:
             return f'a byte order mark before the column {column!r}. Open the file with encoding="utf-8-sig".'
@@ -216,49 +220,53 @@ def _key_problem(columns: Sequence[str], row: Row, shown_row: Row, number: int) 
     return None
 
 
-def _with_keys_of_proposal(table: Table, old_rows: Rows, before: Sequence[Row]) -> list[Row]:
+def _respell_keys(table: ResultTable, old_rows: Rows, before: Sequence[Row]) -> list[Row]:
     """Spell each key of ``before`` as the proposal does, so that 1.0 is the row 1 and not another."""
     if not len(table.rows) or not before:
         return list(before)
     spellings = {}
-    for key, row in zip(_python_keys(table.rows, table), table.rows.json, strict=True):
+    for key, row in zip(_list_python_keys(table.rows, table), table.rows.json, strict=True):
         spellings[key] = {column: row[column] for column in table.key_columns}
-    used_keys = set(keyed(before, table.key_columns))
+    used_keys = set(index_rows(before, table.key_columns))
     rows: list[Row] = []
-    for key, row in zip(_python_keys(old_rows, table), before, strict=True):
+    for key, row in zip(_list_python_keys(old_rows, table), before, strict=True):
         spelling = spellings.get(key)
-        if spelling and (text := key_text(list(spelling.values()))) not in used_keys:
+        if spelling and (text := format_row_key(list(spelling.values()))) not in used_keys:
             used_keys.add(text)
             row = {**row, **spelling}
         rows.append(row)
     return rows
 
 
-def _copy_row_numbers(table: Table, proposed: Sequence[Row], before: list[Row]) -> list[Row]:
+def _copy_row_numbers(table: ResultTable, proposed: Sequence[Row], before: list[Row]) -> list[Row]:
     """Give each old row the number of its new version, with which an exclusion would release it."""
     column = table.rows.row_number_column
     if column is None:
         return before
-    rows = keyed(before, table.key_columns)
-    for key, new in keyed(proposed, table.key_columns).items():
+    rows = index_rows(before, table.key_columns)
+    for key, new in index_rows(proposed, table.key_columns).items():
         if key in rows:
             rows[key] = {**rows[key], column: new[column]}
     return list(rows.values())
 
 
-def _python_keys(rows: Rows, table: Table) -> list[tuple[Any, ...]]:
+def _list_python_keys(rows: Rows, table: ResultTable) -> list[tuple[Any, ...]]:
     return list(zip(*(rows.columns[column] for column in table.key_columns), strict=True))
 
 
-def _with_hidden_changes(
-    table: Table, old_rows: Rows, proposed: Sequence[Row], before: Sequence[Row], hidden: Collection[str]
+def _mark_hidden_changes(
+    table: ResultTable,
+    old_rows: Rows,
+    proposed: Sequence[Row],
+    before: Sequence[Row],
+    hidden: Collection[str],
 ) -> list[Row]:
     """Mark the masked cells that look like those of ``before`` although their values differ."""
     rows = list(proposed)
     if not hidden:
         return rows
-    old_positions = {key: position for position, key in enumerate(keyed(before, table.key_columns))}
-    for position, key in enumerate(keyed(proposed, table.key_columns)):
+    old_positions = {key: position for position, key in enumerate(index_rows(before, table.key_columns))}
+    for position, key in enumerate(index_rows(proposed, table.key_columns)):
         old_position = old_positions.get(key)
         if old_position is None:
             continue
@@ -267,28 +275,33 @@ def _with_hidden_changes(
             differs = table.rows.json[position].get(name) != old_rows.json[old_position].get(name)
             if differs and cell == before[old_position].get(name):
                 text = cell if isinstance(cell, str) else masking.MASK
-                rows[position] = {**rows[position], name: text + masking.CHANGED}
+                rows[position] = {**rows[position], name: text + masking.CHANGED_SUFFIX}
     return rows
 
 
-def _encoded(rows: Sequence[Row], label: str) -> bytes:
-    content = table_files.encoded(rows)
+def _encode_rows(rows: Sequence[Row], label: str) -> bytes:
+    content = table_files.encode_file(rows)
     if len(content) > MAX_TABLE_BYTES:
         raise InvalidQuestion(
             f"{label} has {len(content) / MB:.1f} MB of rows as JSON. The limit is "
-            f"{MAX_TABLE_BYTES // MB} MB. Leave out some columns. {_TOO_LARGE}"
+            f"{MAX_TABLE_BYTES // MB} MB. Leave out some columns. {_TOO_LARGE_ADVICE}"
         )
     return content
 
 
-def _sum_columns(table: Table, options: ResultOptions, columns: Schemas) -> tuple[str, ...] | None:
+def _resolve_sum_columns(
+    table: ResultTable, options: ResultOptions, columns: Schemas
+) -> tuple[str, ...] | None:
     if options.sum_columns is None:
         return None
-    return tuple(_existing(table, name, "sum_columns", columns) for name in listed(options.sum_columns))
+    return tuple(
+        _resolve_existing_column(table, name, "sum_columns", columns)
+        for name in list_names(options.sum_columns)
+    )
 
 
-def _existing(table: Table, name: str, argument: str, columns: Schemas) -> str:
-    column = table.column(name)
+def _resolve_existing_column(table: ResultTable, name: str, argument: str, columns: Schemas) -> str:
+    column = table.resolve_column(name)
     if columns and column not in columns:
         raise InvalidQuestion(f'"{argument}" names {name!r}, but the columns are {list(columns)!r}.')
     return column

@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from airflow_handoff._results import corrections, masking, table_files, transport
-from airflow_handoff._results.rows import Selected
-from airflow_handoff._results.table import Table
+from airflow_handoff._results.rows import SelectedRow
+from airflow_handoff._results.table import ResultTable
 from airflow_handoff._results.values import build_diff
-from airflow_handoff.hitl.fields.base import to_json
+from airflow_handoff.hitl.fields.base import dump_sorted_json
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.review import Patch, Review, Row, keyed
+from airflow_handoff.hitl.tables.review import Patch, Review, Row, index_rows
 
 
 @dataclass(frozen=True, eq=False)
@@ -24,7 +24,7 @@ class PatchedTable:
     :param review: Its rows as approvers see them. They are in the same order as the stored ones.
     """
 
-    table: Table
+    table: ResultTable
     review: Review
     patch: Patch
 
@@ -37,35 +37,35 @@ class PatchedTable:
         return {key: position for position, key in enumerate(self.review.before or ())}
 
     @functools.cached_property
-    def _selection(self) -> list[Selected]:
+    def _selection(self) -> list[SelectedRow]:
         selection = []
-        for key in self.review.released_keys(self.patch):
+        for key in self.review.list_released_keys(self.patch):
             position = self._positions.get(key)
             if key in self.patch.excluded:
-                selection.append(Selected(key, position, self._old_positions[key], {}))
+                selection.append(SelectedRow(key, position, self._old_positions[key], {}))
             else:
-                selection.append(Selected(key, position, None, self.patch.changes.get(key, {})))
+                selection.append(SelectedRow(key, position, None, self.patch.changes.get(key, {})))
         return selection
 
-    def rows(self) -> Any:
+    def build_rows(self) -> Any:
         """Return the rows that the patch releases, as a list, a tuple or a DataFrame.
 
         :raises ValueError: If a row does not accept a correction.
         """
-        return self.table.rows.select(self._selection, self.table.old_rows)
+        return self.table.rows.select_rows(self._selection, self.table.old_rows)
 
     def read_back(self, rows: Sequence[Any]) -> list[Any]:
-        """Return the value of :meth:`rows` as a task reads it. Unchanged rows were checked before asking."""
+        """Return the value of :meth:`build_rows` as a task reads it. Unchanged rows were checked before asking."""
         received_rows = list(rows)
         for position, selected in enumerate(self._selection):
             if selected.cells or selected.old_position is not None:
                 received_rows[position] = transport.check_round_trip(rows[position], f"row {selected.key!r}")
         return received_rows
 
-    def verified(self, rows: Any, result: Any, received: Any) -> dict[str, Row]:
+    def verify_released_rows(self, rows: Any, result: Any, received: Any) -> dict[str, Row]:
         """Return the released rows as JSON values, under the keys of the patch.
 
-        :param rows: The value of :meth:`rows`.
+        :param rows: The value of :meth:`build_rows`.
         :param result: The whole result with these rows. A downstream task receives it as *received*.
         :raises ValueError: If it has other rows or columns, or has lost a correction.
         """
@@ -77,42 +77,42 @@ class PatchedTable:
             )
         # Only the validators of a model or a dataclass around the rows can have changed them again.
         if self.table.field is None or isinstance(result, Mapping):
-            by_key = self._by_key(released, released)
+            by_key = self._match_by_key(released, released)
         elif self.table.key_columns:
-            by_key = self._by_key(self.table.rows.wrap_released(rows).json, released)
+            by_key = self._match_by_key(self.table.rows.wrap_released(rows).json, released)
         else:
-            by_key = self._by_number(rows, self.table.find_released_rows(result).value, released)
+            by_key = self._match_by_number(rows, self.table.find_released_rows(result).value, released)
         for selected in self._selection:
             if selected.cells:
                 self._check_correction(selected, by_key[selected.key])
         return by_key
 
-    def _by_key(self, expected: Sequence[Row], released: Sequence[Row]) -> dict[str, Row]:
+    def _match_by_key(self, expected: Sequence[Row], released: Sequence[Row]) -> dict[str, Row]:
         """Match rows by their current key. A model may sort its rows, or compute their key."""
         keys = [selected.key for selected in self._selection]
-        by_new_key = dict(zip(keyed(expected, self.table.key_columns), keys, strict=False))
+        by_new_key = dict(zip(index_rows(expected, self.table.key_columns), keys, strict=False))
         if len(by_new_key) < len(keys):
             raise ValueError("the corrections would give two rows the same key.")
-        released_by_key = keyed(released, self.table.key_columns)
+        released_by_key = index_rows(released, self.table.key_columns)
         if missing := [key for new_key, key in by_new_key.items() if new_key not in released_by_key]:
             raise ValueError(f"row {missing[0]!r}: the result's model would remove it or change its key.")
         return {by_new_key[new_key]: row for new_key, row in released_by_key.items()}
 
-    def _by_number(self, rows: Any, final_rows: Any, released: Sequence[Row]) -> dict[str, Row]:
+    def _match_by_number(self, rows: Any, final_rows: Any, released: Sequence[Row]) -> dict[str, Row]:
         """Keep rows at their number, by which later corrections refer to them, even if a model sorts them."""
         if isinstance(rows, list | tuple):
             by_identity = dict(zip(map(id, final_rows), released, strict=True))
-            by_content = {to_json(row): row for row in released}
+            by_content = {dump_sorted_json(row): row for row in released}
             matches = [
-                by_identity.get(id(row)) or by_content.get(to_json(json_row))
+                by_identity.get(id(row)) or by_content.get(dump_sorted_json(json_row))
                 for row, json_row in zip(rows, self.table.rows.wrap_released(rows).json, strict=True)
             ]
             if None not in matches:
                 released = [row for row in matches if row is not None]
-        return keyed(released, ())
+        return index_rows(released, ())
 
-    def _check_correction(self, selected: Selected, released: Row) -> None:
-        stored_row = self._stored(selected)
+    def _check_correction(self, selected: SelectedRow, released: Row) -> None:
+        stored_row = self._get_stored_row(selected)
         for name, value in selected.cells.items():
             if corrections.is_rounded(value, released.get(name)):
                 raise ValueError(f"row {selected.key!r}: column {name!r} cannot hold {value!r} exactly.")
@@ -128,33 +128,33 @@ class PatchedTable:
         ]:
             raise ValueError(f"row {selected.key!r}: the correction would add the column {new_columns[0]!r}.")
 
-    def _stored(self, selected: Selected) -> Row:
+    def _get_stored_row(self, selected: SelectedRow) -> Row:
         if selected.old_position is not None and self.table.old_rows is not None:
             return self.table.old_rows.json[selected.old_position]
         return self.table.rows.json[self._positions[selected.key]]
 
-    def described(
+    def describe_release(
         self, released: Mapping[str, Row], not_secret: Collection[str]
     ) -> tuple[ShownTable, dict[str, bytes]]:
         """Return the table's description with the *released* rows, and the content of its new files."""
         selection = {selected.key: selected for selected in self._selection}
-        rows = {key: self._as_shown(selection[key], row, not_secret) for key, row in released.items()}
+        rows = {key: self._build_shown_row(selection[key], row, not_secret) for key, row in released.items()}
         contents = {}
         files: dict[str, File | None] = {
             "released": self.review.table.proposed.model_copy(update={"name": table_files.RELEASED}),
             "patch": None,
         }
         if list(rows.values()) != list(self.review.proposed.values()):
-            contents[table_files.RELEASED] = table_files.encoded(list(rows.values()))
-            files["released"] = File.of(table_files.RELEASED, contents[table_files.RELEASED])
+            contents[table_files.RELEASED] = table_files.encode_file(list(rows.values()))
+            files["released"] = File.from_content(table_files.RELEASED, contents[table_files.RELEASED])
         if self.patch != Patch():
-            contents[table_files.PATCH] = table_files.encoded(self.patch.values())
-            files["patch"] = File.of(table_files.PATCH, contents[table_files.PATCH])
+            contents[table_files.PATCH] = table_files.encode_file(self.patch.to_form_values())
+            files["patch"] = File.from_content(table_files.PATCH, contents[table_files.PATCH])
         table = self.review.table.model_copy(update=files)
         review = replace(self.review, table=table, released=rows, patch=self.patch)
-        return table_files.summarized(review), contents
+        return table_files.summarize_table(review), contents
 
-    def _as_shown(self, selected: Selected, released: Row, not_secret: Collection[str]) -> Row:
+    def _build_shown_row(self, selected: SelectedRow, released: Row, not_secret: Collection[str]) -> Row:
         """Show unchanged cells as before. This process does not know the secrets that the function read."""
         if selected.old_position is not None and self.review.before is not None:
             shown_row = self.review.before[selected.key]
@@ -162,36 +162,36 @@ class PatchedTable:
             shown_row = self.review.proposed[selected.key]
         if released == shown_row:
             return shown_row
-        stored_row = self._stored(selected)
+        stored_row = self._get_stored_row(selected)
         row = {}
         for name, column_type in self.review.columns.items():
             if name not in released:
                 continue
             value = released[name]
-            is_still_masked = masking.is_masked(shown_row.get(name)) and column_type.same(
+            is_still_masked = masking.is_masked(shown_row.get(name)) and column_type.are_equal(
                 value, stored_row.get(name)
             )
-            if name in shown_row and (is_still_masked or column_type.same(value, shown_row[name])):
+            if name in shown_row and (is_still_masked or column_type.are_equal(value, shown_row[name])):
                 row[name] = shown_row[name]
             else:
-                row |= masking.masked({name: value}, not_secret)
+                row |= masking.mask_secrets({name: value}, not_secret)
         return row
 
-    def cell_changes(self, released: Mapping[str, Row]) -> dict[str, Any]:
+    def build_row_diffs(self, released: Mapping[str, Row]) -> dict[str, Any]:
         """Return the JSON value of each corrected cell before and after, by row key."""
         return {
-            selected.key: build_diff(self._stored(selected), released[selected.key], selected.cells)
+            selected.key: build_diff(self._get_stored_row(selected), released[selected.key], selected.cells)
             for selected in self._selection
             if selected.cells
         }
 
-    def excluded_rows(self, authors: Mapping[str, str | None]) -> list[dict[str, Any]]:
+    def list_excluded_rows(self, authors: Mapping[str, str | None]) -> list[dict[str, Any]]:
         """List the excluded rows. A dictionary keeps its Python values, and other rows become JSON values."""
         exclusions = []
         for key in self.review.keys:
             if key not in self.patch.excluded:
                 continue
-            row = self._excluded_row(key)
+            row = self._get_excluded_row(key)
             key_values = [row[name] for name in self.table.key_columns]
             exclusions.append(
                 {
@@ -203,7 +203,7 @@ class PatchedTable:
             )
         return exclusions
 
-    def _excluded_row(self, key: str) -> Row:
+    def _get_excluded_row(self, key: str) -> Row:
         rows = self.table.rows
         position = self._positions.get(key)
         if position is None:

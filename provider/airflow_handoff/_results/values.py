@@ -12,14 +12,14 @@ from airflow_handoff.compat import comms
 from airflow_handoff.hitl.fields.base import Path
 
 
-def to_json(value: object, *, round_trip: bool = False) -> Any:
+def to_jsonable(value: object, *, round_trip: bool = False) -> Any:
     """Convert a value to JSON types. With *round_trip*, computed fields are omitted."""
     return to_jsonable_python(
-        value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_content
+        value, by_alias=True, round_trip=round_trip, inf_nan_mode="strings", fallback=_extract_data
     )
 
 
-def _content(value: Any) -> Any:
+def _extract_data(value: Any) -> Any:
     """Return the data of a data frame, an array or a custom class. Their ``str()`` is abbreviated."""
     if is_frame(value):
         from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
@@ -29,7 +29,7 @@ def _content(value: Any) -> Any:
         if hasattr(value, method):
             return getattr(value, method)()
     try:
-        encoded = comms.encoded(value)
+        encoded = comms.serialize_xcom(value)
     except TypeError:  # Only a custom XCom backend can store it.
         return str(value)
     return encoded.get("__data__", encoded) if isinstance(encoded, dict) else encoded
@@ -60,7 +60,7 @@ def to_builtin_class(cls: type) -> type:
     return {"i": int, "u": int, "f": float, "b": bool}.get(numpy.dtype(cls).kind, cls)
 
 
-def place(path: Path) -> str:
+def describe_path(path: Path) -> str:
     """Describe a position in a result, as in ``field 'invoices', row 3, column 'due'``."""
     parts = []
     is_in_row = False
@@ -75,6 +75,6 @@ def place(path: Path) -> str:
     return ", ".join(parts)
 
 
-def at(path: Path) -> str:
-    """Return :func:`place` as the end of a clause. It is empty for the result as a whole."""
-    return f" in {place(path)}" if path else ""
+def format_location(path: Path) -> str:
+    """Return :func:`describe_path` as the end of a clause. It is empty for the result as a whole."""
+    return f" in {describe_path(path)}" if path else ""

@@ -10,19 +10,19 @@ import yaml
 
 from airflow_handoff._scaffold.template import render_folder
 from airflow_handoff.capabilities.config import read_config
-from airflow_handoff.capabilities.dimensions import known_dimensions
-from airflow_handoff.capabilities.modes import nest
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
+from airflow_handoff.capabilities.modes import group_by_entry_and_mode
 from airflow_handoff.capabilities.project import Project
-from airflow_handoff.capabilities.render.markdown import escape
-from airflow_handoff.conformance.case import load_cases, needed_tasks
-from airflow_handoff.conformance.session import SCHEMA
+from airflow_handoff.capabilities.render.markdown import escape_markdown
+from airflow_handoff.conformance.case import group_tasks_by_tier, load_cases
+from airflow_handoff.conformance.session import DEFAULT_SCHEMA
 from airflow_handoff.conformance.target import DAGS, TASKS
 from airflow_handoff.exceptions import ConformanceError
 
-CONFIG = "handoff.toml"
-_NAME = re.compile(r"[a-z][a-z0-9]*")
+CONFIG_FILE = "handoff.toml"
+_NAME_PATTERN = re.compile(r"[a-z][a-z0-9]*")
 #: Headings for the task checklist in TARGET.md.
-_TIERS = {
+_TIER_HEADINGS = {
     "MUST": "Required tasks (`--only MUST`)",
     "SHOULD": "Recommended tasks",
     "MAY": "Optional tasks, for the dimension in parentheses",
@@ -35,17 +35,17 @@ class ScaffoldFile:
     A file that a language SDK needs.
 
     :param path: The path relative to the repository root.
-    :param what: A description for ``--check``.
+    :param description: A description for ``--check``.
     :param text: The initial content.
-    :param start: Placeholder text that shows the file is unfinished.
-    :param left: A description of the remaining work.
+    :param placeholder: Placeholder text that shows the file is unfinished.
+    :param remaining_work: A description of the remaining work.
     """
 
     path: str
-    what: str
+    description: str
     text: str
-    start: str = ""
-    left: str = ""
+    placeholder: str = ""
+    remaining_work: str = ""
 
 
 def find_checkout(start: Path) -> Path | None:
@@ -56,7 +56,7 @@ def find_checkout(start: Path) -> Path | None:
     return None
 
 
-def write_language(root: Path, name: str, title: str | None = None) -> list[str]:
+def write_sdk_files(root: Path, name: str, title: str | None = None) -> list[str]:
     """
     Create the missing files, regenerate the matrices, and return the paths written.
 
@@ -64,104 +64,104 @@ def write_language(root: Path, name: str, title: str | None = None) -> list[str]
     :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
     written_paths = []
-    for scaffold_file in pieces(name, title):
+    for scaffold_file in build_scaffold_files(name, title):
         path = root / scaffold_file.path
         if path.exists():
             continue
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(scaffold_file.text, encoding="utf-8")
         written_paths.append(scaffold_file.path)
-    config_path = root / CONFIG
-    if not _is_listed(root, name):
+    config_path = root / CONFIG_FILE
+    if not _is_sdk_configured(root, name):
         existing_text = config_path.read_text(encoding="utf-8").rstrip("\n")
-        entry = config_entry(f"sdks/{name}/capabilities.yaml")
+        entry = render_config_entry(f"sdks/{name}/capabilities.yaml")
         config_path.write_text(f"{existing_text}\n{entry}", encoding="utf-8")
-        written_paths.append(CONFIG)
+        written_paths.append(CONFIG_FILE)
     config = read_config(config_path)
-    matrix_paths = Project(config.sdks, config.features, config.style).render(config.targets)
+    matrix_paths = Project(config.sdks, config.features, config.style).update_targets(config.targets)
     return written_paths + [str(path.relative_to(root)) for path in matrix_paths]
 
 
-def missing(root: Path, name: str) -> list[str]:
+def list_missing_files(root: Path, name: str) -> list[str]:
     """Return a message for each missing file or configuration entry."""
     messages = [
-        f"{scaffold_file.path}: {scaffold_file.what}"
-        for scaffold_file in pieces(name)
+        f"{scaffold_file.path}: {scaffold_file.description}"
+        for scaffold_file in build_scaffold_files(name)
         if not (root / scaffold_file.path).is_file()
     ]
-    if not _is_listed(root, name):
-        messages.append(f"{CONFIG}: its manifest")
+    if not _is_sdk_configured(root, name):
+        messages.append(f"{CONFIG_FILE}: its manifest")
     return messages
 
 
-def unimplemented(root: Path, name: str) -> list[str]:
+def list_remaining_steps(root: Path, name: str) -> list[str]:
     """Return a message for each file that still contains a placeholder."""
     steps = []
-    for scaffold_file in pieces(name):
+    for scaffold_file in build_scaffold_files(name):
         path = root / scaffold_file.path
-        if not scaffold_file.start or not path.is_file():
+        if not scaffold_file.placeholder or not path.is_file():
             continue
-        if scaffold_file.start in path.read_text(encoding="utf-8"):
-            steps.append(f"{scaffold_file.path}: {scaffold_file.left}")
+        if scaffold_file.placeholder in path.read_text(encoding="utf-8"):
+            steps.append(f"{scaffold_file.path}: {scaffold_file.remaining_work}")
     return steps
 
 
-def _is_listed(root: Path, name: str) -> bool:
+def _is_sdk_configured(root: Path, name: str) -> bool:
     manifest = (root / f"sdks/{name}/capabilities.yaml").resolve()
-    return any(sdk.manifest.resolve() == manifest for sdk in read_config(root / CONFIG).sdks)
+    return any(sdk.manifest.resolve() == manifest for sdk in read_config(root / CONFIG_FILE).sdks)
 
 
-def pieces(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
+def build_scaffold_files(name: str, title: str | None = None) -> tuple[ScaffoldFile, ...]:
     """
     Return the files that a language SDK needs.
 
     :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
-    display_title = display_name(name, title)
+    display_title = format_display_name(name, title)
     texts = render_folder("new-language", {"name": name, "title": display_title})
     return (
         ScaffoldFile(
             f"sdks/{name}/capabilities.yaml",
             "the manifest",
-            manifest_text(name),
-            start="  success: {supported: false}\n",
-            left="the SDK's capabilities, starting with `success`",
+            render_manifest(name),
+            placeholder="  success: {supported: false}\n",
+            remaining_work="the SDK's capabilities, starting with `success`",
         ),
         ScaffoldFile(
-            f"sdks/{name}/conformance/TARGET.md", "the conformance target", target_text(display_title)
+            f"sdks/{name}/conformance/TARGET.md", "the conformance target", render_target_guide(display_title)
         ),
         ScaffoldFile(
             f"docs/language-sdks/sdk-{name}.md",
             "the user guide",
             texts["guide.md"],
-            start="*To be written: ",
-            left="how to write and build a task",
+            placeholder="*To be written: ",
+            remaining_work="how to write and build a task",
         ),
         ScaffoldFile(
             f"tests/system/test_sdk_{name}.py",
             "the system test",
             texts["system_test.py"],
-            start='\nBUILD = ""\n',
-            left="BUILD, the command that builds the `double` task",
+            placeholder='\nBUILD = ""\n',
+            remaining_work="BUILD, the command that builds the `double` task",
         ),
     )
 
 
-def display_name(name: str, title: str | None) -> str:
+def format_display_name(name: str, title: str | None) -> str:
     """
     Return the name of a language as Markdown.
 
     :raises ConformanceError: If the name does not consist of lowercase letters and digits.
     """
-    if not _NAME.fullmatch(name):
+    if not _NAME_PATTERN.fullmatch(name):
         hint = ". Use --title for the display name." if name else ""
         raise ConformanceError(
             f"The language name must consist of lowercase letters and digits, got {name!r}{hint}"
         )
-    return escape(title or name.capitalize())
+    return escape_markdown(title or name.capitalize())
 
 
-def manifest_text(name: str, schema: str = SCHEMA) -> str:
+def render_manifest(name: str, schema: str = DEFAULT_SCHEMA) -> str:
     """Return a capability manifest that claims nothing."""
     needs_quotes = yaml.safe_load(name) != name  # For example, YAML reads "no" as a boolean.
     yaml_name = repr(name) if needs_quotes else name
@@ -170,12 +170,12 @@ def manifest_text(name: str, schema: str = SCHEMA) -> str:
         "min_airflow_version: '3.3'",
         f"supervisor_schema_version: '{schema}'",
     ]
-    if schema != SCHEMA:
-        lines.append(f"oldest_schema_version: '{SCHEMA}'")
-    dimensions = known_dimensions().newest
+    if schema != DEFAULT_SCHEMA:
+        lines.append(f"oldest_schema_version: '{DEFAULT_SCHEMA}'")
+    dimensions = load_known_dimensions().newest
     for section in ("states", "capabilities"):
         lines.append(f"{section}:")
-        for entry, modes in nest(dimensions.in_section(section)).items():
+        for entry, modes in group_by_entry_and_mode(dimensions.list_section_names(section)).items():
             if "" in modes:
                 lines.append(f"  {entry}: {{supported: false}}")
             else:
@@ -183,7 +183,7 @@ def manifest_text(name: str, schema: str = SCHEMA) -> str:
     return "\n".join(lines) + "\n"
 
 
-def target_text(title: str, schema: str = SCHEMA) -> str:
+def render_target_guide(title: str, schema: str = DEFAULT_SCHEMA) -> str:
     """Return the description of the conformance target, with a checklist of its tasks."""
     parts = [
         f"# Conformance target for {title}\n\n"
@@ -192,9 +192,11 @@ def target_text(title: str, schema: str = SCHEMA) -> str:
         "Report any other task as `removed`.\n\n"
         "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
-    newest = known_dimensions().newest
-    for tier, tasks in needed_tasks((case.in_format(newest) for case in load_cases()), schema).items():
-        heading = _TIERS.get(tier, f"Tasks that require supervisor schema {tier}")
+    newest = load_known_dimensions().newest
+    for tier, tasks in group_tasks_by_tier(
+        (case.convert_to_format(newest) for case in load_cases()), schema
+    ).items():
+        heading = _TIER_HEADINGS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
         for task, dimensions in tasks.items():
             line = f"- [ ] `{task}`: {TASKS[task]}"
@@ -205,9 +207,9 @@ def target_text(title: str, schema: str = SCHEMA) -> str:
     return "".join(parts)
 
 
-def config_entry(manifest: str) -> str:
+def render_config_entry(manifest: str) -> str:
     """Return the entry of ``handoff.toml`` for a manifest that claims nothing."""
-    dimensions = known_dimensions().newest.dimensions
+    dimensions = load_known_dimensions().newest.dimensions
     unmet_lines = "".join(
         f'  "{dimension.name}",\n'
         for dimension in dimensions

@@ -10,15 +10,15 @@ from importlib.metadata import distribution  # noqa: TID251 - for Handoff's lice
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._scaffold.template import TEMPLATES, fill, render_folder
+from airflow_handoff._scaffold.template import TEMPLATES_DIR, fill_placeholders, render_folder
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.sdk_path import sdk_sources
 from airflow_handoff.textfile import read_yaml
 
-_LANGUAGES: Mapping[str, Mapping[str, Any]] = read_yaml(TEMPLATES / "languages.yaml")
+_LANGUAGES: Mapping[str, Mapping[str, Any]] = read_yaml(TEMPLATES_DIR / "languages.yaml")
 LANGUAGES = tuple(_LANGUAGES)
 #: The location of the project's copy of the SDK, which is not published to a registry.
-_OWN_SDK = "./sdk"
+_SDK_COPY_PATH = "./sdk"
 
 
 def write_starter(
@@ -54,10 +54,10 @@ def write_starter(
         "project": project,
         "language": language,
         "title": language.capitalize(),
-        "sdk": sdk or _OWN_SDK,
-        "coordinators": _coordinators(language, folder.resolve()),
+        "sdk": sdk or _SDK_COPY_PATH,
+        "coordinators": _render_coordinators_option(language, folder.resolve()),
     }
-    values |= {name: fill(text, values) for name, text in _LANGUAGES[language]["text"].items()}
+    values |= {name: fill_placeholders(text, values) for name, text in _LANGUAGES[language]["text"].items()}
     kind = "native" if native_dag else "stub"
     files: dict[str, str] = {}
     for layer in (f"{language}/{kind}", f"{language}/common", f"common/{kind}"):
@@ -71,7 +71,7 @@ def write_starter(
     if language == "go":
         written_paths += write_go_module(folder, project, values["sdk"])
     if sdk is None and _LANGUAGES[language]["copy_sdk"]:
-        written_paths += _copy_sdk(sdk_sources(language), folder / _OWN_SDK)
+        written_paths += _copy_sdk(sdk_sources(language), folder / _SDK_COPY_PATH)
     return written_paths
 
 
@@ -105,7 +105,7 @@ def _copy_sdk(sources: Path, target: Path) -> list[Path]:
     return sorted(path for path in target.rglob("*") if path.is_file())
 
 
-def _coordinators(language: str, folder: Path) -> str:
+def _render_coordinators_option(language: str, folder: Path) -> str:
     """Return the value of ``[sdk] coordinators`` that runs the project from its folder."""
     coordinator = _LANGUAGES[language]["coordinator"]
     classpath = f"airflow_handoff.coordinators.{coordinator['name']}"

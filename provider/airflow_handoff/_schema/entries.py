@@ -20,9 +20,9 @@ from airflow_handoff._schema.formats import AUDIT_ENTRY, FormatTooNew
 from airflow_handoff._schema.keys import Event
 
 #: The fields that are dropped from an oversized entry, in this order. They are listed in ``omitted``.
-_OPTIONAL = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
+_DROPPABLE_FIELDS = ("question", "params_input", "encrypted", "value", "votes", "changed", "note", "comment")
 #: Finds the attempt of a damaged entry, as the history's queries do.
-_ATTEMPT = re.compile(r'"ti_id": "(.{36})')
+_ATTEMPT_ID_PATTERN = re.compile(r'"ti_id": "(.{36})')
 
 
 @dataclass(frozen=True)
@@ -420,22 +420,22 @@ class Ticket(Details):
     released: bool = False
 
 
-def _subclasses(model: type[Details]) -> Iterable[type[Details]]:
+def _walk_subclasses(model: type[Details]) -> Iterable[type[Details]]:
     for subclass in model.__subclasses__():
         yield subclass
-        yield from _subclasses(subclass)
+        yield from _walk_subclasses(subclass)
 
 
 #: The model of each event.
-KINDS = {model.event: model for model in _subclasses(Details) if model.event}
+MODELS_BY_EVENT = {model.event: model for model in _walk_subclasses(Details) if model.event}
 
 
-def parse(event: str, text: str | None) -> Details:
+def parse_details(event: str, text: str | None) -> Details:
     """Read the column ``extra`` of an entry, as any release wrote it. Never raises."""
     try:
         fields = load_json(text or "")
     except (ValueError, RecursionError):
-        match = _ATTEMPT.search(text or "")
+        match = _ATTEMPT_ID_PATTERN.search(text or "")
         ti_id = match[1] if match else None
         return Unreadable(ti_id=ti_id, problem="Its details are not valid JSON.")
     if not isinstance(fields, dict):
@@ -444,8 +444,8 @@ def parse(event: str, text: str | None) -> Details:
     if not isinstance(ti_id, str):
         ti_id = None
     try:
-        AUDIT_ENTRY.check(fields)
-        return KINDS[event].model_validate(fields)
+        AUDIT_ENTRY.check_version(fields)
+        return MODELS_BY_EVENT[event].model_validate(fields)
     except FormatTooNew as error:
         return Unreadable(ti_id=ti_id, problem=str(error), is_too_new=True)
     except ValidationError as error:
@@ -466,7 +466,7 @@ def load_json(text: str | bytes) -> Any:
         return json.loads(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
 
 
-def encode(details: Details, max_bytes: int | None = None) -> str:
+def encode_details(details: Details, max_bytes: int | None = None) -> str:
     """Serialize the details of an entry.
 
     :param max_bytes: The size of the column, if it is limited.
@@ -478,12 +478,12 @@ def encode(details: Details, max_bytes: int | None = None) -> str:
             fields[name] = fields.pop(name)
     if max_bytes is None:
         return json.dumps(fields, default=datetime.isoformat)
-    for name in _OPTIONAL:
-        if name in fields and len(_as_unicode(fields).encode()) > max_bytes:
+    for name in _DROPPABLE_FIELDS:
+        if name in fields and len(_dump_unescaped_json(fields).encode()) > max_bytes:
             del fields[name]
             fields["omitted"] = [*fields.get("omitted", ()), name]
-    return _as_unicode(fields)
+    return _dump_unescaped_json(fields)
 
 
-def _as_unicode(stored: dict[str, Any]) -> str:
+def _dump_unescaped_json(stored: dict[str, Any]) -> str:
     return json.dumps(stored, ensure_ascii=False, default=datetime.isoformat)

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Any
 
 
-def unwrapped(value: Any) -> Any:
+def strip_envelopes(value: Any) -> Any:
     """Strip the envelopes of Airflow's two serializers.
 
     Datetimes become RFC 3339 strings. Decimals become numbers, unless that would round them.
@@ -21,22 +21,22 @@ def unwrapped(value: Any) -> Any:
     if value is None or isinstance(value, (str, int, float)):  # The check for Mapping is slow.
         return value
     if isinstance(value, (list, tuple)):
-        return [unwrapped(item) for item in value]
+        return [strip_envelopes(item) for item in value]
     if not isinstance(value, Mapping):
         return value
     for type_key, data_key in (("__type", "__var"), ("__classname__", "__data__")):
         if type_key in value and data_key in value:
-            inner = unwrapped(value[data_key])
+            inner = strip_envelopes(value[data_key])
             seconds = inner.get("timestamp") if isinstance(inner, Mapping) else inner
             if str(value[type_key]).lower().endswith("datetime") and isinstance(seconds, (int, float)):
                 return datetime.fromtimestamp(seconds, timezone.utc).isoformat()
             if value[type_key] == "decimal.Decimal" and isinstance(inner, str):
-                return _number(inner)
+                return _parse_number_if_exact(inner)
             return inner
-    return {key: unwrapped(item) for key, item in value.items()}
+    return {key: strip_envelopes(item) for key, item in value.items()}
 
 
-def _number(digits: str) -> int | float | str:
+def _parse_number_if_exact(digits: str) -> int | float | str:
     with suppress(ArithmeticError, ValueError):
         if digits.removeprefix("-").isdecimal():
             return int(digits)
@@ -46,7 +46,7 @@ def _number(digits: str) -> int | float | str:
     return digits
 
 
-def content(value: Any) -> dict[str, Any]:
+def unwrap_mapping(value: Any) -> dict[str, Any]:
     """Return the mapping inside an envelope, if there is one, without copying it.
 
     :raises ValueError: If it is not a mapping.
@@ -58,6 +58,6 @@ def content(value: Any) -> dict[str, Any]:
     return value
 
 
-def tasks_of(serialized_dag: Mapping[str, Any]) -> list[dict[str, Any]]:
+def list_serialized_tasks(serialized_dag: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return the tasks of a serialized Dag."""
-    return [content(task) for task in serialized_dag.get("tasks") or ()]
+    return [unwrap_mapping(task) for task in serialized_dag.get("tasks") or ()]

@@ -8,13 +8,13 @@ from typing import Any
 from airflow_handoff._schema import formats
 
 
-def joined(read_part: Callable[[int], Any]) -> str:
+def join_file_parts(read_part: Callable[[int], Any]) -> str:
     """Return a file, compressed and in Base64, or an empty string if a part is missing.
 
     :param read_part: Returns the XCom of the part with this number, or ``None``.
     """
     first_part = read_part(0)
-    formats.FILE.check(first_part)
+    formats.FILE.check_version(first_part)
     if not isinstance(first_part, Mapping):
         return ""
     part_count = first_part.get("parts", 1)

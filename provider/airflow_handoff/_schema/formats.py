@@ -18,7 +18,7 @@ class Format(NamedTuple):
     name: str
     version: int
 
-    def check(self, stored_value: object) -> None:
+    def check_version(self, stored_value: object) -> None:
         """Raise :class:`FormatTooNew` if *stored_value* is a mapping with a later ``version``."""
         if not isinstance(stored_value, Mapping):
             return

@@ -56,7 +56,7 @@ class XCom:
     PENDING_RESULT = "handoff_result"
     #: The rows that the pending result replaces.
     BEFORE = "handoff_before"
-    #: A prefix, followed by the SHA-256 of a table or an attachment. See :func:`file_part`.
+    #: A prefix, followed by the SHA-256 of a table or an attachment. See :func:`build_file_part_key`.
     FILE = "handoff_file_"
     VOTES = "votes"
     #: The digest of the question that these votes are for.
@@ -102,7 +102,7 @@ class Call:
 
 CALLS = tuple(key for name, key in vars(Call).items() if name.isupper())
 #: The XComs that tasks push in the ordinary way. The others are read from the database.
-_THROUGH_BACKEND = (
+_BACKEND_XCOM_KEYS = (
     XCom.OUTCOME,
     XCom.PENDING_RESULT,
     XCom.BEFORE,
@@ -111,22 +111,24 @@ _THROUGH_BACKEND = (
     XCom.SKIP_VOTES,
 )
 _ALL_XCOM_KEYS = {key for name, key in vars(XCom).items() if name.isupper()}
-_DIRECT = _ALL_XCOM_KEYS.union(CALLS).difference(_THROUGH_BACKEND)
+_DIRECT_XCOM_KEYS = _ALL_XCOM_KEYS.union(CALLS).difference(_BACKEND_XCOM_KEYS)
 
 
 def bypasses_xcom_backend(key: str) -> bool:
     """Return whether an XCom is read and written without a custom XCom backend."""
-    return key in _DIRECT or any(prefix.endswith("_") and key.startswith(prefix) for prefix in _DIRECT)
+    return key in _DIRECT_XCOM_KEYS or any(
+        prefix.endswith("_") and key.startswith(prefix) for prefix in _DIRECT_XCOM_KEYS
+    )
 
 
-def file_part(sha256: str, number: int) -> str:
+def build_file_part_key(sha256: str, number: int) -> str:
     """Return the key of the XCom that has one part of a file. They are numbered from 0."""
     if number == 0:
         return f"{XCom.FILE}{sha256}"
     return f"{XCom.FILE}{sha256}_{number}"
 
 
-def created_at(attempt_ids: Iterable[object]) -> datetime:
+def decode_earliest_creation_time(attempt_ids: Iterable[object]) -> datetime:
     """Return when the first of these attempts was created. Their IDs are UUIDv7, which contain the time."""
     uuids = (UUID(str(attempt_id)) for attempt_id in attempt_ids)
     timestamps_ms = [uuid.int >> 80 for uuid in uuids if uuid.version == 7]

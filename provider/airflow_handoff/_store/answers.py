@@ -20,10 +20,10 @@ from airflow_handoff._store import audit_log, tickets
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
-    as_record,
-    native,
-    raw_next_kwargs,
-    request_columns,
+    convert_id,
+    parse_request_record,
+    select_raw_next_kwargs,
+    select_request_columns,
 )
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from airflow_handoff._store.sql import AnyRow
 
-_BATCH = 200
+_REQUESTS_PER_BATCH = 200
 
 
 def is_sqlite() -> bool:
@@ -55,14 +55,14 @@ def _take_write_lock(session: Session, ti_ids: Sequence[Any]) -> None:
     )
 
 
-def _locked_tasks(session: Session, ti_ids: Sequence[Any]) -> dict[str, Any]:
+def _lock_tasks(session: Session, ti_ids: Sequence[Any]) -> dict[str, Any]:
     """Lock task instances in ID order, and return their state and resume kwargs."""
-    query = select(TI.id, TI.state, raw_next_kwargs()).where(TI.id.in_(ti_ids)).order_by(TI.id)
+    query = select(TI.id, TI.state, select_raw_next_kwargs()).where(TI.id.in_(ti_ids)).order_by(TI.id)
     return {str(task.id): task for task in session.execute(query.with_for_update(of=TI))}
 
 
-def _locked_task(session: Session, ti_id: Any) -> AnyRow | None:
-    return _locked_tasks(session, [ti_id]).get(str(ti_id))
+def _lock_task(session: Session, ti_id: Any) -> AnyRow | None:
+    return _lock_tasks(session, [ti_id]).get(str(ti_id))
 
 
 def _store_kwargs(session: Session, ti_id: Any, kwargs: Any, **other_columns: Any) -> None:
@@ -75,21 +75,21 @@ def _store_kwargs(session: Session, ti_id: Any, kwargs: Any, **other_columns: An
 def replace_kwargs(ti_id: str, expected_kwargs: Any, new_kwargs: Any) -> bool:
     """Replace the serialized resume kwargs of a suspended task. Return false if they have changed."""
     with create_session(scoped=False) as session:
-        _take_write_lock(session, [native(TI.id, ti_id)])
-        task = _locked_task(session, native(TI.id, ti_id))
+        _take_write_lock(session, [convert_id(TI.id, ti_id)])
+        task = _lock_task(session, convert_id(TI.id, ti_id))
         if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != expected_kwargs:
             return False
         _store_kwargs(session, task.id, new_kwargs)
         return True
 
 
-def lock_open(session: Session, record: RequestRecord) -> HITLDetail | None:
+def lock_pending_request(session: Session, record: RequestRecord) -> HITLDetail | None:
     """Lock a pending request and return its HITL row, or ``None`` if it no longer matches *record*."""
     from airflow.models.hitl import HITLDetail
 
-    ti_id = native(HITLDetail.ti_id, record.ti_id)
+    ti_id = convert_id(HITLDetail.ti_id, record.ti_id)
     _take_write_lock(session, [ti_id])
-    task = _locked_task(session, native(TI.id, record.ti_id))
+    task = _lock_task(session, convert_id(TI.id, record.ti_id))
     if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != record.next_kwargs:
         return None
     detail: HITLDetail | None = session.scalar(
@@ -100,21 +100,21 @@ def lock_open(session: Session, record: RequestRecord) -> HITLDetail | None:
     return detail
 
 
-def note_progress(
+def store_progress(
     record: RequestRecord, new_kwargs: Any, body: str | None, details: entries.Callback
 ) -> bool:
     """Store a callback's progress update and its audit log entry. Return false if the request changed."""
     with create_session(scoped=False) as session:
-        detail = lock_open(session, record)
+        detail = lock_pending_request(session, record)
         if detail is None:
             return False
         detail.body = body
-        _store_kwargs(session, native(TI.id, record.ti_id), new_kwargs)
-        session.add(audit_log.entry(details, record, "callback"))
+        _store_kwargs(session, convert_id(TI.id, record.ti_id), new_kwargs)
+        session.add(audit_log.build_entry(details, record, "callback"))
         return True
 
 
-def reassign(
+def store_assignees(
     record: RequestRecord,
     kwargs: Any,
     assignees: Sequence[Mapping[str, Any]],
@@ -123,12 +123,12 @@ def reassign(
 ) -> bool:
     """Store new resume kwargs and assignees with an audit log entry. Return false if the request changed."""
     with create_session(scoped=False) as session:
-        detail = lock_open(session, record)
+        detail = lock_pending_request(session, record)
         if detail is None:
             return False
         detail.assignees = [dict(user) for user in assignees]
-        _store_kwargs(session, native(TI.id, record.ti_id), kwargs)
-        session.add(audit_log.entry(details, record, username))
+        _store_kwargs(session, convert_id(TI.id, record.ti_id), kwargs)
+        session.add(audit_log.build_entry(details, record, username))
         return True
 
 
@@ -141,8 +141,8 @@ def convert_to_standard(
     :param defaults: The options that Airflow chooses at *deadline*. If ``None``, the task fails then.
     """
     with create_session(scoped=False) as session:
-        detail = lock_open(session, record)
-        task = session.get(TI, native(TI.id, record.ti_id))
+        detail = lock_pending_request(session, record)
+        task = session.get(TI, convert_id(TI.id, record.ti_id))
         if detail is None or task is None:
             return False
         # The standard operators would treat the comment as an unknown form field.
@@ -170,23 +170,23 @@ class ValidAnswer:
 
     :param record: The request that it was validated against.
     :param kwargs: The serialized kwargs with which the task resumes.
-    :param person: The respondent's ``id`` and ``name``.
-    :param audit: The details of its audit log entries.
-    :param ticket: The key of its ticket, if it was delayed.
+    :param respondent: The respondent's ``id`` and ``name``.
+    :param audit_details: The details of its audit log entries.
+    :param ticket_key: The key of its ticket, if it was delayed.
     """
 
     record: RequestRecord
     kwargs: Any
     chosen_options: Sequence[str]
     params_input: Mapping[str, Any]
-    person: Mapping[str, str]
+    respondent: Mapping[str, str]
     username: str
-    audit: Sequence[entries.Answer | entries.AirflowAnswer]
+    audit_details: Sequence[entries.Answer | entries.AirflowAnswer]
     display_name: str | None = None
-    ticket: str | None = None
+    ticket_key: str | None = None
 
 
-def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> list[datetime | str]:
+def store_answers(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> list[datetime | str]:
     """Store answers with their audit log entries and resume their tasks, in one transaction.
 
     An answer is stored only if its locked request is exactly the one that it was validated against, and
@@ -198,14 +198,14 @@ def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> lis
 
     ti_ids = [answer.record.ti_id for answer in answers]
     with create_session(scoped=False) as session, session.no_autoflush:
-        _take_write_lock(session, [native(HITLDetail.ti_id, ti_id) for ti_id in ti_ids])
-        tasks = _locked_tasks(session, [native(TI.id, ti_id) for ti_id in ti_ids])
+        _take_write_lock(session, [convert_id(HITLDetail.ti_id, ti_id) for ti_id in ti_ids])
+        tasks = _lock_tasks(session, [convert_id(TI.id, ti_id) for ti_id in ti_ids])
         query = select(HITLDetail).where(HITLDetail.ti_id.in_([task.id for task in tasks.values()]))
         locking_query = query.order_by(HITLDetail.ti_id).with_for_update(of=HITLDetail)
         details = {str(detail.ti_id): detail for detail in session.scalars(locking_query)}
-        tickets_by_attempt = tickets.read_all(session, [answer.record for answer in answers])
+        tickets_by_attempt = tickets.read_tickets_by_attempt(session, [answer.record for answer in answers])
         return [
-            _write(
+            _store_answer(
                 session,
                 answer,
                 tasks.get(ti_id),
@@ -217,7 +217,7 @@ def write(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> lis
         ]
 
 
-def _write(
+def _store_answer(
     session: Session,
     answer: ValidAnswer,
     locked_task: AnyRow | None,
@@ -232,28 +232,30 @@ def _write(
     row = answer.record.row
     if locked_task.next_kwargs != answer.record.next_kwargs or (row and row.created_at != detail.created_at):
         return "This request was asked again while it was answered."
-    if queued_tickets and queued_tickets[0].key != answer.ticket:
+    if queued_tickets and queued_tickets[0].key != answer.ticket_key:
         return "An earlier answer to this request is waiting to be saved."
-    if answer.ticket is not None:
-        session.add(tickets.release_entry(answer.record, answer.username, answer.ticket))
+    if answer.ticket_key is not None:
+        session.add(tickets.build_release_entry(answer.record, answer.username, answer.ticket_key))
     has_new_kwargs = answer.kwargs is not answer.record.next_kwargs
     if has_new_kwargs:
         _store_kwargs(session, locked_task.id, answer.kwargs)
     task = session.get(TI, locked_task.id, populate_existing=has_new_kwargs)
     answered_at = datetime.now(timezone.utc)
-    detail.responded_by = dict(answer.person)
+    detail.responded_by = dict(answer.respondent)
     detail.responded_at = answered_at
     detail.chosen_options = list(answer.chosen_options)
     detail.params_input = dict(answer.params_input)
-    for details in answer.audit:
+    for details in answer.audit_details:
         timestamped_details = details.model_copy(update={"responded_at": answered_at})
-        session.add(audit_log.entry(timestamped_details, answer.record, answer.username, answer.display_name))
-    if HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes):
-        _submit(session, task, detail)
+        session.add(
+            audit_log.build_entry(timestamped_details, answer.record, answer.username, answer.display_name)
+        )
+    if HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes):
+        _resume_with_answer(session, task, detail)
     return answered_at
 
 
-def _resumes_at_once(session: Session, task: Any, trigger_classes: Sequence[str]) -> bool:
+def _can_bypass_trigger(session: Session, task: Any, trigger_classes: Sequence[str]) -> bool:
     """Return whether a deferred task can be resumed without waiting for its trigger.
 
     SQLite reuses trigger IDs, so the trigger's late event would resume another task there.
@@ -263,7 +265,7 @@ def _resumes_at_once(session: Session, task: Any, trigger_classes: Sequence[str]
     return session.scalar(select(Trigger.classpath).where(Trigger.id == task.trigger_id)) in trigger_classes
 
 
-def _submit(session: Session, task: Any, detail: HITLDetail) -> None:
+def _resume_with_answer(session: Session, task: Any, detail: HITLDetail) -> None:
     payload = {
         "chosen_options": list(detail.chosen_options or ()),
         "params_input": detail.params_input or {},
@@ -275,26 +277,28 @@ def _submit(session: Session, task: Any, detail: HITLDetail) -> None:
     handle_event_submit(event, task_instance=task, session=session)
 
 
-def can_wake() -> bool:
-    """Return whether :func:`wake` works with this Airflow version and database."""
+def can_resume_with_event() -> bool:
+    """Return whether :func:`resume_with_event` works with this Airflow version and database."""
     return HAS_AWAITING_INPUT or not is_sqlite()
 
 
-def wake(record: RequestRecord, event: Mapping[str, Any], trigger_classes: Sequence[str]) -> bool:
+def resume_with_event(
+    record: RequestRecord, event: Mapping[str, Any], trigger_classes: Sequence[str]
+) -> bool:
     """Resume the task of a pending request with *event* instead of an answer, and return whether it was."""
     with create_session(scoped=False) as session:
-        if lock_open(session, record) is None:
+        if lock_pending_request(session, record) is None:
             return False
-        task = session.get(TI, native(TI.id, record.ti_id))
-        if task is None or not (HAS_AWAITING_INPUT or _resumes_at_once(session, task, trigger_classes)):
+        task = session.get(TI, convert_id(TI.id, record.ti_id))
+        if task is None or not (HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes)):
             return False
         trigger_event = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
         handle_event_submit(trigger_event, task_instance=task, session=session)
         return True
 
 
-def can_resume() -> bool:
-    """Return whether :func:`write` resumes deferred tasks, so that their triggers can poll slowly."""
+def can_resume_deferred_tasks() -> bool:
+    """Return whether :func:`store_answers` resumes deferred tasks, so that their triggers can poll slowly."""
     return not HAS_AWAITING_INPUT and not is_sqlite()
 
 
@@ -322,7 +326,7 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], received_at: datetime) 
     with create_session(scoped=False) as session:
         detail = session.scalar(
             select(HITLDetail)
-            .where(HITLDetail.ti_id == native(HITLDetail.ti_id, ti_id))
+            .where(HITLDetail.ti_id == convert_id(HITLDetail.ti_id, ti_id))
             .with_for_update(of=HITLDetail)
         )
         if detail is None:
@@ -336,7 +340,9 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], received_at: datetime) 
     return question_fields
 
 
-def pending(assigned_to: Collection[str] | None = None, *, running: bool = False) -> Iterator[RequestRecord]:
+def iter_pending_requests(
+    assigned_to: Collection[str] | None = None, *, running: bool = False
+) -> Iterator[RequestRecord]:
     """Yield the pending requests, loading one batch at a time.
 
     :param assigned_to: Only requests with an assignee whose ID or name is one of these, in any case.
@@ -356,7 +362,9 @@ def pending(assigned_to: Collection[str] | None = None, *, running: bool = False
         query = query.where(or_(*(assignees.contains(text.lower(), autoescape=True) for text in texts)))
     with create_session(scoped=False) as session:
         ids = list(session.scalars(query))
-    for start in range(0, len(ids), _BATCH):
+    for start in range(0, len(ids), _REQUESTS_PER_BATCH):
         with create_session(scoped=False) as session:
-            rows = session.execute(request_columns().where(TI.id.in_(ids[start : start + _BATCH]))).all()
-        yield from map(as_record, rows)
+            rows = session.execute(
+                select_request_columns().where(TI.id.in_(ids[start : start + _REQUESTS_PER_BATCH]))
+            ).all()
+        yield from map(parse_request_record, rows)

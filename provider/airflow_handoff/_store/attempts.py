@@ -18,8 +18,14 @@ from sqlalchemy import JSON, select, type_coerce
 
 from airflow_handoff._schema import envelopes, keys
 from airflow_handoff._store import dags
-from airflow_handoff._store.records import RequestRecord, RequestRow, as_row, native, row_columns
-from airflow_handoff._store.sql import reading
+from airflow_handoff._store.records import (
+    RequestRecord,
+    RequestRow,
+    convert_id,
+    parse_request_row,
+    select_row_columns,
+)
+from airflow_handoff._store.sql import open_read_session
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 
@@ -41,7 +47,7 @@ class Attempt:
         kwargs = self.next_kwargs
         if not isinstance(kwargs, Mapping) or not kwargs:
             return False
-        return {"event", "error"}.isdisjoint(envelopes.content(kwargs))
+        return {"event", "error"}.isdisjoint(envelopes.unwrap_mapping(kwargs))
 
 
 @dataclass(frozen=True)
@@ -57,7 +63,7 @@ class Attempts:
         return (*self.cleared, *self.current)
 
 
-def read(record: RequestRecord) -> Attempts:
+def read_attempts(record: RequestRecord) -> Attempts:
     """Read the attempts of a task instance."""
     attempts = _read_unsorted_attempts(record)
     attempts.sort(key=lambda attempt: (attempt.try_number, attempt.id == record.ti_id))
@@ -76,11 +82,11 @@ def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
     ti_columns = TI.__table__.c
     key_query = select(*(ti_columns[name] for name in key_names))
     attempts: list[Attempt] = []
-    with reading() as session:
-        key = session.execute(key_query.where(ti_columns.id == native(TI.id, record.ti_id))).one_or_none()
+    with open_read_session() as session:
+        key = session.execute(key_query.where(ti_columns.id == convert_id(TI.id, record.ti_id))).one_or_none()
         if key is None:
             return []
-        for id_column in _id_columns():
+        for id_column in _list_attempt_id_columns():
             columns = id_column.table.c
             query = select(
                 id_column,
@@ -109,28 +115,32 @@ def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> boo
     return previous.try_number + retries != attempt.max_tries
 
 
-def run_created_at(dag_id: str, run_id: str) -> datetime:
+def read_run_creation_time(dag_id: str, run_id: str) -> datetime:
     """Return when a Dag run was created. Airflow 3.1 has no column for it."""
     ids: list[Any] = []
-    with reading() as session:
-        for column in _id_columns():
+    with open_read_session() as session:
+        for column in _list_attempt_id_columns():
             ids += session.scalars(select(column).filter_by(dag_id=dag_id, run_id=run_id))
-    return keys.created_at(ids)
+    return keys.decode_earliest_creation_time(ids)
 
 
-def latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow | None:
+def read_latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> RequestRow | None:
     """Return the latest HITL row. Before Airflow 3.4 it moves to each new attempt, even after a clear."""
     from airflow.models.hitl import HITLDetail
 
     if record.row is not None or not HAS_REGIONS:
         return record.row
     columns = HITLDetail.__table__.c
-    query = select(*row_columns(columns)).where(columns.ti_id.in_([UUID(attempt.id) for attempt in attempts]))
-    with reading() as session:
-        return max(map(as_row, session.execute(query)), key=lambda row: row.created_at, default=None)
+    query = select(*select_row_columns(columns)).where(
+        columns.ti_id.in_([UUID(attempt.id) for attempt in attempts])
+    )
+    with open_read_session() as session:
+        return max(
+            map(parse_request_row, session.execute(query)), key=lambda row: row.created_at, default=None
+        )
 
 
-def _id_columns() -> list[Any]:
+def _list_attempt_id_columns() -> list[Any]:
     """Return the attempt ID column of each table that holds attempts."""
     if HAS_REGIONS:
         return [TI.__table__.c.id]

@@ -25,10 +25,17 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
-    iteration_column,
-    native,
+    convert_id,
+    select_iteration,
 )
-from airflow_handoff._store.sql import MYSQL_MAX_BYTES, dialect, equals, fetch, reading, within
+from airflow_handoff._store.sql import (
+    MYSQL_MAX_BYTES,
+    fetch_rows,
+    get_dialect,
+    match_exactly,
+    match_time_range,
+    open_read_session,
+)
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -37,8 +44,8 @@ if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnySelect
 
 #: The Dag, run, task and map index of an entry, as they are stored.
-Task = tuple[str | None, str | None, str | None, int | None]
-_FAILURES = ("failed", "up_for_retry")
+TaskColumns = tuple[str | None, str | None, str | None, int | None]
+_FAILURE_EVENTS = ("failed", "up_for_retry")
 _TASKS_PER_QUERY = 200
 D_co = TypeVar("D_co", bound=Details, covariant=True)
 D = TypeVar("D", bound=Details)
@@ -48,9 +55,9 @@ D = TypeVar("D", bound=Details)
 class LogEntry(Generic[D_co]):
     """An entry of Airflow's audit log."""
 
-    when: datetime
+    logged_at: datetime
     event: str
-    who: str | None
+    owner: str | None
     dag_id: str | None
     run_id: str | None
     task_id: str | None
@@ -67,43 +74,43 @@ class LogEntry(Generic[D_co]):
         return TaskKey(self.dag_id or "", self.run_id or "", self.task_id or "", index)
 
     @property
-    def task(self) -> Task:
-        """The task instance, for :func:`read_of_tasks`."""
+    def task(self) -> TaskColumns:
+        """The task instance, for :func:`read_task_entries`."""
         return self.dag_id, self.run_id, self.task_id, self.map_index
 
     @functools.cached_property
     def details(self) -> D_co:
         """The content of ``extra``. Without a more specific type, it can be :class:`Unreadable`."""
-        return cast("D_co", entries.parse(self.event, self.extra))
+        return cast("D_co", entries.parse_details(self.event, self.extra))
 
 
 #: An entry of any kind.
-Line = LogEntry[Details]
+AnyLogEntry = LogEntry[Details]
 
 
-def only(log_entries: Iterable[Line], kind: type[D]) -> list[LogEntry[D]]:
+def filter_by_kind(log_entries: Iterable[AnyLogEntry], kind: type[D]) -> list[LogEntry[D]]:
     """Return the entries of one kind. Unreadable entries have a kind of their own."""
     return [
         cast("LogEntry[D]", log_entry) for log_entry in log_entries if isinstance(log_entry.details, kind)
     ]
 
 
-def require_supported(log_entries: Iterable[Line]) -> None:
+def require_supported_format(log_entries: Iterable[AnyLogEntry]) -> None:
     """Check entries on which a decision depends.
 
     :raises FormatTooNew: If a later release wrote one of them.
     """
-    for log_entry in only(log_entries, Unreadable):
+    for log_entry in filter_by_kind(log_entries, Unreadable):
         if log_entry.details.is_too_new:
             raise FormatTooNew(log_entry.details.problem)
 
 
-def encode(details: Details) -> str:
+def encode_extra(details: Details) -> str:
     """Serialize the details of an entry so that they fit the column."""
-    return entries.encode(details, MYSQL_MAX_BYTES if dialect() == "mysql" else None)
+    return entries.encode_details(details, MYSQL_MAX_BYTES if get_dialect() == "mysql" else None)
 
 
-def entry(
+def build_entry(
     details: Details, about: RequestRecord | TaskKey | None, owner: str, display_name: str | None = None
 ) -> Log:
     """Build an entry for the caller's transaction.
@@ -116,40 +123,40 @@ def entry(
         details.ti_id = about.ti_id
         columns["try_number"] = about.try_number
         if HAS_REGIONS:
-            columns["task_instance_id"] = native(TI.id, about.ti_id)
-        about = about.coordinates
+            columns["task_instance_id"] = convert_id(TI.id, about.ti_id)
+        about = about.task_key
     if about is not None:
         columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about, strict=False))
     return Log(
         event=details.event,
         owner=owner,
         owner_display_name=display_name or owner,
-        extra=encode(details),
+        extra=encode_extra(details),
         **columns,
     )
 
 
-def append(
+def append_entry(
     details: Details, about: RequestRecord | TaskKey | None, owner: str, display_name: str | None = None
 ) -> None:
-    """Add an :func:`entry` in a separate transaction."""
+    """Add an :func:`build_entry` in a separate transaction."""
     with create_session(scoped=False) as session:
-        session.add(entry(details, about, owner, display_name))
+        session.add(build_entry(details, about, owner, display_name))
 
 
-def reaches_back_to(timestamp: datetime) -> bool:
+def is_complete_since(timestamp: datetime) -> bool:
     """Return whether the log is complete from *timestamp*. ``airflow db clean`` deletes old entries."""
-    with reading() as session:
+    with open_read_session() as session:
         return session.scalar(select(Log.id).where(Log.dttm <= timestamp).limit(1)) is not None
 
 
-def encrypt(value: Any) -> str:
+def encrypt_value(value: Any) -> str:
     """Encrypt a JSON value with Airflow's Fernet key, to hide it from readers of the audit log."""
     return str(get_fernet().encrypt(json.dumps(value).encode()).decode())
 
 
-def decrypt(text: str) -> Any:
-    """Reverse :func:`encrypt`.
+def decrypt_value(text: str) -> Any:
+    """Reverse :func:`encrypt_value`.
 
     :raises ValueError: If the key has changed.
     """
@@ -162,15 +169,15 @@ def decrypt(text: str) -> Any:
 def read_audited_dags(events: Sequence[str]) -> set[str]:
     """Return the IDs of the Dags that have entries of *events*."""
     query = select(Log.dag_id).where(Log.event.in_(events), Log.dag_id.is_not(None)).distinct()
-    with reading() as session:
+    with open_read_session() as session:
         return set(session.scalars(query))
 
 
-def read_audit(
+def read_entries(
     events: Sequence[str],
     *,
     dag_ids: Sequence[str] | None,
-    own: tuple[str, Sequence[str]] | None = None,
+    own_entries: tuple[str, Sequence[str]] | None = None,
     run_id: str | None = None,
     task_id: str | None = None,
     map_index: int | None = None,
@@ -182,10 +189,10 @@ def read_audit(
     where: Sequence[Any] = (),
     limit: int,
     offset: int = 0,
-) -> list[Line]:
+) -> list[AnyLogEntry]:
     """Read the entries of *events* for the given Dags (``None`` for all), oldest first.
 
-    :param own: A username, and further Dags for which only that user's entries are read.
+    :param own_entries: A username, and further Dags for which only that user's entries are read.
     :param map_index: -1 for an unmapped task.
     :param iteration: The loop iteration. Defaults to all.
     :param after_try: Read only the entries of later attempts.
@@ -195,75 +202,77 @@ def read_audit(
     is_readable: ColumnElement[bool] = Log.dag_id.is_not(None)
     if dag_ids is not None:
         is_readable = Log.dag_id.in_(dag_ids)
-    if own is not None:
-        username, own_dag_ids = own
+    if own_entries is not None:
+        username, own_dag_ids = own_entries
         is_readable = or_(is_readable, and_(Log.owner == username, Log.dag_id.in_(own_dag_ids)))
     conditions = [Log.event.in_(events), is_readable, *where]
     if run_id is not None:
-        conditions.append(equals(Log.run_id, run_id))
+        conditions.append(match_exactly(Log.run_id, run_id))
     if task_id is not None:
-        conditions.append(equals(Log.task_id, task_id))
+        conditions.append(match_exactly(Log.task_id, task_id))
     if iteration is not None:
-        conditions.append(_audited_iteration() == iteration)
+        conditions.append(_select_entry_iteration() == iteration)
     if map_index is not None:
         conditions.append(func.coalesce(Log.map_index, -1) == map_index)
     if after_try is not None:
         conditions.append(Log.try_number > after_try)
-    conditions += within(Log.dttm, since, until)
+    conditions += match_time_range(Log.dttm, since, until)
     if after is not None:
         last_time, last_id = after
         conditions += [Log.dttm >= last_time, or_(Log.dttm > last_time, Log.id > last_id)]
-    return read_where(*conditions, limit=limit, offset=offset)
+    return read_matching_entries(*conditions, limit=limit, offset=offset)
 
 
-def read_of_tasks(tasks: Iterable[Task], events: Sequence[str]) -> list[Line]:
+def read_task_entries(tasks: Iterable[TaskColumns], events: Sequence[str]) -> list[AnyLogEntry]:
     """Read all entries of *events* for some task instances, oldest first."""
-    log_entries: list[Line] = []
-    for batch_condition in _batches(tasks, events):
-        log_entries += _fetch_lines(_select_lines().where(batch_condition))
-    return sorted(log_entries, key=lambda entry: (entry.when, entry.id))
+    log_entries: list[AnyLogEntry] = []
+    for batch_condition in _match_tasks_in_batches(tasks, events):
+        log_entries += _fetch_entries(_select_entries().where(batch_condition))
+    return sorted(log_entries, key=lambda entry: (entry.logged_at, entry.id))
 
 
-def retried(tasks: Iterable[Task], events: Sequence[str]) -> set[Task]:
+def find_retried_tasks(tasks: Iterable[TaskColumns], events: Sequence[str]) -> set[TaskColumns]:
     """Return the task instances that have entries of *events* from a second or later attempt."""
     query = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index).where(Log.try_number > 1)
     return {
         tuple(row)
-        for batch_condition in _batches(tasks, events)
-        for row in fetch(query.where(batch_condition))
+        for batch_condition in _match_tasks_in_batches(tasks, events)
+        for row in fetch_rows(query.where(batch_condition))
     }
 
 
-def followed_by_failure(log_entries: Sequence[Line]) -> set[int]:
+def find_entries_before_failure(log_entries: Sequence[AnyLogEntry]) -> set[int]:
     """Return the IDs of those entries after which the process that caused them failed, according to Airflow.
 
     Marking a task as failed does not count. Airflow 3.1 logs neither starts nor successes, so a failure
     could belong to a later run with the same ID there, and is ignored.
     """
     query = select(Log.id, Log.event, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
-    states: defaultdict[Task, list[tuple[int, str]]] = defaultdict(list)
-    for batch_condition in _batches(
-        (log_entry.task for log_entry in log_entries), ("running", "success", *_FAILURES)
+    states: defaultdict[TaskColumns, list[tuple[int, str]]] = defaultdict(list)
+    for batch_condition in _match_tasks_in_batches(
+        (log_entry.task for log_entry in log_entries), ("running", "success", *_FAILURE_EVENTS)
     ):
-        for row in sorted(fetch(query.where(batch_condition))):
+        for row in sorted(fetch_rows(query.where(batch_condition))):
             states[tuple(row[2:])].append((row.id, row.event))
     entry_ids = set()
     for log_entry in log_entries:
         earlier_events = [event for entry_id, event in states[log_entry.task] if entry_id < log_entry.id]
         later_events = [event for entry_id, event in states[log_entry.task] if entry_id > log_entry.id]
-        if earlier_events[-1:] == ["running"] and later_events and later_events[0] in _FAILURES:
+        if earlier_events[-1:] == ["running"] and later_events and later_events[0] in _FAILURE_EVENTS:
             entry_ids.add(log_entry.id)
     return entry_ids
 
 
-def _batches(tasks: Iterable[Task], events: Sequence[str]) -> Iterator[ColumnElement[bool]]:
+def _match_tasks_in_batches(
+    tasks: Iterable[TaskColumns], events: Sequence[str]
+) -> Iterator[ColumnElement[bool]]:
     """Yield conditions that together match the entries of *events* for some task instances."""
     columns = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
     # lower() keeps the database from choosing the index on the event instead of the one on the task.
     is_wanted = func.lower(Log.event).in_(events)
     remaining_tasks = set(tasks)
     complete_tasks = {task for task in remaining_tasks if None not in task}
-    if dialect() == "postgresql" and complete_tasks:
+    if get_dialect() == "postgresql" and complete_tasks:
         # Building and planning a long condition would take longer than reading the entries.
         types = (Text, Text, Text, Integer)
         values_by_column = zip(*complete_tasks, strict=True)
@@ -281,7 +290,7 @@ def _batches(tasks: Iterable[Task], events: Sequence[str]) -> Iterator[ColumnEle
         yield or_(*task_conditions) & is_wanted
 
 
-def read_stored(dag_id: str | None, after_id: int, limit: int) -> list[Mapping[str, Any]]:
+def read_raw_entries(dag_id: str | None, after_id: int, limit: int) -> list[Mapping[str, Any]]:
     """Read the columns of all of Handoff's entries and Airflow's entries for answers, in the order of IDs."""
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(
@@ -291,34 +300,35 @@ def read_stored(dag_id: str | None, after_id: int, limit: int) -> list[Mapping[s
     is_wanted = Log.event.startswith("handoff_", autoescape=True) | (Log.event == Event.AIRFLOW_ANSWER)
     query = query.where(is_wanted, Log.id > after_id)
     if dag_id is not None:
-        query = query.where(equals(Log.dag_id, dag_id))
-    return [row._mapping for row in fetch(query.order_by(Log.id).limit(limit))]
+        query = query.where(match_exactly(Log.dag_id, dag_id))
+    return [row._mapping for row in fetch_rows(query.order_by(Log.id).limit(limit))]
 
 
-def read_where(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[Line]:
+def read_matching_entries(*conditions: Any, limit: int | None = None, offset: int = 0) -> list[AnyLogEntry]:
     """Read the entries that match SQL conditions, oldest first."""
     page = select(Log.id).where(*conditions).order_by(Log.dttm, Log.id).limit(limit).offset(offset).subquery()
-    log_entries = _fetch_lines(_select_lines().join(page, page.c.id == Log.id))
-    return sorted(log_entries, key=lambda entry: (entry.when, entry.id))
+    log_entries = _fetch_entries(_select_entries().join(page, page.c.id == Log.id))
+    return sorted(log_entries, key=lambda entry: (entry.logged_at, entry.id))
 
 
-def _select_lines() -> AnySelect:
+def _select_entries() -> AnySelect:
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
-    query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _audited_iteration(), Log.id)
+    query = select(Log.dttm, Log.event, Log.owner, *task, Log.extra, _select_entry_iteration(), Log.id)
     return query.execution_options(include_all_attempts=True)
 
 
-def _fetch_lines(query: AnySelect) -> list[Line]:
+def _fetch_entries(query: AnySelect) -> list[AnyLogEntry]:
     return [
-        LogEntry(logged_at or datetime.now(timezone.utc), *columns) for logged_at, *columns in fetch(query)
+        LogEntry(logged_at or datetime.now(timezone.utc), *columns)
+        for logged_at, *columns in fetch_rows(query)
     ]
 
 
-def _audited_iteration() -> Any:
+def _select_entry_iteration() -> Any:
     """Select the loop iteration of an entry, whose attempt may have finished."""
     if not HAS_REGIONS:
         return null()
     log_model: Any = Log
     return (
-        select(iteration_column()).where(TI.id == log_model.task_instance_id).correlate(Log).scalar_subquery()
+        select(select_iteration()).where(TI.id == log_model.task_instance_id).correlate(Log).scalar_subquery()
     )

@@ -15,37 +15,44 @@ from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import select
 
-from airflow_handoff._schema.envelopes import tasks_of
+from airflow_handoff._schema.envelopes import list_serialized_tasks
 from airflow_handoff._store.records import (
-    native,
+    convert_id,
 )
-from airflow_handoff._store.sql import borrowing, equals, fetch, fetch_scalar, ordered, reading
+from airflow_handoff._store.sql import (
+    borrow_session,
+    fetch_rows,
+    fetch_scalar,
+    match_exactly,
+    open_read_session,
+    sort_query,
+)
 
 
-def read_dag(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
+def read_serialized_tasks(dag_id: str, dag_version_id: str | None = None) -> dict[str, dict[str, Any]]:
     """Return a Dag's serialized tasks by ID, without running Dag code. Defaults to the latest version."""
-    tasks = tasks_of(read_serialized(dag_id, dag_version_id))
+    tasks = list_serialized_tasks(read_serialized_dag(dag_id, dag_version_id))
     return {task["task_id"]: task for task in tasks if "task_id" in task}
 
 
-def read_serialized(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
+def read_serialized_dag(dag_id: str, dag_version_id: str | None) -> dict[str, Any]:
     """Return the ``dag`` object of a serialized Dag with its ``__version``, or ``{}`` if there is none."""
     query = select(SerializedDagModel).where(SerializedDagModel.dag_id == dag_id)
     if dag_version_id is not None:
         column = SerializedDagModel.dag_version_id
-        query = query.where(column == native(column, dag_version_id))
-    with reading() as session:
-        model = session.scalar(ordered(query, SerializedDagModel.created_at.desc()).limit(1))
+        query = query.where(column == convert_id(column, dag_version_id))
+    with open_read_session() as session:
+        model = session.scalar(sort_query(query, SerializedDagModel.created_at.desc()).limit(1))
         data = None if model is None else model.data
     if not data:
         return {}
     return {**data.get("dag", data), "__version": data.get("__version")}
 
 
-def read_hash(dag_version_id: str) -> str | None:
+def read_version_hash(dag_version_id: str) -> str | None:
     """Return the hash of a Dag version. Airflow updates a version in place if it has no task instances."""
     column = SerializedDagModel.dag_version_id
-    query = select(SerializedDagModel.dag_hash).where(column == native(column, dag_version_id))
+    query = select(SerializedDagModel.dag_hash).where(column == convert_id(column, dag_version_id))
     return fetch_scalar(query)
 
 
@@ -55,15 +62,15 @@ def read_latest_version(dag_id: str) -> Any:
     return fetch_scalar(query.order_by(DagVersion.version_number.desc()).limit(1))
 
 
-def is_pinned(dag_id: str, run_id: str) -> bool:
+def is_run_pinned(dag_id: str, run_id: str) -> bool:
     """Return whether a run keeps its own Dag version. Without a versioned bundle, it uses the latest."""
     query = select(DagRun.bundle_version).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id)
-    return any(version is not None for (version,) in fetch(query))
+    return any(version is not None for (version,) in fetch_rows(query))
 
 
 def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
     """Return a task's ``retries`` in one Dag version."""
-    task = read_dag(dag_id, dag_version_id).get(task_id, {})
+    task = read_serialized_tasks(dag_id, dag_version_id).get(task_id, {})
     retries = task.get("partial_kwargs", task).get("retries")
     if isinstance(retries, int):
         return retries
@@ -74,7 +81,7 @@ def read_retries(dag_id: str, dag_version_id: str, task_id: str) -> int:
 @functools.lru_cache(maxsize=512)
 def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
     """Return ``dagrun_timeout`` in one Dag version."""
-    seconds = read_serialized(dag_id, dag_version_id).get("dagrun_timeout")
+    seconds = read_serialized_dag(dag_id, dag_version_id).get("dagrun_timeout")
     if not isinstance(seconds, (int, float)):
         return None
     return timedelta(seconds=seconds)
@@ -83,16 +90,18 @@ def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
 @functools.lru_cache(maxsize=512)
 def read_version_number(dag_version_id: str) -> int | None:
     """Return the number under which the Airflow UI shows a Dag version."""
-    query = select(DagVersion.version_number).where(DagVersion.id == native(DagVersion.id, dag_version_id))
+    query = select(DagVersion.version_number).where(
+        DagVersion.id == convert_id(DagVersion.id, dag_version_id)
+    )
     return fetch_scalar(query)
 
 
 def read_task(ti_id: str) -> Any:
     """Return the deserialized task of a task instance, at the Dag version that it runs."""
     query = select(TI.task_id, SerializedDagModel).where(
-        TI.id == native(TI.id, ti_id), SerializedDagModel.dag_version_id == TI.dag_version_id
+        TI.id == convert_id(TI.id, ti_id), SerializedDagModel.dag_version_id == TI.dag_version_id
     )
-    with reading() as session:
+    with open_read_session() as session:
         task_id, model = session.execute(query).one()
         return model.dag.get_task(task_id)
 
@@ -102,33 +111,35 @@ def read_params(ti_id: str) -> dict[str, Any]:
     task = read_task(ti_id)
     params = {**task.dag.params.dump(), **task.params.dump()}
     if conf.getboolean("core", "dag_run_conf_overrides_params"):
-        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == native(TI.id, ti_id))
-        with reading() as session:
+        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == convert_id(TI.id, ti_id))
+        with open_read_session() as session:
             params.update(session.scalar(query.select_from(TI)) or {})
     return params
 
 
 def read_all_tasks() -> list[Any]:
     """Return the deserialized tasks of the latest version of every Dag."""
-    with reading() as session:
+    with open_read_session() as session:
         return [
             task for dag in SerializedDagModel.read_all_dags(session=session).values() for task in dag.tasks
         ]
 
 
-def any_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
+def has_matching_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
     """Return whether any instance of a task in a Dag run matches. This does not need the HITL models."""
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
-    with reading() as session, borrowing(session):
+    with open_read_session() as session, borrow_session(session):
         return any(map(matches, session.scalars(query).unique()))
 
 
-def first_of_instances(
+def find_first_instance_value(
     dag_id: str, run_id: str, states: Collection[str], read_value: Callable[[Any], str | None]
 ) -> str | None:
     """Call *read_value* on a run's task instances in these states, and return the first non-empty result."""
-    query = select(TI).where(equals(TI.dag_id, dag_id), equals(TI.run_id, run_id), TI.state.in_(states))
-    with reading() as session, borrowing(session):
+    query = select(TI).where(
+        match_exactly(TI.dag_id, dag_id), match_exactly(TI.run_id, run_id), TI.state.in_(states)
+    )
+    with open_read_session() as session, borrow_session(session):
         return next(filter(None, map(read_value, session.scalars(query).unique())), None)
 
 
@@ -139,7 +150,7 @@ def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
 
     query = select(DagModel.dag_id, Team.name).select_from(DagModel).where(DagModel.dag_id.in_(dag_ids))
     query = query.join(DagBundleModel, DagBundleModel.name == DagModel.bundle_name)
-    return {dag_id: team for dag_id, team in fetch(query.outerjoin(DagBundleModel.teams))}
+    return {dag_id: team for dag_id, team in fetch_rows(query.outerjoin(DagBundleModel.teams))}
 
 
 def is_callback(task: Mapping[str, Any]) -> bool:

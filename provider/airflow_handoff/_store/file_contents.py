@@ -9,7 +9,7 @@ from airflow.models.log import Log
 from airflow.utils.session import create_session
 
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._schema.file_parts import joined
+from airflow_handoff._schema.file_parts import join_file_parts
 from airflow_handoff._store import audit_log, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
 
@@ -17,15 +17,15 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 _PART_CHARS = 60_000
 
 
-def from_xcom(record: RequestRecord, sha256: str) -> str:
+def read_from_xcom(record: RequestRecord, sha256: str) -> str:
     """Return a file that an attempt has pushed, or an empty string."""
-    parts_by_key = xcoms.read_by_prefix(record, keys.file_part(sha256, 0))
-    return joined(lambda number: parts_by_key.get(keys.file_part(sha256, number)))
+    parts_by_key = xcoms.read_by_prefix(record, keys.build_file_part_key(sha256, 0))
+    return join_file_parts(lambda number: parts_by_key.get(keys.build_file_part_key(sha256, number)))
 
 
-def from_audit_log(task_key: TaskKey, sha256: str) -> str:
+def read_from_audit_log(task_key: TaskKey, sha256: str) -> str:
     """Return the lasting copy of a task's file, or an empty string."""
-    log_entries = audit_log.read_audit(
+    log_entries = audit_log.read_entries(
         [keys.Event.FILE],
         dag_ids=[task_key.dag_id],
         run_id=task_key.run_id,
@@ -35,7 +35,8 @@ def from_audit_log(task_key: TaskKey, sha256: str) -> str:
         limit=5_000,
     )
     parts = {
-        entry.details.part: entry.details.data for entry in audit_log.only(log_entries, entries.FilePart)
+        entry.details.part: entry.details.data
+        for entry in audit_log.filter_by_kind(log_entries, entries.FilePart)
     }
     return "".join(parts[number] for number in sorted(parts))
 
@@ -45,4 +46,4 @@ def copy_to_audit_log(record: RequestRecord, sha256: str, data: str) -> None:
     with create_session(scoped=False) as session:
         for number, start in enumerate(range(0, len(data), _PART_CHARS)):
             part = entries.FilePart(sha256=sha256, part=number, data=data[start : start + _PART_CHARS])
-            session.add(audit_log.entry(part, record, "handoff"))
+            session.add(audit_log.build_entry(part, record, "handoff"))

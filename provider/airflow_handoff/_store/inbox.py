@@ -18,11 +18,18 @@ from airflow_handoff._schema.keys import STATE
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
-    as_record,
-    native,
-    request_columns,
+    convert_id,
+    parse_request_record,
+    select_request_columns,
 )
-from airflow_handoff._store.sql import ascii_json, contains, contains_json, equals, fetch, ordered
+from airflow_handoff._store.sql import (
+    fetch_rows,
+    match_exactly,
+    match_json_substring,
+    match_substring,
+    select_json_as_text,
+    sort_query,
+)
 
 if TYPE_CHECKING:
     from sqlalchemy.sql import ColumnElement
@@ -31,13 +38,13 @@ if TYPE_CHECKING:
 
 Order = Literal["oldest", "newest", "deadline", "dag", "subject"]
 #: Further search terms are ignored.
-MAX_WORDS = 12
+MAX_SEARCH_WORDS = 12
 #: The states of a task that is waiting for an answer or processing one.
 ACTIVE_STATES = sorted({*SUSPENDED_STATES, "scheduled", "queued", "running"})
 
 
 @dataclass(frozen=True)
-class Filters:
+class RequestFilters:
     """Conditions on requests.
 
     :param dag_ids: The allowed Dags, or ``None`` for all.
@@ -48,7 +55,7 @@ class Filters:
     :param usernames: The accounts that *approver* matches. Many entries have only a username.
     :param started_by: The allowed names of the user who triggered the run.
     :param since: For closed requests, the earliest time of the last activity. *until* is the latest.
-    :param after: For :func:`keys`, the creation time and ID of the previous page's last request.
+    :param after: For :func:`read_keys`, the creation time and ID of the previous page's last request.
     """
 
     dag_ids: Collection[str] | None = None
@@ -63,26 +70,26 @@ class Filters:
     approver: str = ""
     usernames: Sequence[str] = ()
 
-    def conditions(self, table: Any) -> list[Any]:
+    def build_conditions(self, table: Any) -> list[Any]:
         """Return the conditions on the Dag, run and task columns of a model."""
         conditions = []
         if self.dag_ids is not None:
             conditions.append(table.dag_id.in_(sorted(self.dag_ids)))
         if self.dag:
-            conditions.append(contains(table.dag_id, self.dag))
+            conditions.append(match_substring(table.dag_id, self.dag))
         if self.run_id:
-            conditions.append(equals(table.run_id, self.run_id))
+            conditions.append(match_exactly(table.run_id, self.run_id))
         if self.task_id:
-            conditions.append(equals(table.task_id, self.task_id))
+            conditions.append(match_exactly(table.task_id, self.task_id))
         return conditions
 
     @property
     def words(self) -> list[str]:
         """The search terms."""
-        return self.text.split()[:MAX_WORDS]
+        return self.text.split()[:MAX_SEARCH_WORDS]
 
 
-class Key(NamedTuple):
+class RequestKey(NamedTuple):
     """The columns that determine whether a request belongs in a user's list.
 
     :param assignees: JSON text, which is cheap to use as a cache key.
@@ -96,7 +103,7 @@ class Key(NamedTuple):
     created_at: datetime
 
 
-def select_requests(filters: Filters, *columns: Any) -> AnySelect:
+def select_requests(filters: RequestFilters, *columns: Any) -> AnySelect:
     """Select columns of the task instances that have a matching request."""
     from airflow.models.hitl import HITLDetail
 
@@ -105,22 +112,24 @@ def select_requests(filters: Filters, *columns: Any) -> AnySelect:
         run = select(DagRun.id).where(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id)
         run = run.where(DagRun.triggering_user_name.in_(filters.started_by)).correlate(TI)
         query = query.where(run.exists())
-    return query.where(*filters.conditions(TI), *map(row_has_word, filters.words))
+    return query.where(*filters.build_conditions(TI), *map(match_word_in_request, filters.words))
 
 
-def row_has_word(word: str) -> ColumnElement[bool]:
+def match_word_in_request(word: str) -> ColumnElement[bool]:
     """Match the requests of :func:`select_requests` that contain a search term."""
     from airflow.models.hitl import HITLDetail
 
     texts = (HITLDetail.subject, HITLDetail.body, TI.dag_id, TI.run_id)
-    forms = (HITLDetail.params, HITLDetail.params_input, _state_field("result", "value"))
+    forms = (HITLDetail.params, HITLDetail.params_input, _select_state_field("result", "value"))
     return or_(
-        *(contains(column, word) for column in texts),
-        *(contains_json(ascii_json(column), word) for column in forms),
+        *(match_substring(column, word) for column in texts),
+        *(match_json_substring(select_json_as_text(column), word) for column in forms),
     )
 
 
-def keys(filters: Filters, order: Order, *, active: bool = True, with_votes: bool = False) -> list[Key]:
+def read_keys(
+    filters: RequestFilters, order: Order, *, active: bool = True, with_votes: bool = False
+) -> list[RequestKey]:
     """Return the sorted keys of all matching requests.
 
     :param active: Whether to include only tasks in :data:`ACTIVE_STATES`.
@@ -128,40 +137,46 @@ def keys(filters: Filters, order: Order, *, active: bool = True, with_votes: boo
     """
     query = _select_keys(filters, active)
     if with_votes:
-        query = query.where(~_is_open() | (_state_field("votes") != "[]"))
-    return [Key._make(row) for row in fetch(ordered(query, *_sort_columns(order)))]
+        query = query.where(~_match_open_requests() | (_select_state_field("votes") != "[]"))
+    return [RequestKey._make(row) for row in fetch_rows(sort_query(query, *_build_sort_columns(order)))]
 
 
-def ids_after(filters: Filters, after_ti_id: str | None, limit: int) -> dict[str, str]:
+def read_id_page(filters: RequestFilters, after_ti_id: str | None, limit: int) -> dict[str, str]:
     """Map a page of active requests to their Dags, in the order of their IDs. No other order has an index."""
     from airflow.models.hitl import HITLDetail
 
     query = select_requests(filters, cast(TI.id, Text), TI.dag_id).where(TI.state.in_(ACTIVE_STATES))
     if after_ti_id is not None:
-        query = query.where(TI.id > native(TI.id, after_ti_id), HITLDetail.ti_id > native(TI.id, after_ti_id))
-    return dict(fetch(ordered(query, TI.id).limit(limit)))
+        query = query.where(
+            TI.id > convert_id(TI.id, after_ti_id), HITLDetail.ti_id > convert_id(TI.id, after_ti_id)
+        )
+    return dict(fetch_rows(sort_query(query, TI.id).limit(limit)))
 
 
-def load(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
+def load_records(ti_ids: Sequence[str]) -> dict[str, RequestRecord]:
     """Read requests in the given order, omitting any that have been deleted since."""
-    rows = _by_id(request_columns(), ti_ids)
-    return {ti_id: as_record(row) for ti_id, row in rows.items() if row.subject is not None}
+    rows = _fetch_rows_by_id(select_request_columns(), ti_ids)
+    return {ti_id: parse_request_record(row) for ti_id, row in rows.items() if row.subject is not None}
 
 
-def stream(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
-    """Like :func:`load`, but parse lazily."""
-    return (as_record(row) for row in _by_id(request_columns(), ti_ids).values() if row.subject is not None)
+def stream_records(ti_ids: Sequence[str]) -> Iterator[RequestRecord]:
+    """Like :func:`load_records`, but parse lazily."""
+    return (
+        parse_request_record(row)
+        for row in _fetch_rows_by_id(select_request_columns(), ti_ids).values()
+        if row.subject is not None
+    )
 
 
-def waiting_by_dag() -> dict[str, tuple[int, datetime]]:
+def count_pending_by_dag() -> dict[str, tuple[int, datetime]]:
     """Return the number of unanswered requests and the creation time of the oldest, by Dag."""
     from airflow.models.hitl import HITLDetail
 
-    query = select_requests(Filters(), TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
+    query = select_requests(RequestFilters(), TI.dag_id, func.count(TI.id), func.min(HITLDetail.created_at))
     # This includes a task that has resumed without an answer, for example to send a reminder.
     is_waiting = TI.state.in_(sorted(SUSPENDED_STATES)) | TI.next_method.is_not(None)
     query = query.where(TI.state.in_(ACTIVE_STATES), is_waiting, HITLDetail.responded_at.is_(None))
-    rows = fetch(query.group_by(TI.dag_id))
+    rows = fetch_rows(query.group_by(TI.dag_id))
     # SQLite's min() drops the time zone.
     return {
         dag_id: (count, created_at.replace(tzinfo=created_at.tzinfo or timezone.utc))
@@ -169,51 +184,51 @@ def waiting_by_dag() -> dict[str, tuple[int, datetime]]:
     }
 
 
-def undelivered(limit: int) -> list[RequestRecord]:
+def read_undelivered_requests(limit: int) -> list[RequestRecord]:
     """Return the oldest open requests for which no notification was delivered."""
-    query = _select_keys(Filters(), active=True).where(
-        _is_open(), _state_field("untold", "nobody").in_(["true", "1"])
+    query = _select_keys(RequestFilters(), active=True).where(
+        _match_open_requests(), _select_state_field("untold", "nobody").in_(["true", "1"])
     )
-    rows = fetch(ordered(query, *_sort_columns("oldest")).limit(limit))
+    rows = fetch_rows(sort_query(query, *_build_sort_columns("oldest")).limit(limit))
     ti_ids = [row[0] for row in rows]
-    return list(load(ti_ids).values())
+    return list(load_records(ti_ids).values())
 
 
-def _by_id(query: AnySelect, ti_ids: Sequence[str]) -> dict[str, Any]:
+def _fetch_rows_by_id(query: AnySelect, ti_ids: Sequence[str]) -> dict[str, Any]:
     """Run a query in batches, and key its rows by the given spelling of each ID."""
     rows_by_id: dict[str, Any] = {}
     for start in range(0, len(ti_ids), 1000):
-        batch = {ti_id: native(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
-        rows = {row.id: row for row in fetch(query.where(TI.id.in_(batch.values())))}
+        batch = {ti_id: convert_id(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
+        rows = {row.id: row for row in fetch_rows(query.where(TI.id.in_(batch.values())))}
         rows_by_id |= {ti_id: rows[value] for ti_id, value in batch.items() if value in rows}
     return rows_by_id
 
 
-def _is_open() -> ColumnElement[bool]:
+def _match_open_requests() -> ColumnElement[bool]:
     from airflow.models.hitl import HITLDetail
 
     return HITLDetail.responded_at.is_(None) & TI.state.in_(sorted(SUSPENDED_STATES))
 
 
-def _select_keys(filters: Filters, active: bool) -> AnySelect:
+def _select_keys(filters: RequestFilters, active: bool) -> AnySelect:
     from airflow.models.hitl import HITLDetail
 
     assignees = func.coalesce(cast(HITLDetail.assignees, Text), "null")
     query = select_requests(
-        filters, cast(TI.id, Text), TI.dag_id, assignees, _is_open(), HITLDetail.created_at
+        filters, cast(TI.id, Text), TI.dag_id, assignees, _match_open_requests(), HITLDetail.created_at
     )
     if filters.after is not None:
         created_at, ti_id = filters.after
         query = query.where(
             HITLDetail.created_at >= created_at,
-            (HITLDetail.created_at > created_at) | (TI.id > native(TI.id, ti_id)),
+            (HITLDetail.created_at > created_at) | (TI.id > convert_id(TI.id, ti_id)),
         )
     if active:
         query = query.where(TI.state.in_(ACTIVE_STATES))
     return query
 
 
-def _state_field(*path: str) -> Any:
+def _select_state_field(*path: str) -> Any:
     """Select a field of the request state as text, with or without the envelopes of Airflow 3.1."""
     kwargs = literal_column("task_instance.next_kwargs", JSON)
     plain_path = (STATE, *path)
@@ -221,13 +236,15 @@ def _state_field(*path: str) -> Any:
     return cast(func.coalesce(kwargs[plain_path].as_string(), kwargs[envelope_path].as_string()), Text)
 
 
-def _sort_columns(order: Order) -> tuple[Any, ...]:
+def _build_sort_columns(order: Order) -> tuple[Any, ...]:
     from airflow.models.hitl import HITLDetail
 
     if order == "newest":
         return HITLDetail.created_at.desc(), TI.id
     # Deadlines are stored in UTC. Requests without one come last.
-    deadline = func.substr(func.coalesce(_state_field("deadline"), "9999"), 1, len("2026-01-01T00:00:00"))
+    deadline = func.substr(
+        func.coalesce(_select_state_field("deadline"), "9999"), 1, len("2026-01-01T00:00:00")
+    )
     leading_columns: dict[str, list[Any]] = {
         "deadline": [deadline],
         "dag": [TI.dag_id],

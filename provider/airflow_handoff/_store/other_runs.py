@@ -10,11 +10,18 @@ from airflow.utils.session import create_session
 from sqlalchemy import select
 from sqlalchemy.orm import aliased
 
-from airflow_handoff._store.records import RequestRecord, as_record, map_index_column, request_columns
-from airflow_handoff._store.sql import ordered
+from airflow_handoff._store.records import (
+    RequestRecord,
+    parse_request_record,
+    select_map_index,
+    select_request_columns,
+)
+from airflow_handoff._store.sql import sort_query
 
 
-def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: int) -> list[RequestRecord]:
+def read_task_instances(
+    record: RequestRecord, states: Collection[str], *, newer: bool, limit: int
+) -> list[RequestRecord]:
     """Read the task's instances in newer or older runs, newest first. Runs are ordered by ``run_after``."""
     run = aliased(DagRun)
     with create_session(scoped=False) as session:
@@ -26,14 +33,14 @@ def read(record: RequestRecord, states: Collection[str], *, newer: bool, limit: 
         )
         is_wanted = is_newer if newer else ~is_newer
         query = (
-            request_columns()
+            select_request_columns()
             .join(run, (run.dag_id == TI.dag_id) & (run.run_id == TI.run_id))
             .where(
                 TI.dag_id == record.dag_id,
                 TI.task_id == record.task_id,
-                map_index_column() == record.map_index,
+                select_map_index() == record.map_index,
             )
             .where(TI.state.in_(states), run.id != own_run.id, is_wanted)
         )
-        query = ordered(query, run.run_after.desc(), run.id.desc())
-        return [as_record(row) for row in session.execute(query.limit(limit))]
+        query = sort_query(query, run.run_after.desc(), run.id.desc())
+        return [parse_request_record(row) for row in session.execute(query.limit(limit))]

@@ -22,7 +22,7 @@ from pydantic import TypeAdapter
 from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null, or_, select, tuple_
 
 from airflow_handoff._store import edge_jobs
-from airflow_handoff._store.sql import parse_json, reading
+from airflow_handoff._store.sql import open_read_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ class Region(NamedTuple):
     region_index: int | None = None
 
     @classmethod
-    def of(cls, fields: Mapping[str, Any]) -> Region | None:
+    def from_mapping(cls, fields: Mapping[str, Any]) -> Region | None:
         """Parse the region from a query string or a task instance response, if it has one.
 
         :raises ValueError: If Airflow would consider it invalid.
@@ -174,7 +174,7 @@ class RequestRecord:
     edge_job_unfinished: bool = False
 
     @property
-    def coordinates(self) -> TaskKey:
+    def task_key(self) -> TaskKey:
         """The task instance key, which is the same for all attempts."""
         return TaskKey(self.dag_id, self.run_id, self.task_id, self.map_index, self.iteration)
 
@@ -191,13 +191,13 @@ class RunRecord:
     end_date: datetime | None
 
 
-def raw_next_kwargs() -> Any:
+def select_raw_next_kwargs() -> Any:
     """Select the serialized resume kwargs. Deserializing them could run code or fail."""
     return literal_column("task_instance.next_kwargs", JSON).label("next_kwargs")
 
 
 @functools.cache
-def map_index_column() -> Any:
+def select_map_index() -> Any:
     """Select the public map index. On Airflow 3.4 the column also holds loop iterations."""
     if not HAS_REGIONS:
         return TI.map_index
@@ -205,7 +205,7 @@ def map_index_column() -> Any:
 
 
 @functools.cache
-def iteration_column() -> Any:
+def select_iteration() -> Any:
     """Select the loop iteration. Instances of a mapped task are in a nested region."""
     if not HAS_REGIONS:
         return null()
@@ -215,36 +215,36 @@ def iteration_column() -> Any:
     return select(number).where(region.id == ti_model.region_id).correlate(TI).scalar_subquery()
 
 
-def _region_columns() -> tuple[Any, ...]:
+def _select_region_columns() -> tuple[Any, ...]:
     if not HAS_REGIONS:
         return null().label("region_id"), null().label("region_index")
     ti_model: Any = TI
     return ti_model.region_id, ti_model.region_index
 
 
-def _region(row: Any) -> Region | None:
-    """Parse the columns of :func:`_region_columns`. The nil UUID means no region."""
+def _parse_region(row: Any) -> Region | None:
+    """Parse the columns of :func:`_select_region_columns`. The nil UUID means no region."""
     if row.region_id is None or not row.region_id.int:
         return None
     return Region(str(row.region_id), row.region_index)
 
 
-def _is_at(map_index: int, iteration: Iteration | None) -> Any:
+def _match_index_and_iteration(map_index: int, iteration: Iteration | None) -> Any:
     """Match a task instance by map index and iteration, or by region as Airflow does."""
     if iteration is None:
-        return map_index_column() == map_index
+        return select_map_index() == map_index
     if not isinstance(iteration, Region):
-        return and_(map_index_column() == map_index, iteration_column() == iteration)
+        return and_(select_map_index() == map_index, select_iteration() == iteration)
     ti_model: Any = TI
     is_in_region = ti_model.region_id == uuid.UUID(iteration.region_id)
     if iteration.region_index is None:
-        return and_(is_in_region, map_index_column() == map_index)
+        return and_(is_in_region, select_map_index() == map_index)
     if map_index not in (-1, iteration.region_index):
         return false()
     return and_(is_in_region, ti_model.region_index == iteration.region_index)
 
 
-def row_columns(table: Any) -> list[Any]:
+def select_row_columns(table: Any) -> list[Any]:
     """Select the columns of a :class:`RequestRow` from the ``hitl_detail`` model or its table's columns."""
     # Parsing JSON one row at a time, in as_row(), spares the garbage collector in long lists.
     texts = [cast(getattr(table, name), Text).label(name) for name in _JSON_COLUMNS]
@@ -252,7 +252,7 @@ def row_columns(table: Any) -> list[Any]:
 
 
 @functools.cache
-def task_columns() -> AnySelect:
+def select_task_columns() -> AnySelect:
     """Select a :class:`RequestRecord` without the details of its Dag, run and scheduler."""
     from airflow.models.hitl import HITLDetail
 
@@ -260,30 +260,30 @@ def task_columns() -> AnySelect:
         TI.dag_id,
         TI.run_id,
         TI.task_id,
-        map_index_column().label("map_index"),
-        iteration_column().label("iteration"),
-        *_region_columns(),
+        select_map_index().label("map_index"),
+        select_iteration().label("iteration"),
+        *_select_region_columns(),
         TI.id,
         TI.try_number,
         TI.state,
         TI.updated_at,
         TI.queued_dttm,
-        cast(raw_next_kwargs(), Text).label("next_kwargs"),
+        cast(select_raw_next_kwargs(), Text).label("next_kwargs"),
         TI.custom_operator_name,
         TI.trigger_timeout,
-        *row_columns(HITLDetail),
+        *select_row_columns(HITLDetail),
     ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
 
 
-def request_columns() -> AnySelect:
+def select_request_columns() -> AnySelect:
     """Select all columns of a :class:`RequestRecord`."""
-    return _request_columns(edge_jobs.available())
+    return _build_request_query(edge_jobs.has_job_table())
 
 
 @functools.cache
-def _request_columns(has_edge_jobs: bool) -> AnySelect:
-    edge_job_unfinished = edge_jobs.is_unfinished() if has_edge_jobs else null()
-    query = task_columns().add_columns(
+def _build_request_query(has_edge_jobs: bool) -> AnySelect:
+    edge_job_unfinished = edge_jobs.select_is_unfinished() if has_edge_jobs else null()
+    query = select_task_columns().add_columns(
         TI.dag_version_id,
         Job.latest_heartbeat.label("scheduler_seen_at"),
         DagModel.is_stale.label("dag_is_stale"),
@@ -303,14 +303,14 @@ def _request_columns(has_edge_jobs: bool) -> AnySelect:
 
 
 @functools.cache
-def _result_type() -> Any:
-    """Return a named tuple for :func:`request_columns`. Reading attributes of SQLAlchemy's rows is slow."""
-    names = [column["name"] for column in _request_columns(False).column_descriptions]
+def _build_result_type() -> Any:
+    """Return a named tuple for :func:`select_request_columns`. Reading attributes of SQLAlchemy's rows is slow."""
+    names = [column["name"] for column in _build_request_query(False).column_descriptions]
     return namedtuple("Result", names, defaults=[None] * len(names))
 
 
-def as_row(row: Any) -> RequestRow:
-    """Convert a result row of :func:`row_columns`."""
+def parse_request_row(row: Any) -> RequestRow:
+    """Convert a result row of :func:`select_row_columns`."""
     return RequestRow(
         subject=row.subject,
         body=row.body,
@@ -332,9 +332,9 @@ def _get_state_name(state: object) -> str:
     return str(getattr(state, "value", state))
 
 
-def as_record(result: AnyRow) -> RequestRecord:
-    """Convert a result row of :func:`request_columns` or :func:`task_columns`."""
-    row = _result_type()(*result)
+def parse_request_record(result: AnyRow) -> RequestRecord:
+    """Convert a result row of :func:`select_request_columns` or :func:`select_task_columns`."""
+    row = _build_result_type()(*result)
     return RequestRecord(
         dag_id=row.dag_id,
         run_id=row.run_id,
@@ -348,7 +348,7 @@ def as_record(result: AnyRow) -> RequestRecord:
         next_kwargs=parse_json(row.next_kwargs),
         plain_kwargs='"__' not in (row.next_kwargs or ""),
         dag_version_id=None if row.dag_version_id is None else str(row.dag_version_id),
-        row=None if row.subject is None else as_row(row),
+        row=None if row.subject is None else parse_request_row(row),
         dag_paused=bool(row.dag_is_paused),
         triggered_by=row.triggered_by and row.triggered_by.value,
         scheduler_seen_at=row.scheduler_seen_at,
@@ -356,7 +356,7 @@ def as_record(result: AnyRow) -> RequestRecord:
         # A run of a versioned bundle can still load the Dag from its bundle version.
         dag_gone=bool(row.dag_is_stale) and row.bundle_version is None,
         iteration=row.iteration,
-        region=_region(row),
+        region=_parse_region(row),
         run_type=row.run_type,
         started_by=row.started_by,
         started_at=row.started_at,
@@ -371,31 +371,34 @@ def read_request(
     dag_id: str, run_id: str, task_id: str, map_index: int, iteration: Iteration | None = None
 ) -> RequestRecord | None:
     """Read a task instance, or return ``None``. *iteration* defaults to the latest."""
-    query = request_columns().where(
-        TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id, _is_at(map_index, iteration)
+    query = select_request_columns().where(
+        TI.dag_id == dag_id,
+        TI.run_id == run_id,
+        TI.task_id == task_id,
+        _match_index_and_iteration(map_index, iteration),
     )
-    with reading() as session:
+    with open_read_session() as session:
         # IDs are ordered by time. Sorting in SQL would exceed MySQL's sort buffer for a large request.
         row = max(session.execute(query), key=lambda row: row.id, default=None)
-        return None if row is None else as_record(row)
+        return None if row is None else parse_request_record(row)
 
 
 def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
     """Read several task instances, including all of their loop iterations."""
     if not keys:
         return []
-    key = tuple_(TI.dag_id, TI.run_id, TI.task_id, map_index_column())
-    query = request_columns().where(key.in_([task_key[:4] for task_key in keys]))
-    with reading() as session:
-        return [as_record(row) for row in session.execute(query)]
+    key = tuple_(TI.dag_id, TI.run_id, TI.task_id, select_map_index())
+    query = select_request_columns().where(key.in_([task_key[:4] for task_key in keys]))
+    with open_read_session() as session:
+        return [parse_request_record(row) for row in session.execute(query)]
 
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
     """Read a task instance by the ID of its current attempt."""
-    query = request_columns().where(TI.id == native(TI.id, ti_id))
-    with reading() as session:
+    query = select_request_columns().where(TI.id == convert_id(TI.id, ti_id))
+    with open_read_session() as session:
         row = session.execute(query).one_or_none()
-        return None if row is None else as_record(row)
+        return None if row is None else parse_request_record(row)
 
 
 def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) -> list[RequestRecord]:
@@ -403,12 +406,12 @@ def read_run_requests(dag_id: str, run_id: str, task_ids: Sequence[str] = ()) ->
     from airflow.models.hitl import HITLDetail
 
     query = (
-        request_columns()
+        select_request_columns()
         .where(TI.dag_id == dag_id, TI.run_id == run_id)
         .where(or_(HITLDetail.ti_id.is_not(None), TI.task_id.in_(task_ids)))
     )
-    with reading() as session:
-        records = [as_record(row) for row in session.execute(query)]
+    with open_read_session() as session:
+        records = [parse_request_record(row) for row in session.execute(query)]
     return sorted(records, key=_get_creation_order)
 
 
@@ -418,12 +421,12 @@ def _get_creation_order(record: RequestRecord) -> tuple[bool, datetime | None, s
     return record.row is None, created_at, record.task_id, record.map_index
 
 
-def read_instances(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
+def read_instance_indexes(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
     """Map the attempt IDs of a run to their map index and iteration."""
-    query = select(TI.id, map_index_column(), iteration_column()).where(
+    query = select(TI.id, select_map_index(), select_iteration()).where(
         TI.dag_id == dag_id, TI.run_id == run_id
     )
-    with reading() as session:
+    with open_read_session() as session:
         return {str(ti_id): (index, iteration) for ti_id, index, iteration in session.execute(query)}
 
 
@@ -434,7 +437,7 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
     ).where(DagRun.run_id == run_id)
     if dag_id is not None:
         query = query.where(DagRun.dag_id == dag_id)
-    with reading() as session:
+    with open_read_session() as session:
         return [
             RunRecord(
                 row.dag_id,
@@ -448,9 +451,9 @@ def read_runs(run_id: str, dag_id: str | None = None) -> list[RunRecord]:
         ]
 
 
-def read_conf(dag_id: str, run_id: str) -> Any:
+def read_run_conf(dag_id: str, run_id: str) -> Any:
     """Read the configuration of a run."""
-    with reading() as session:
+    with open_read_session() as session:
         return session.scalar(select(DagRun.conf).where(DagRun.dag_id == dag_id, DagRun.run_id == run_id))
 
 
@@ -458,18 +461,18 @@ def read_run_version(dag_id: str, run_id: str) -> str | None:
     """Return the Dag version of the run's most recently started task, if any."""
     query = select(TI.dag_version_id).where(TI.dag_id == dag_id, TI.run_id == run_id)
     query = query.where(TI.dag_version_id.is_not(None), TI.start_date.is_not(None))
-    with reading() as session:
+    with open_read_session() as session:
         version_id = session.scalar(query.order_by(TI.start_date.desc()).limit(1))
         return None if version_id is None else str(version_id)
 
 
-def native(column: Any, value: str) -> Any:
+def convert_id(column: Any, value: str) -> Any:
     """Convert an ID to the column's type: a string on Airflow 3.1, and a UUID later."""
-    return uuid.UUID(value) if _is_uuid(column.type) else value
+    return uuid.UUID(value) if _is_uuid_type(column.type) else value
 
 
 @functools.cache
-def _is_uuid(column_type: Any) -> bool:
+def _is_uuid_type(column_type: Any) -> bool:
     try:
         return column_type.python_type is uuid.UUID
     except NotImplementedError:

@@ -22,24 +22,24 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff._store.sql import borrowing, reading
+from airflow_handoff._store.sql import borrow_session, open_read_session
 
 _AIRFLOW_EVENTS = ("trigger_dag_run", "create_backfill", "materialize_asset")
 
 
 @dataclass(frozen=True)
-class _Recording:
-    account: Callable[[], Mapping[str, str]]
-    applies: Callable[[str, str | None], bool]
+class _Recorder:
+    get_account: Callable[[], Mapping[str, str]]
+    applies_to_dag: Callable[[str, str | None], bool]
     #: The IDs of the runs that were inserted so far.
-    inserted: set[int] = field(default_factory=set)
+    inserted_run_ids: set[int] = field(default_factory=set)
 
 
-_RECORDING: ContextVar[_Recording | None] = ContextVar("airflow_handoff_requester", default=None)
+_RECORDER: ContextVar[_Recorder | None] = ContextVar("airflow_handoff_requester", default=None)
 
 
 @contextlib.contextmanager
-def recording(
+def record_requesters(
     get_account: Callable[[], Mapping[str, str]], applies_to_dag: Callable[[str, str | None], bool]
 ) -> Iterator[None]:
     """Record the requester of each run that this context creates or reconfigures, in the same transaction.
@@ -49,31 +49,31 @@ def recording(
     """
     if not event.contains(Session, "after_flush", _on_flush):
         event.listen(Session, "after_flush", _on_flush)
-    token = _RECORDING.set(_Recording(get_account, applies_to_dag))
+    token = _RECORDER.set(_Recorder(get_account, applies_to_dag))
     try:
         yield
     finally:
-        _RECORDING.reset(token)
+        _RECORDER.reset(token)
 
 
 def _on_flush(session: Session, _context: object) -> None:
     """Add entries to Airflow's session, which writes them in its next flush or discards them with the run."""
-    recorder = _RECORDING.get()
+    recorder = _RECORDER.get()
     if recorder is None:
         return
     runs = [row for row in session.new if isinstance(row, DagRun)]
     links = [row for row in session.new if isinstance(row, BackfillDagRun)]
-    with borrowing(session):
+    with borrow_session(session):
         for run in runs:
-            recorder.inserted.add(run.id)
+            recorder.inserted_run_ids.add(run.id)
             if _needs_requester(recorder, run):
-                session.add(_build_entry(run, recorder.account()))
+                session.add(_build_entry(run, recorder.get_account()))
         for link in links:
-            if link.dag_run_id is not None and link.dag_run_id not in recorder.inserted:
+            if link.dag_run_id is not None and link.dag_run_id not in recorder.inserted_run_ids:
                 _record_reprocessed_run(session, recorder, link.dag_run_id)
 
 
-def _record_reprocessed_run(session: Session, recorder: _Recording, dag_run_id: int) -> None:
+def _record_reprocessed_run(session: Session, recorder: _Recorder, dag_run_id: int) -> None:
     """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
     query = select(
         *(DagRun.dag_id, DagRun.run_id, DagRun.created_dag_version_id, DagRun.conf),
@@ -85,12 +85,12 @@ def _record_reprocessed_run(session: Session, recorder: _Recording, dag_run_id: 
     if run.dag_run_conf is not None and run.conf == run.dag_run_conf and _needs_requester(recorder, run):
         name = run.triggering_user_name
         connection.execute(update(DagRun).where(DagRun.id == dag_run_id).values(triggering_user_name=name))
-        session.add(_build_entry(run, recorder.account()))
+        session.add(_build_entry(run, recorder.get_account()))
 
 
-def _needs_requester(recorder: _Recording, run: Any) -> bool:
+def _needs_requester(recorder: _Recorder, run: Any) -> bool:
     version = str(run.created_dag_version_id) if run.created_dag_version_id else None
-    return recorder.applies(run.dag_id, None) or recorder.applies(run.dag_id, version)
+    return recorder.applies_to_dag(run.dag_id, None) or recorder.applies_to_dag(run.dag_id, version)
 
 
 def _build_entry(run: Any, account: Mapping[str, str]) -> Log:
@@ -100,23 +100,23 @@ def _build_entry(run: Any, account: Mapping[str, str]) -> Log:
         run_id=run.run_id,
         owner=account["username"],
         owner_display_name=run.triggering_user_name,
-        extra=audit_log.encode(entries.RunTriggered(account=dict(account))),
+        extra=audit_log.encode_extra(entries.RunTriggered(account=dict(account))),
     )
 
 
-def recorded(record: RequestRecord) -> Mapping[str, str] | None:
+def read_requester(record: RequestRecord) -> Mapping[str, str] | None:
     """Return the account that was recorded for a task's Dag run."""
-    return recorded_for([record]).get(record.ti_id)
+    return read_requesters([record]).get(record.ti_id)
 
 
-def recorded_for(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, str]]:
-    """Like :func:`recorded`, by attempt ID."""
+def read_requesters(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, str]]:
+    """Like :func:`read_requester`, by attempt ID."""
     # The condition on task_id lets the database use Airflow's index on (dag_id, task_id, run_id).
     query = select(Log.id, Log.dag_id, Log.run_id, Log.owner_display_name, Log.extra).where(
         Log.dag_id.in_({record.dag_id for record in records}),
         Log.run_id.in_({record.run_id for record in records}),
     )
-    with reading() as session:
+    with open_read_session() as session:
         rows = sorted(session.execute(query.filter_by(task_id=None, event=Event.RUN_TRIGGERED)))
     latest_by_run = {(row.dag_id, row.run_id): row for row in rows}
     accounts: dict[str, Mapping[str, str]] = {}
@@ -124,16 +124,16 @@ def recorded_for(records: Sequence[RequestRecord]) -> dict[str, Mapping[str, str
         row = latest_by_run.get((record.dag_id, record.run_id))
         # An entry with another name belongs to a deleted run with the same ID.
         if row and row.owner_display_name == record.started_by:
-            details = entries.parse(Event.RUN_TRIGGERED, row.extra)
+            details = entries.parse_details(Event.RUN_TRIGGERED, row.extra)
             if isinstance(details, entries.RunTriggered):
                 accounts[record.ti_id] = details.account
     return accounts
 
 
-def usernames_once_called(name: str) -> set[str]:
+def find_usernames_by_display_name(name: str) -> set[str]:
     """Return the usernames of the accounts that have triggered any run under this display name."""
     query = select(Log.owner).where(
         Log.event.in_((Event.RUN_TRIGGERED, *_AIRFLOW_EVENTS)), Log.owner_display_name == name
     )
-    with reading() as session:
+    with open_read_session() as session:
         return set(filter(None, session.scalars(query.distinct())))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import NamedTuple
 
-from airflow_handoff._store.sql import fetch, fetch_scalar
+from airflow_handoff._store.sql import fetch_rows, fetch_scalar
 
 
 class OpenRun(NamedTuple):
@@ -16,7 +16,7 @@ class OpenRun(NamedTuple):
     started_at: datetime
 
 
-def first_log_entry() -> datetime | None:
+def read_first_entry_time() -> datetime | None:
     """Return the time of the oldest audit log entry."""
     from airflow.models.log import Log
     from sqlalchemy import select
@@ -24,7 +24,7 @@ def first_log_entry() -> datetime | None:
     return fetch_scalar(select(Log.dttm).where(Log.dttm.is_not(None)).order_by(Log.dttm).limit(1))
 
 
-def oldest_open_run() -> OpenRun | None:
+def read_oldest_open_run() -> OpenRun | None:
     """Return the oldest running Dag run that has a request."""
     from airflow.models.dagrun import DagRun
     from airflow.models.hitl import HITLDetail
@@ -37,5 +37,5 @@ def oldest_open_run() -> OpenRun | None:
         .join(HITLDetail, HITLDetail.ti_id == TI.id)
         .where(DagRun.state == "running", DagRun.start_date.is_not(None))
     )
-    rows = fetch(query.order_by(DagRun.start_date).limit(1))
+    rows = fetch_rows(query.order_by(DagRun.start_date).limit(1))
     return OpenRun(*rows[0]) if rows else None

@@ -26,15 +26,15 @@ T = TypeVar("T")
 
 #: The size of text columns such as ``log.extra`` on MySQL.
 MYSQL_MAX_BYTES = 65_535
-_BORROWED: ContextVar[Any] = ContextVar("airflow_handoff_session", default=None)
-_KEYS = (
+_BORROWED_SESSION: ContextVar[Any] = ContextVar("airflow_handoff_session", default=None)
+_JSON_KEYS = (
     *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
     *("type", "title", "format", "const", "items", "properties", "required", "comment"),
     *("cells", "file", "table", "attachments", "name", "size", "sha256", "label", "before", "rows"),
 )
 #: The JSON in which questions and forms are stored, which a search must not find.
-_SYNTAX = (
-    *(f'"{key}":' for key in _KEYS),
+_JSON_SYNTAX = (
+    *(f'"{key}":' for key in _JSON_KEYS),
     *(f'"{name}"' for name in ("string", "integer", "number", "boolean", "array", "object", "null", "task")),
     *(f": {literal}" for literal in ("null", "true", "false")),
     # The form fields that hold the corrections of a table.
@@ -46,7 +46,7 @@ _SYNTAX = (
 )
 
 
-def dialect() -> str:
+def get_dialect() -> str:
     """Return the name of the metadata database's dialect."""
     from airflow import settings
 
@@ -54,42 +54,42 @@ def dialect() -> str:
 
 
 @contextlib.contextmanager
-def borrowing(session: Session | None) -> Iterator[None]:
+def borrow_session(session: Session | None) -> Iterator[None]:
     """Make the reads in this context use an open session, without flushing or ending its transaction.
 
     Concurrent requests that each hold one connection and wait for a second would exhaust the pool. A second
     session on the same connection is no alternative: on SQLAlchemy 1.4, it ends the first one's savepoint.
     """
-    token = _BORROWED.set(session)
+    token = _BORROWED_SESSION.set(session)
     try:
         yield
     finally:
-        _BORROWED.reset(token)
+        _BORROWED_SESSION.reset(token)
 
 
-def reading() -> Any:
-    """Return a session for reads, as a context manager. It is a new one, except within :func:`borrowing`."""
+def open_read_session() -> Any:
+    """Return a session for reads, as a context manager. It is a new one, except within :func:`borrow_session`."""
     from airflow.utils.session import create_session
 
-    borrowed_session = _BORROWED.get()
+    borrowed_session = _BORROWED_SESSION.get()
     if borrowed_session is None:
         return create_session(scoped=False)
     return borrowed_session.no_autoflush
 
 
-def fetch(query: AnySelect) -> list[Any]:
-    """Return all rows of a query; see :func:`reading`."""
-    with reading() as session:
+def fetch_rows(query: AnySelect) -> list[Any]:
+    """Return all rows of a query; see :func:`open_read_session`."""
+    with open_read_session() as session:
         return list(session.execute(query).all())
 
 
 def fetch_scalar(query: Select[T]) -> T | None:
     """Return the value in the first row of a query, or ``None`` if there is no row."""
-    rows = fetch(query)
+    rows = fetch_rows(query)
     return rows[0][0] if rows else None
 
 
-def ordered(query: AnySelect, *columns: Any) -> AnySelect:
+def sort_query(query: AnySelect, *columns: Any) -> AnySelect:
     """Sort a query that selects or searches a JSON column.
 
     MySQL fails if a JSON value does not fit in its sort buffer. It allocates only as much as the sort needs.
@@ -97,7 +97,7 @@ def ordered(query: AnySelect, *columns: Any) -> AnySelect:
     return query.order_by(*columns).prefix_with("/*+ SET_VAR(sort_buffer_size = 64M) */", dialect="mysql")
 
 
-def serialized_dags(dag_ids: Collection[str]) -> Iterator[str]:
+def iter_serialized_dags(dag_ids: Collection[str]) -> Iterator[str]:
     """Yield the JSON of every version of these Dags. This needs none of Airflow's models."""
     from airflow import settings
     from sqlalchemy import Text, cast, column, select, table
@@ -129,30 +129,30 @@ def is_storable(column: Any, text: str) -> bool:
     return "utf8mb3" not in collation or max(text, default="") <= "\uffff"
 
 
-def contains(column: Any, text: str) -> Any:
+def match_substring(column: Any, text: str) -> Any:
     """Match a case-insensitive substring."""
     from sqlalchemy import false, func, or_
 
-    if dialect() == "postgresql" and text.isascii():
+    if get_dialect() == "postgresql" and text.isascii():
         # ILIKE is slow, because it converts every character by the database's locale. It is needed only
         # for the planner, which would expect a third of the rows to match the first condition.
         position = func.strpos(func.lower(column.collate("C")), text.lower())
-        return (position > 0) & _match_substring(column, text)
+        return (position > 0) & _match_with_ilike(column, text)
     if not is_storable(column, text):
         return false()
-    if dialect() == "sqlite" and not text.isascii():
+    if get_dialect() == "sqlite" and not text.isascii():
         # SQLite ignores the case of ASCII letters only.
-        return or_(*(_match_substring(column, variant) for variant in _cases(text)))
-    return _match_substring(column, text)
+        return or_(*(_match_with_ilike(column, variant) for variant in _list_case_variants(text)))
+    return _match_with_ilike(column, text)
 
 
-def _match_substring(column: Any, text: str) -> Any:
+def _match_with_ilike(column: Any, text: str) -> Any:
     """Like ``icontains`` with ``autoescape``, which SQLAlchemy 1.4 lacks."""
     escaped_text = re.sub(r"[/%_]", r"/\g<0>", text)
     return column.ilike(f"%{escaped_text}%", escape="/")
 
 
-def equals(column: Any, text: str) -> Any:
+def match_exactly(column: Any, text: str) -> Any:
     """Match a string from user input."""
     from sqlalchemy import false
 
@@ -161,7 +161,7 @@ def equals(column: Any, text: str) -> Any:
     return column == text
 
 
-def within(column: Any, since: datetime | None, until: datetime | None) -> list[Any]:
+def match_time_range(column: Any, since: datetime | None, until: datetime | None) -> list[Any]:
     """Return the conditions for a time range, whose bounds are inclusive and optional."""
     conditions = []
     if since:
@@ -171,46 +171,46 @@ def within(column: Any, since: datetime | None, until: datetime | None) -> list[
     return conditions
 
 
-def contains_json(text: Any, word: str) -> Any:
+def match_json_substring(text: Any, word: str) -> Any:
     """Match a case-insensitive substring of the strings in JSON text, whether or not they are escaped."""
     from sqlalchemy import Text, func, or_
 
-    for token in _SYNTAX:
+    for token in _JSON_SYNTAX:
         if word.lower() in token.lower():  # Removing all of them would be slow.
             text = func.replace(text, token, "", type_=Text)
     # Escaped characters have no case in SQL, so try the common spellings.
-    escaped_text = (json.dumps(variant)[1:-1].lower() for variant in _cases(word))
-    return or_(*(contains(text, spelling) for spelling in sorted({word.lower(), *escaped_text})))
+    escaped_text = (json.dumps(variant)[1:-1].lower() for variant in _list_case_variants(word))
+    return or_(*(match_substring(text, spelling) for spelling in sorted({word.lower(), *escaped_text})))
 
 
-def _cases(word: str) -> tuple[str, ...]:
+def _list_case_variants(word: str) -> tuple[str, ...]:
     return word, word.lower(), word.capitalize(), word.upper()
 
 
-def text_after(column: Any, marker: str, *length: int) -> Any:
+def select_text_after(column: Any, marker: str, *length: int) -> Any:
     """Select the text after the first *marker*, or an empty string. Invalid JSON cannot make this fail."""
     from sqlalchemy import Text, case, func
 
-    find_position = func.strpos if dialect() == "postgresql" else func.instr
+    find_position = func.strpos if get_dialect() == "postgresql" else func.instr
     position = find_position(column, marker)
     return case((position > 0, func.substr(column, position + len(marker), *length, type_=Text)), else_="")
 
 
-def ascii_json(column: Any) -> Any:
-    """Select a JSON column as text for :func:`contains_json`."""
+def select_json_as_text(column: Any) -> Any:
+    """Select a JSON column as text for :func:`match_json_substring`."""
     from sqlalchemy import Text, cast
 
-    if dialect() == "postgresql":
+    if get_dialect() == "postgresql":
         return cast(column, Text).collate("C")
     return cast(column, Text)
 
 
-def json_between(column: Any, start: str, end: str) -> Any:
+def select_json_between(column: Any, start: str, end: str) -> Any:
     """Select the JSON text after the first *start*, up to *end* if it occurs."""
     from sqlalchemy import Text, func
 
-    if dialect() == "postgresql":
+    if get_dialect() == "postgresql":
         # JSON is stored as ASCII there, and ignoring case is several times faster with this collation.
         return func.split_part(func.split_part(column, start, 2), end, 1, type_=Text).collate("C")
-    rest = text_after(column, start)
+    rest = select_text_after(column, start)
     return func.substr(rest, 1, func.instr(rest + end, end) - 1, type_=Text)

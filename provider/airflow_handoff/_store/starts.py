@@ -14,12 +14,12 @@ from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
 from sqlalchemy import Text, and_, case, cast, func, or_, select
 
-from airflow_handoff._schema.entries import Details, StartDenied, parse
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.entries import Details, StartDenied, parse_details
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._schema.keys import Event, XCom
 from airflow_handoff._store import audit_log
-from airflow_handoff._store.records import RequestRecord, iteration_column, map_index_column, native
-from airflow_handoff._store.sql import fetch, parse_json
+from airflow_handoff._store.records import RequestRecord, convert_id, select_iteration, select_map_index
+from airflow_handoff._store.sql import fetch_rows, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -27,31 +27,31 @@ if TYPE_CHECKING:
 
     from airflow_handoff._store.sql import AnySelect
 
-_OUTCOMES = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
-_EXCLUSIONS = (XCom.ROUTING, XCom.SKIPPED, XCom.RUN_NOTE)
-_EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED)
+_OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+_EXCLUSION_KEYS = (XCom.ROUTING, XCom.SKIPPED, XCom.RUN_NOTE)
+_CLOSING_EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED)
 
 
-class Selection(NamedTuple):
+class InstanceSelector(NamedTuple):
     """Some instances of a task. ``None`` selects all map indexes or iterations."""
 
     map_index: int | None = None
     iteration: int | None = None
 
 
-def _match_instances(task_id: str, selector: Selection) -> ColumnElement[bool]:
+def _match_instances(task_id: str, selector: InstanceSelector) -> ColumnElement[bool]:
     conditions = [TI.task_id == task_id]
     if selector.map_index is not None:
         conditions.append(TI.map_index == selector.map_index)
     if selector.iteration is not None:
-        conditions.append(iteration_column() == selector.iteration)
+        conditions.append(select_iteration() == selector.iteration)
     return and_(*conditions)
 
 
-class Instances:
+class InstanceReader:
     """Reads what is stored about the selected task instances of a run."""
 
-    def __init__(self, dag_id: str, run_id: str, selectors: Mapping[str, Selection]) -> None:
+    def __init__(self, dag_id: str, run_id: str, selectors: Mapping[str, InstanceSelector]) -> None:
         self._where = and_(
             TI.dag_id == dag_id,
             TI.run_id == run_id,
@@ -59,21 +59,21 @@ class Instances:
             or_(*(_match_instances(task_id, selector) for task_id, selector in selectors.items())),
         )
 
-    def counts(self) -> dict[str, int]:
+    def count_by_task(self) -> dict[str, int]:
         """Count the instances of each task."""
-        return dict(fetch(select(TI.task_id, func.count(TI.id)).where(self._where).group_by(TI.task_id)))
+        return dict(fetch_rows(select(TI.task_id, func.count(TI.id)).where(self._where).group_by(TI.task_id)))
 
-    def items(self) -> list[tuple[str, Any]]:
+    def read_item_matches(self) -> list[tuple[str, Any]]:
         """Return the task ID and value of each distinct XCom that lists tasks with the same map indexes."""
         query = self._join_xcoms(select(TI.task_id, cast(XComModel.value, Text)).select_from(TI))
-        rows = fetch(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
-        return [(task_id, _parsed(text)) for task_id, text in rows]
+        rows = fetch_rows(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
+        return [(task_id, _parse_xcom_value(text)) for task_id, text in rows]
 
-    def attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
+    def read_attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
         """Return the task and map index of each instance, with the fields of ``Records``."""
         from airflow.models.hitl import HITLDetail
 
-        query = self._select(
+        query = self._select_columns(
             TI.state,
             TI.pid,
             TI.next_method,
@@ -82,7 +82,7 @@ class Instances:
             cast(HITLDetail.chosen_options, Text),
             cast(HITLDetail.responded_by, Text),
         )
-        rows = fetch(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
+        rows = fetch_rows(query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id))
         attempts = []
         for task_id, index, state, pid, next_method, try_number, request_id, options_json, user_json in rows:
             chosen_options = None
@@ -100,7 +100,7 @@ class Instances:
             attempts.append((task_id, index, fields))
         return attempts
 
-    def xcoms(self) -> list[tuple[str, int, str, Any]]:
+    def read_decision_xcoms(self) -> list[tuple[str, int, str, Any]]:
         """Return the task, map index, key and value of the XComs about decisions.
 
         The value is ``None`` unless it can exclude a downstream task.
@@ -108,28 +108,31 @@ class Instances:
         key = XComModel.key
         value = cast(XComModel.value, Text)
         value_if_excluding = case(
-            (key.in_(_EXCLUSIONS), value), (key.in_(_OUTCOMES), case((value.contains("rejected"), value)))
+            (key.in_(_EXCLUSION_KEYS), value),
+            (key.in_(_OUTCOME_KEYS), case((value.contains("rejected"), value))),
         )
-        query = self._join_xcoms(self._select(key, value_if_excluding))
-        rows = fetch(query.where(key.in_((*_EXCLUSIONS, *_OUTCOMES, "return_value"))))
-        return [(task_id, index, key, _parsed(text)) for task_id, index, key, text in rows]
+        query = self._join_xcoms(self._select_columns(key, value_if_excluding))
+        rows = fetch_rows(query.where(key.in_((*_EXCLUSION_KEYS, *_OUTCOME_KEYS, "return_value"))))
+        return [(task_id, index, key, _parse_xcom_value(text)) for task_id, index, key, text in rows]
 
-    def entries(self) -> list[tuple[str, int, str, Details]]:
+    def read_closing_entries(self) -> list[tuple[str, int, str, Details]]:
         """Return the task, map index, event and details of the audit log entries that ended an attempt."""
         is_same_task = and_(Log.dag_id == TI.dag_id, Log.task_id == TI.task_id, Log.run_id == TI.run_id)
-        query = self._select(TI.id, Log.event, Log.extra).join(
+        query = self._select_columns(TI.id, Log.event, Log.extra).join(
             Log, is_same_task & (Log.try_number == TI.try_number)
         )
-        is_own_index = or_(Log.map_index == map_index_column(), Log.map_index.is_(None))
+        is_own_index = or_(Log.map_index == select_map_index(), Log.map_index.is_(None))
         entries = []
-        for task_id, index, ti_id, event, extra in fetch(query.where(Log.event.in_(_EVENTS), is_own_index)):
-            details = parse(event, extra)
+        for task_id, index, ti_id, event, extra in fetch_rows(
+            query.where(Log.event.in_(_CLOSING_EVENTS), is_own_index)
+        ):
+            details = parse_details(event, extra)
             if details.ti_id == str(ti_id):
                 entries.append((task_id, index, event, details))
         return entries
 
-    def _select(self, *columns: Any) -> AnySelect:
-        return select(TI.task_id, map_index_column(), *columns).select_from(TI).where(self._where)
+    def _select_columns(self, *columns: Any) -> AnySelect:
+        return select(TI.task_id, select_map_index(), *columns).select_from(TI).where(self._where)
 
     def _join_xcoms(self, query: AnySelect) -> AnySelect:
         xcom_model: Any = XComModel
@@ -139,14 +142,14 @@ class Instances:
         return query.join(XComModel, and_(*(getattr(XComModel, name) == getattr(TI, name) for name in names)))
 
 
-def _parsed(text: str | None) -> Any:
+def _parse_xcom_value(text: str | None) -> Any:
     value = parse_json(text)
     if isinstance(value, str) and value.startswith("{"):
         value = parse_json(value)
-    return unwrapped(value)
+    return strip_envelopes(value)
 
 
-def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
+def read_effective_dag_version(ti_id: str) -> tuple[str, str, Any, str | None] | None:
     """Return the Dag ID, the task ID, and the ID and hash of the Dag version that a task instance runs.
 
     Without a versioned bundle, that is the latest one. The instance itself can name an earlier version: after
@@ -158,37 +161,39 @@ def dag_version_of(ti_id: str) -> tuple[str, str, Any, str | None] | None:
     query = select(TI.dag_id, TI.task_id, version, SerializedDagModel.dag_hash).select_from(TI)
     query = query.join(DagRun, and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id))
     query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == version)
-    rows = fetch(query.where(TI.id == native(TI.id, ti_id)))
+    rows = fetch_rows(query.where(TI.id == convert_id(TI.id, ti_id)))
     return tuple(rows[0]) if rows else None
 
 
-def latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:
+def read_latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:
     """Return the last iteration of the loop that contains these tasks."""
-    query = select(iteration_column()).select_from(TI).where(TI.task_id.in_(task_ids))
-    rows = fetch(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
+    query = select(select_iteration()).select_from(TI).where(TI.task_id.in_(task_ids))
+    rows = fetch_rows(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
     return max((number for (number,) in rows if number is not None), default=None)
 
 
-def stop(record: RequestRecord, state: str, reason: str, approval: str, task: Mapping[str, Any]) -> None:
+def stop_task_instance(
+    record: RequestRecord, state: str, reason: str, approval: str, task: Mapping[str, Any]
+) -> None:
     """Finish a task instance that must not run, with a note and an audit log entry.
 
     :param task: The serialized task. If it fails, the Dag processor runs its callback and sends its email.
     """
     with create_session(scoped=False) as session:
         ti: Any = session.scalar(
-            select(TI).where(TI.id == native(TI.id, record.ti_id)).with_for_update(of=TI)
+            select(TI).where(TI.id == convert_id(TI.id, record.ti_id)).with_for_update(of=TI)
         )
         if ti is None or ti.state != "running":
             return
         ti.set_state(state, session=session)
         earlier_paragraphs = [line for line in (ti.note or "").split("\n\n") if line and line != reason]
         ti.note = "\n\n".join([*earlier_paragraphs, reason])[-1000:]
-        session.add(audit_log.entry(StartDenied(detail=reason, approval=approval), record, "handoff"))
+        session.add(audit_log.build_entry(StartDenied(detail=reason, approval=approval), record, "handoff"))
         if state == "failed":
-            session.add_all(_failure_requests(ti, record.map_index, reason, task))
+            session.add_all(_build_failure_callbacks(ti, record.map_index, reason, task))
 
 
-def _failure_requests(ti: Any, map_index: int, reason: str, task: Mapping[str, Any]) -> list[Any]:
+def _build_failure_callbacks(ti: Any, map_index: int, reason: str, task: Mapping[str, Any]) -> list[Any]:
     """Build what the scheduler sends for a task that fails outside its runner."""
     from airflow.api_fastapi.execution_api.datamodels import taskinstance as models
     from airflow.callbacks import callback_requests

@@ -13,8 +13,8 @@ from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import Text, cast, event, inspect, select
 from sqlalchemy.orm import Session, object_session
 
-from airflow_handoff._store.records import iteration_column, map_index_column
-from airflow_handoff._store.sql import borrowing, parse_json
+from airflow_handoff._store.records import select_iteration, select_map_index
+from airflow_handoff._store.sql import borrow_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -25,28 +25,28 @@ if TYPE_CHECKING:
 class ChangedRun:
     """A Dag run in which a transaction has cleared or deleted task instances.
 
-    :param before: By key, the task ID, map index, iteration, state, start and end date, time of the last
+    :param instances_before: By key, the task ID, map index, iteration, state, start and end date, time of the last
         update and number of options of each instance, before the first change.
     """
 
     dag_id: str
     run_id: str
     dag_version_id: Any
-    before: dict[Any, tuple[Any, ...]]
-    cleared: set[Any] = field(default_factory=set)
-    deleted: set[Any] = field(default_factory=set)
+    instances_before: dict[Any, tuple[Any, ...]]
+    cleared_keys: set[Any] = field(default_factory=set)
+    deleted_keys: set[Any] = field(default_factory=set)
 
 
-class Guard(Protocol):
+class ChangeGuard(Protocol):
     """Reacts to changes. If a method raises, the transaction is rolled back."""
 
     def check_success(self, ti: TaskInstance) -> None:
         """Check a task instance that is about to be marked as successful."""
 
-    def mark_entry(self, ti: TaskInstance) -> Log | None:
+    def build_mark_entry(self, ti: TaskInstance) -> Log | None:
         """Return the audit log entry for a task instance that is marked as successful or skipped, if any."""
 
-    def checks_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
+    def should_check_clears(self, dag_id: str, run_id: str, dag_version_id: Any) -> bool:
         """Return whether to observe clears and deletions in a run, given the version of a task instance."""
 
     def check_commit(self, runs: Sequence[ChangedRun]) -> None:
@@ -55,7 +55,7 @@ class Guard(Protocol):
 
 @dataclass
 class _Observer:
-    guard: Guard
+    guard: ChangeGuard
     runs: dict[tuple[Session, str, str], ChangedRun] = field(default_factory=dict)
 
 
@@ -63,11 +63,11 @@ _OBSERVER: ContextVar[_Observer | None] = ContextVar("airflow_handoff_changes", 
 
 
 @contextlib.contextmanager
-def observing(guard: Guard) -> Iterator[None]:
+def observe_changes(guard: ChangeGuard) -> Iterator[None]:
     """Report the changes in this context. Airflow sets each row's state, also to mark a group or a run."""
     model: Any = TaskInstance
     listeners: list[tuple[Any, str, Any]] = [
-        (model.state, "set", _on_state),
+        (model.state, "set", _on_state_change),
         (Session, "before_flush", _on_flush),
         (Session, "do_orm_execute", _on_statement),
         (Session, "before_commit", _on_commit),
@@ -84,18 +84,18 @@ def observing(guard: Guard) -> Iterator[None]:
         _OBSERVER.reset(token)
 
 
-def _on_state(ti: TaskInstance, state: str | None, _old: object, _initiator: object) -> None:
+def _on_state_change(ti: TaskInstance, state: str | None, _old: object, _initiator: object) -> None:
     if state in (None, "restarting"):
-        _note(object_session(ti), ti)
+        _record_change(object_session(ti), ti)
     elif state == "success" and (observer := _OBSERVER.get()):
-        with borrowing(object_session(ti)):
+        with borrow_session(object_session(ti)):
             observer.guard.check_success(ti)
 
 
 def _on_archive(ti: TaskInstance, working_set: bool | None, _old: object, _initiator: object) -> None:
     """Airflow 3.4 keeps the state of a cleared attempt, and inserts a new one."""
     if not working_set:
-        _note(object_session(ti), ti)
+        _record_change(object_session(ti), ti)
 
 
 def _on_flush(session: Session, *_: object) -> None:
@@ -103,55 +103,55 @@ def _on_flush(session: Session, *_: object) -> None:
         return
     for row in session.deleted:
         if isinstance(row, TaskInstance):
-            _note(session, row, deleted=True)
+            _record_change(session, row, deleted=True)
     changed_instances = [row for row in session.dirty if isinstance(row, TaskInstance)]
     for ti in changed_instances:
         new_states: Sequence[object] = inspect(ti).attrs.state.history.added or ()
         if "success" in new_states or "skipped" in new_states:
-            with borrowing(session):
-                entry = observer.guard.mark_entry(ti)
+            with borrow_session(session):
+                entry = observer.guard.build_mark_entry(ti)
                 if entry is not None:
                     session.add(entry)
 
 
 def _on_statement(execution: Any) -> None:
     if _OBSERVER.get() and execution.is_delete and execution.statement.table.name == TI.__tablename__:
-        columns = [getattr(TI, name) for name in ("dag_id", "run_id", "dag_version_id", *_key_columns())]
+        columns = [getattr(TI, name) for name in ("dag_id", "run_id", "dag_version_id", *_list_key_columns())]
         query = select(*columns).where(execution.statement.whereclause)
         for row in execution.session.execute(query).all():
-            _note(execution.session, row, deleted=True)
+            _record_change(execution.session, row, deleted=True)
 
 
-def _note(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
+def _record_change(session: Session | None, ti: Any, *, deleted: bool = False) -> None:
     if (observer := _OBSERVER.get()) is None or session is None:
         return
     key = (session, ti.dag_id, ti.run_id)
     if key not in observer.runs:
-        with borrowing(session):
-            if not observer.guard.checks_clears(ti.dag_id, ti.run_id, ti.dag_version_id):
+        with borrow_session(session):
+            if not observer.guard.should_check_clears(ti.dag_id, ti.run_id, ti.dag_version_id):
                 return
-        observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run(*key))
+        observer.runs[key] = ChangedRun(ti.dag_id, ti.run_id, ti.dag_version_id, _read_run_instances(*key))
     run = observer.runs[key]
-    instance_key = tuple(getattr(ti, name) for name in _key_columns())
+    instance_key = tuple(getattr(ti, name) for name in _list_key_columns())
     if deleted:
-        run.deleted.add(instance_key)
+        run.deleted_keys.add(instance_key)
     else:
-        run.cleared.add(instance_key)
+        run.cleared_keys.add(instance_key)
 
 
-def _key_columns() -> list[str]:
+def _list_key_columns() -> list[str]:
     """Name the columns that identify an instance in its run. Before Airflow 3.4, a clear changes the ID."""
     if HAS_REGIONS:
         return ["task_id", "region_id", "region_index"]
     return ["task_id", "map_index"]
 
 
-def _read_run(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
+def _read_run_instances(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
     from airflow.models.hitl import HITLDetail
 
-    columns = (TI.task_id, map_index_column(), iteration_column(), TI.state)
+    columns = (TI.task_id, select_map_index(), select_iteration(), TI.state)
     dates = (TI.start_date, TI.end_date, TI.updated_at)
-    key = [getattr(TI, name).label(f"key_{name}") for name in _key_columns()]
+    key = [getattr(TI, name).label(f"key_{name}") for name in _list_key_columns()]
     query = select(*key, *columns, *dates, cast(HITLDetail.options, Text)).select_from(TI)
     query = query.outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
     with session.no_autoflush:

@@ -20,13 +20,13 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff._store.sql import dialect, reading
+from airflow_handoff._store.sql import get_dialect, open_read_session
 
 if TYPE_CHECKING:
     from sqlalchemy.orm import Session
 
 #: The current Unix time, with fractions of a second.
-_CLOCKS = {
+_UNIX_TIME_SQL = {
     "postgresql": "EXTRACT(EPOCH FROM clock_timestamp())",
     "mysql": "UNIX_TIMESTAMP(NOW(6))",
     "sqlite": "(julianday('now') - 2440587.5) * 86400",
@@ -46,20 +46,22 @@ class Ticket(NamedTuple):
     arrived_at: datetime
 
 
-def read(record: RequestRecord) -> list[Ticket]:
+def read_tickets(record: RequestRecord) -> list[Ticket]:
     """Return the valid tickets of an attempt, in order."""
-    with reading() as session:
-        return read_all(session, [record])[record.ti_id]
+    with open_read_session() as session:
+        return read_tickets_by_attempt(session, [record])[record.ti_id]
 
 
-def read_all(session: Session, records: Sequence[RequestRecord]) -> dict[str, list[Ticket]]:
+def read_tickets_by_attempt(session: Session, records: Sequence[RequestRecord]) -> dict[str, list[Ticket]]:
     """Return the valid tickets of several attempts in order, by attempt ID."""
     columns = ("dag_id", "task_id", "run_id", "map_index")
     same_tasks = (getattr(Log, name).in_({getattr(record, name) for record in records}) for name in columns)
-    query = select(Log.extra, _clock()).where(Log.event == Event.TICKET, *same_tasks).order_by(Log.id)
+    query = (
+        select(Log.extra, _select_unix_time()).where(Log.event == Event.TICKET, *same_tasks).order_by(Log.id)
+    )
     tickets_by_attempt: dict[str, dict[str, Ticket]] = defaultdict(dict)
     for extra, now in session.execute(query):
-        details = entries.parse(Event.TICKET, extra)
+        details = entries.parse_details(Event.TICKET, extra)
         if not isinstance(details, entries.Ticket):
             continue
         attempt_tickets = tickets_by_attempt[details.ti_id or ""]
@@ -70,30 +72,30 @@ def read_all(session: Session, records: Sequence[RequestRecord]) -> dict[str, li
     return {record.ti_id: sorted(tickets_by_attempt[record.ti_id].values()) for record in records}
 
 
-def now() -> float:
+def read_database_time() -> float:
     """Return the database's time."""
-    with reading() as session:
-        return float(session.scalar(select(_clock())))
+    with open_read_session() as session:
+        return float(session.scalar(select(_select_unix_time())))
 
 
-def write(record: RequestRecord, username: str, ticket: Ticket, expires: float) -> None:
+def write_ticket(record: RequestRecord, username: str, ticket: Ticket, expires: float) -> None:
     """Take or renew a ticket."""
     details = entries.Ticket(
         place=ticket.place, key=ticket.key, arrived_at=ticket.arrived_at, expires=expires
     )
-    audit_log.append(details, record, username)
+    audit_log.append_entry(details, record, username)
 
 
-def release(record: RequestRecord, username: str, key: str) -> None:
+def release_ticket(record: RequestRecord, username: str, key: str) -> None:
     """Release a ticket in a separate transaction."""
     with create_session(scoped=False) as session:
-        session.add(release_entry(record, username, key))
+        session.add(build_release_entry(record, username, key))
 
 
-def release_entry(record: RequestRecord, username: str, key: str) -> Log:
+def build_release_entry(record: RequestRecord, username: str, key: str) -> Log:
     """Build the entry that releases a ticket, for the caller's transaction."""
-    return audit_log.entry(entries.Ticket(key=key, released=True), record, username)
+    return audit_log.build_entry(entries.Ticket(key=key, released=True), record, username)
 
 
-def _clock() -> Any:
-    return literal_column(_CLOCKS[dialect()])
+def _select_unix_time() -> Any:
+    return literal_column(_UNIX_TIME_SQL[get_dialect()])

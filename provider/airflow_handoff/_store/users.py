@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection
 from datetime import datetime
 from typing import Any
 
-from airflow_handoff._store.sql import fetch, reading
+from airflow_handoff._store.sql import fetch_rows, open_read_session
 
 #: The ID, username, full name and email address of a user.
 UserRow = tuple[str, ...]
@@ -15,76 +15,81 @@ UserRow = tuple[str, ...]
 _MAX_ID = 2**31 - 1
 
 
-def load(names: Collection[str]) -> list[Any]:
+def load_users(names: Collection[str]) -> list[Any]:
     """Return FAB's user objects, with their permissions, for IDs, usernames or email addresses."""
     from sqlalchemy import select
 
-    with reading() as session:
-        users = list(session.scalars(select(_models().User).where(_identified_by(names))).unique())
+    with open_read_session() as session:
+        users = list(
+            session.scalars(select(_import_fab_models().User).where(_match_identifiers(names))).unique()
+        )
         for user in users:
             _ = user.perms  # Load them while the session is open.
         return users
 
 
-def identified_by(names: Collection[str], *, active: bool | None = None) -> list[UserRow]:
+def find_by_identifiers(names: Collection[str], *, active: bool | None = None) -> list[UserRow]:
     """Find users by ID, username or email address, optionally only active or only deactivated ones."""
-    condition = _identified_by(names)
+    condition = _match_identifiers(names)
     if active is not None:
-        condition &= _models().User.active == active
-    return _rows(condition)
+        condition &= _import_fab_models().User.active == active
+    return _fetch_user_rows(condition)
 
 
-def created_on(names: Collection[str]) -> list[tuple[UserRow, datetime | None]]:
+def find_with_creation_times(names: Collection[str]) -> list[tuple[UserRow, datetime | None]]:
     """Find users by ID, username or email address, each with the time at which the account was created."""
     from sqlalchemy import select
 
-    User = _models().User
-    query = select(User.id, User.username, _full_name(), User.email, User.created_on)
+    User = _import_fab_models().User
+    query = select(User.id, User.username, _select_full_name(), User.email, User.created_on)
     return [
-        (tuple(map(str, row)), created_at) for *row, created_at in fetch(query.where(_identified_by(names)))
+        (tuple(map(str, row)), created_at)
+        for *row, created_at in fetch_rows(query.where(_match_identifiers(names)))
     ]
 
 
-def called(name: str, usernames: Collection[str]) -> list[UserRow]:
+def find_by_name(name: str, usernames: Collection[str]) -> list[UserRow]:
     """Find the users whose username or full name is *name*, and those with the given usernames."""
-    return _rows(_models().User.username.in_([name, *usernames]) | (_full_name() == name))
+    return _fetch_user_rows(
+        _import_fab_models().User.username.in_([name, *usernames]) | (_select_full_name() == name)
+    )
 
 
-def search(text: str, limit: int) -> list[UserRow]:
+def search_users(text: str, limit: int) -> list[UserRow]:
     """Find active users whose username, full name or email address contains *text*."""
     from sqlalchemy import func
 
-    User = _models().User
-    searchable_text = func.lower(User.username + " " + _full_name() + " " + User.email)
-    return _rows(User.active & searchable_text.contains(text.lower(), autoescape=True), limit)
+    User = _import_fab_models().User
+    searchable_text = func.lower(User.username + " " + _select_full_name() + " " + User.email)
+    return _fetch_user_rows(User.active & searchable_text.contains(text.lower(), autoescape=True), limit)
 
 
-def with_role(role: str) -> list[UserRow]:
+def find_by_role(role: str) -> list[UserRow]:
     """Find the active users who have a role, directly or through a group."""
-    User = _models().User
-    through_group = _models().Group.roles.any(name=role)
-    return _rows(User.active & (User.roles.any(name=role) | User.groups.any(through_group)))
+    User = _import_fab_models().User
+    through_group = _import_fab_models().Group.roles.any(name=role)
+    return _fetch_user_rows(User.active & (User.roles.any(name=role) | User.groups.any(through_group)))
 
 
-def permissions_by_role() -> dict[str, set[tuple[str, str]]]:
+def read_permissions_by_role() -> dict[str, set[tuple[str, str]]]:
     """Return the actions and resources of each role that an active user has."""
     from sqlalchemy import select
 
-    models = _models()
+    models = _import_fab_models()
     roles_in_use = select(models.Role).join(models.User.roles).where(models.User.active)
-    with reading() as session:
+    with open_read_session() as session:
         return {
             role.name: {(permission.action.name, permission.resource.name) for permission in role.permissions}
             for role in session.scalars(roles_in_use).unique()
         }
 
 
-def permissions_of(role: str) -> set[tuple[str, str]]:
+def read_role_permissions(role: str) -> set[tuple[str, str]]:
     """Return the actions and resources of a role, even if no user has it."""
     from sqlalchemy import select
 
-    Role = _models().Role
-    with reading() as session:
+    Role = _import_fab_models().Role
+    with open_read_session() as session:
         roles = session.scalars(select(Role).where(Role.name == role)).unique()
         return {
             (permission.action.name, permission.resource.name)
@@ -93,7 +98,7 @@ def permissions_of(role: str) -> set[tuple[str, str]]:
         }
 
 
-def watch_creations(on_created: Callable[[list[str]], None]) -> None:
+def listen_for_new_users(on_created: Callable[[list[str]], None]) -> None:
     """Call *on_created* with the username and email address of each user that this process has committed."""
     from sqlalchemy import event
     from sqlalchemy.orm import object_session
@@ -102,17 +107,17 @@ def watch_creations(on_created: Callable[[list[str]], None]) -> None:
         names = [user.username, user.email]
         event.listen(object_session(user), "after_commit", lambda _session: on_created(names), once=True)
 
-    event.listen(_models().User, "after_insert", call_after_commit)
+    event.listen(_import_fab_models().User, "after_insert", call_after_commit)
 
 
-def _models() -> Any:
+def _import_fab_models() -> Any:
     return importlib.import_module("airflow.providers.fab.auth_manager.models")
 
 
-def _identified_by(names: Collection[str]) -> Any:
+def _match_identifiers(names: Collection[str]) -> Any:
     from sqlalchemy import func
 
-    User = _models().User
+    User = _import_fab_models().User
     ids = [min(int(name), _MAX_ID) for name in names if name.isdecimal()]
     emails = [name.lower() for name in names if "@" in name]
     # SQLite changes the case of ASCII letters only.
@@ -120,15 +125,15 @@ def _identified_by(names: Collection[str]) -> Any:
     return User.id.in_(ids) | by_name | func.lower(User.email).in_(emails)
 
 
-def _full_name() -> Any:
+def _select_full_name() -> Any:
     from sqlalchemy import func
 
-    return func.trim(_models().User.first_name + " " + _models().User.last_name)
+    return func.trim(_import_fab_models().User.first_name + " " + _import_fab_models().User.last_name)
 
 
-def _rows(condition: Any, limit: int | None = None) -> list[UserRow]:
+def _fetch_user_rows(condition: Any, limit: int | None = None) -> list[UserRow]:
     from sqlalchemy import select
 
-    User = _models().User
-    query = select(User.id, User.username, _full_name(), User.email).where(condition)
-    return [tuple(map(str, row)) for row in fetch(query.order_by(User.username).limit(limit))]
+    User = _import_fab_models().User
+    query = select(User.id, User.username, _select_full_name(), User.email).where(condition)
+    return [tuple(map(str, row)) for row in fetch_rows(query.order_by(User.username).limit(limit))]

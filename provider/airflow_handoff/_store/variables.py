@@ -15,14 +15,14 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _DESCRIPTION = "Managed by airflow-provider-handoff."
-_ATTEMPTS = 8
+_MAX_UPDATE_ATTEMPTS = 8
 
 
 class UnreadableVariable(HandoffError):
     """Raised when a Variable exists but cannot be decrypted."""
 
 
-def of_task(name: str) -> str | None:
+def read_in_task(name: str) -> str | None:
     """Read a Variable in a task. Return ``None`` if it is missing or unreadable."""
     from airflow.sdk import Variable
 
@@ -54,7 +54,7 @@ def delete_in_task(name: str) -> None:
         log.warning("Could not delete Variable %s: %s", name, error)
 
 
-def stored(name: str) -> str | None:
+def read_from_database(name: str) -> str | None:
     """Read a Variable from the database. Return ``None`` only if it does not exist.
 
     :raises UnreadableVariable: If it cannot be decrypted.
@@ -64,10 +64,10 @@ def stored(name: str) -> str | None:
     from sqlalchemy import select
 
     with create_session(scoped=False) as session:
-        return _value(session.scalar(select(Variable).where(Variable.key == name)))
+        return _decrypt_value(session.scalar(select(Variable).where(Variable.key == name)))
 
 
-def of_secrets_backend(name: str) -> str | None:
+def read_from_secrets_backends(name: str) -> str | None:
     """Read a Variable in the API server from all configured sources, as a task would."""
     from airflow.models.variable import Variable
 
@@ -75,7 +75,7 @@ def of_secrets_backend(name: str) -> str | None:
     return value
 
 
-def change(
+def update_variable(
     name: str,
     compute_value: Callable[[str | None], str],
     audit_entry: Log | None = None,
@@ -92,20 +92,20 @@ def change(
     from airflow.utils.session import create_session
     from sqlalchemy.exc import IntegrityError, OperationalError
 
-    for attempt in range(1, _ATTEMPTS + 1):
+    for attempt in range(1, _MAX_UPDATE_ATTEMPTS + 1):
         try:
             with create_session(scoped=False) as session:
-                _change(session, name, compute_value, dag_id)
+                _update_in_session(session, name, compute_value, dag_id)
                 if audit_entry is not None:
                     session.add(audit_entry)
             return
         except (IntegrityError, OperationalError):
             # Another request created the Variable first. MySQL reports that as a deadlock.
-            if attempt == _ATTEMPTS:
+            if attempt == _MAX_UPDATE_ATTEMPTS:
                 raise
 
 
-def _change(
+def _update_in_session(
     session: Session, name: str, compute_value: Callable[[str | None], str], dag_id: str | None
 ) -> None:
     from airflow.models.dag import DagModel
@@ -115,7 +115,7 @@ def _change(
     # SQLite ignores FOR UPDATE, so lock with an update that changes nothing.
     session.execute(update(Variable).where(Variable.key == name).values(key=name))
     row = session.scalar(select(Variable).where(Variable.key == name).with_for_update())
-    value = compute_value(_value(row))
+    value = compute_value(_decrypt_value(row))
     if row is None:
         row = Variable(key=name, val=value, description=_DESCRIPTION)  # type: ignore[no-untyped-call]
         if dag_id is not None:
@@ -126,7 +126,7 @@ def _change(
     session.flush()
 
 
-def _value(row: Any) -> str | None:
+def _decrypt_value(row: Any) -> str | None:
     if row is None:
         return None
     # Airflow logs a decryption error and returns None, as if the Variable did not exist.

@@ -15,17 +15,17 @@ from sqlalchemy import Text, cast, func, select, tuple_
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
-    iteration_column,
-    map_index_column,
+    select_iteration,
+    select_map_index,
 )
-from airflow_handoff._store.sql import fetch, ordered, reading
+from airflow_handoff._store.sql import fetch_rows, open_read_session, sort_query
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnySelect
 
 
-def read_xcoms(
+def read_run_xcoms(
     dag_id: str,
     run_id: str,
     key: str,
@@ -37,27 +37,30 @@ def read_xcoms(
     :param task_ids: The tasks to include. Defaults to all.
     :param decode_value: Converts each stored value. By default, strings are parsed as JSON.
     """
-    query = _xcoms(key).where(XComModel.dag_id == dag_id, XComModel.run_id == run_id)
+    query = _select_xcoms(key).where(XComModel.dag_id == dag_id, XComModel.run_id == run_id)
     if task_ids is not None:
         query = query.where(XComModel.task_id.in_(task_ids))
-    return _by_task_instance(query, decode_value or _decoded)
+    return _fetch_by_task_key(query, decode_value or _decode_value)
 
 
-def read_xcoms_of(records: Collection[RequestRecord], key: str) -> dict[TaskKey, Any]:
+def read_task_xcoms(records: Collection[RequestRecord], key: str) -> dict[TaskKey, Any]:
     """Read the serialized XComs named *key* of several task instances."""
     if not records:
         return {}
     xcom_model: Any = XComModel
     if not HAS_REGIONS:
         task = tuple_(xcom_model.dag_id, xcom_model.run_id, xcom_model.task_id, xcom_model.map_index)
-        return _by_task_instance(
-            _xcoms(key).where(task.in_([record.coordinates[:4] for record in records])), _decoded
+        return _fetch_by_task_key(
+            _select_xcoms(key).where(task.in_([record.task_key[:4] for record in records])), _decode_value
         )
-    task_keys = {UUID(record.ti_id): record.coordinates for record in records}
+    task_keys = {UUID(record.ti_id): record.task_key for record in records}
     query = select(xcom_model.task_instance_id, xcom_model.value).where(
         xcom_model.task_instance_id.in_(task_keys)
     )
-    return {task_keys[ti_id]: _decoded(value) for ti_id, value in fetch(query.where(xcom_model.key == key))}
+    return {
+        task_keys[ti_id]: _decode_value(value)
+        for ti_id, value in fetch_rows(query.where(xcom_model.key == key))
+    }
 
 
 def read_by_prefix(record: RequestRecord, prefix: str) -> dict[str, Any]:
@@ -71,21 +74,21 @@ def read_by_prefix(record: RequestRecord, prefix: str) -> dict[str, Any]:
             xcom_model.dag_id == record.dag_id,
             xcom_model.run_id == record.run_id,
             xcom_model.task_id == record.task_id,
-            xcom_model.map_index == record.coordinates.map_index,
+            xcom_model.map_index == record.task_key.map_index,
         )
-    return {key: _decoded(value) for key, value in fetch(query)}
+    return {key: _decode_value(value) for key, value in fetch_rows(query)}
 
 
-def read_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
+def read_map_indexes(dag_id: str, run_id: str, task_id: str, key: str) -> list[int]:
     """Return the map indexes of a task that have an XCom, in the order in which Airflow expands over them."""
-    query = _xcoms(key).where(
+    query = _select_xcoms(key).where(
         XComModel.dag_id == dag_id, XComModel.run_id == run_id, XComModel.task_id == task_id
     )
-    return sorted(index for (index,) in fetch(query.with_only_columns(_xcom_index())))
+    return sorted(index for (index,) in fetch_rows(query.with_only_columns(_select_xcom_map_index())))
 
 
-def _by_task_instance(query: AnySelect, decode_value: Callable[[Any], Any]) -> dict[TaskKey, Any]:
-    with reading() as session:
+def _fetch_by_task_key(query: AnySelect, decode_value: Callable[[Any], Any]) -> dict[TaskKey, Any]:
+    with open_read_session() as session:
         return {
             TaskKey(row.dag_id, row.run_id, row.task_id, row.map_index, row.iteration): decode_value(
                 row.value
@@ -94,30 +97,35 @@ def _by_task_instance(query: AnySelect, decode_value: Callable[[Any], Any]) -> d
         }
 
 
-def _xcom_index() -> Any:
-    return map_index_column() if HAS_REGIONS else XComModel.map_index
+def _select_xcom_map_index() -> Any:
+    return select_map_index() if HAS_REGIONS else XComModel.map_index
 
 
-def _xcoms(key: str) -> AnySelect:
+def _select_xcoms(key: str) -> AnySelect:
     """Select the XComs named *key*, with the latest loop iteration last."""
-    task_columns = (XComModel.dag_id, XComModel.run_id, XComModel.task_id, _xcom_index().label("map_index"))
-    query = select(*task_columns, iteration_column().label("iteration"), XComModel.value).where(
+    task_columns = (
+        XComModel.dag_id,
+        XComModel.run_id,
+        XComModel.task_id,
+        _select_xcom_map_index().label("map_index"),
+    )
+    query = select(*task_columns, select_iteration().label("iteration"), XComModel.value).where(
         XComModel.key == key
     )
     if not HAS_REGIONS:
         return query
     xcom_model: Any = XComModel
-    return ordered(query.select_from(XComModel).join(TI, TI.id == xcom_model.task_instance_id), TI.id)
+    return sort_query(query.select_from(XComModel).join(TI, TI.id == xcom_model.task_instance_id), TI.id)
 
 
-def _decoded(value: Any) -> Any:
+def _decode_value(value: Any) -> Any:
     if isinstance(value, str):
         with contextlib.suppress(ValueError):
             return json.loads(value)
     return value
 
 
-def xcom_size(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> int:
+def measure_xcom_chars(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> int:
     """Return the total size of XComs in characters, without loading them."""
     query = select(func.sum(func.length(cast(XComModel.value, Text)))).where(
         XComModel.dag_id == dag_id,
@@ -125,5 +133,5 @@ def xcom_size(dag_id: str, run_id: str, key: str, task_ids: Sequence[str]) -> in
         XComModel.key == key,
         XComModel.task_id.in_(task_ids),
     )
-    with reading() as session:
+    with open_read_session() as session:
         return int(session.scalar(query) or 0)

@@ -45,10 +45,10 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
     """
     from airflow_handoff.bundles.metadata import rejected
     from airflow_handoff.bundles.readers import last_line, pack_executable, program_kind
-    from airflow_handoff.bundles.schema import read_written_manifest
+    from airflow_handoff.bundles.schema import read_user_manifest
 
     program_kind(binary)
-    metadata, warnings = read_written_manifest(manifest)
+    metadata, warnings = read_user_manifest(manifest)
     for warning in warnings:
         click.echo(f"Warning: {manifest}: {warning}", err=True)
     if output.is_dir():
@@ -122,7 +122,7 @@ def verify(paths: tuple[Path, ...], as_json: bool) -> None:
     """
     from airflow_handoff.bundles import rules
 
-    results = [(path, *rules.verify(path)) for path in paths]
+    results = [(path, *rules.verify_bundle(path)) for path in paths]
     if as_json:
         rows = [
             {"path": str(path), "kind": kind, "rules": [asdict(check) for check in checks]}
@@ -154,9 +154,9 @@ def list_(roots: tuple[Path, ...], as_json: bool) -> None:
     Example:
       handoff bundle list /opt/bundles
     """
-    from airflow_handoff.bundles.listing import listing
+    from airflow_handoff.bundles.listing import list_bundles
 
-    contents = listing(roots)
+    contents = list_bundles(roots)
     if as_json:
         click.echo(json.dumps(asdict(contents), default=str))
     else:
@@ -212,6 +212,6 @@ def schema(as_json: bool) -> None:
     Example:
       handoff bundle schema > manifest.schema.json
     """
-    from airflow_handoff.bundles.schema import manifest_schema
+    from airflow_handoff.bundles.schema import load_manifest_schema
 
-    click.echo(json.dumps(manifest_schema(), indent=2))
+    click.echo(json.dumps(load_manifest_schema(), indent=2))

@@ -24,8 +24,8 @@ from airflow_handoff.bundles.metadata import (
 MAGIC = b"AFBNDL01"
 VERSION = 1
 TRAILER = struct.Struct("<III32s12s8s")
-_CHUNK = 1024 * 1024
-SEAL = re.compile(rb"(?:\A|\n)# manifest-sha256: ([0-9a-f]{64})\n?\Z")
+_CHUNK_BYTES = 1024 * 1024
+MANIFEST_DIGEST_PATTERN = re.compile(rb"(?:\A|\n)# manifest-sha256: ([0-9a-f]{64})\n?\Z")
 
 
 class Footer(NamedTuple):
@@ -76,36 +76,38 @@ def read_footer(stream: BinaryIO, size: int) -> Footer | None:
     return Footer(metadata_start - source_length, metadata_start, content_length, digest)
 
 
-def read_verified(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Mapping[str, str]]:
+def read_verified_manifest(stream: BinaryIO, footer: Footer) -> tuple[BundleMetadata, Mapping[str, str]]:
     """
     Verify all digests in a bundle and read its manifest.
 
     :returns: The manifest and the verified hex digests by region.
     :raises InvalidBundle: On the first error.
     """
-    binary_digest = _digest(stream, 0, footer.source_start)
-    digests = {"binary": _same("binary", footer.binary_sha256.hex(), binary_digest)}
+    binary_digest = _hash_range(stream, 0, footer.source_start)
+    digests = {"binary": _verify_digest("binary", footer.binary_sha256.hex(), binary_digest)}
     length = footer.trailer_start - footer.metadata_start
     if length > MAX_MANIFEST:
         raise InvalidBundle(f"the manifest must be at most {MAX_MANIFEST} bytes, got {length}")
     stream.seek(footer.metadata_start)
     manifest = stream.read(length)
-    digest_match = SEAL.search(manifest)
+    digest_match = MANIFEST_DIGEST_PATTERN.search(manifest)
     if digest_match:
         body = manifest[: digest_match.start(1) - len(b"# manifest-sha256: ")]
-        digests["manifest"] = _same("manifest", digest_match[1].decode(), hashlib.sha256(body).hexdigest())
+        digests["manifest"] = _verify_digest(
+            "manifest", digest_match[1].decode(), hashlib.sha256(body).hexdigest()
+        )
     metadata = parse_manifest(manifest)
     if metadata.source_sha256:
         if not digest_match:
             raise InvalidBundle(
                 "the manifest was changed after packing: the digest on its last line is missing"
             )
-        actual = _digest(stream, footer.source_start, footer.metadata_start)
-        digests["source"] = _same("source", metadata.source_sha256, actual)
+        actual = _hash_range(stream, footer.source_start, footer.metadata_start)
+        digests["source"] = _verify_digest("source", metadata.source_sha256, actual)
     return metadata, digests
 
 
-def write_tail(binary_sha256: bytes, metadata: BundleMetadata, source: bytes = b"") -> bytes:
+def build_bundle_tail(binary_sha256: bytes, metadata: BundleMetadata, source: bytes = b"") -> bytes:
     """
     Return the source, manifest and trailer to append to a binary.
 
@@ -128,12 +130,12 @@ def write_tail(binary_sha256: bytes, metadata: BundleMetadata, source: bytes = b
     return source + manifest + trailer
 
 
-def _digest(stream: BinaryIO, start: int, end: int) -> str:
+def _hash_range(stream: BinaryIO, start: int, end: int) -> str:
     digest = hashlib.sha256()
     stream.seek(start)
     remaining_bytes = end - start
     while remaining_bytes:
-        chunk = stream.read(min(_CHUNK, remaining_bytes))
+        chunk = stream.read(min(_CHUNK_BYTES, remaining_bytes))
         if not chunk:
             raise InvalidBundle(f"unexpected end of file: {remaining_bytes} bytes are missing")
         digest.update(chunk)
@@ -141,7 +143,7 @@ def _digest(stream: BinaryIO, start: int, end: int) -> str:
     return digest.hexdigest()
 
 
-def _same(region: str, expected: str, actual: str) -> str:
+def _verify_digest(region: str, expected: str, actual: str) -> str:
     if actual != expected:
         raise InvalidBundle(
             f"the {region} was changed after packing: expected SHA-256 {expected[:16]}..., got "

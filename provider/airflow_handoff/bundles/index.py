@@ -21,15 +21,15 @@ from typing import Any
 from airflow_handoff import __version__
 from airflow_handoff.bundles.metadata import Bundle, BundleMetadata, VerifiedBundle
 from airflow_handoff.bundles.readers import Reader, identity
-from airflow_handoff.bundles.sealed import read_sealed, write_sealed
-from airflow_handoff.bundles.shipped import ShippedIndex, write_shipped
+from airflow_handoff.bundles.sealed import read_checksummed_json, write_checksummed_json
+from airflow_handoff.bundles.shipped import PrebuiltIndex, write_prebuilt_index
 from airflow_handoff.exceptions import BundleError
 
-_FORMAT = 1
+_CACHE_FORMAT_VERSION = 1
 #: A file modified within this many seconds could change again without getting a new timestamp.
-_SETTLED = 0.1
+_MIN_CACHEABLE_AGE_SECONDS = 0.1
 #: The maximum number of invalid bundles to list in an error.
-_NAMED = 20
+_MAX_LISTED_BUNDLES = 20
 
 
 class BundleNotFound(BundleError):
@@ -83,7 +83,7 @@ class Catalogue:
 
     def bundles(self) -> Iterator[Bundle]:
         """Yield every bundle that can be used."""
-        return (_bundle(path, entry) for path, entry in self.entries.items())
+        return (_build_bundle(path, entry) for path, entry in self.entries.items())
 
     def find(self, dag_id: str) -> Bundle:
         """
@@ -98,10 +98,10 @@ class Catalogue:
             if executable_paths:
                 paths = executable_paths
         if len(paths) == 1:
-            return _bundle(paths[0], self.entries[paths[0]])
+            return _build_bundle(paths[0], self.entries[paths[0]])
         location = ":".join(map(str, self.roots))
         if not paths:
-            raise BundleNotFound(location, self._missing(dag_id))
+            raise BundleNotFound(location, self._describe_missing_dag(dag_id))
         path_list = " and ".join(map(str, paths))
         raise DuplicateBundle(
             location,
@@ -109,19 +109,19 @@ class Catalogue:
             tuple(map(Path, paths)),
         )
 
-    def _missing(self, dag_id: str) -> str:
+    def _describe_missing_dag(self, dag_id: str) -> str:
         message = f"the Dag {dag_id!r} was not found in {len(self.entries)} {self.kind} bundles"
         problems = [str(skipped) for skipped in (*self.rejected, *self.unreadable)]
         if problems:
-            message += "; these could not be used: " + "; ".join(problems[:_NAMED])
-            if len(problems) > _NAMED:
-                message += f"; and {len(problems) - _NAMED} more"
+            message += "; these could not be used: " + "; ".join(problems[:_MAX_LISTED_BUNDLES])
+            if len(problems) > _MAX_LISTED_BUNDLES:
+                message += f"; and {len(problems) - _MAX_LISTED_BUNDLES} more"
         elif not self.entries:
             message += f"; {self.others} other files are not bundles"
         return message
 
 
-def _bundle(path: str, entry: Mapping[str, Any]) -> Bundle:
+def _build_bundle(path: str, entry: Mapping[str, Any]) -> Bundle:
     metadata = BundleMetadata.model_validate(entry["metadata"])
     if entry.get("digests") is None:
         return Bundle(Path(path), entry["kind"], metadata)
@@ -149,18 +149,24 @@ class BundleIndex:
         self.roots = tuple(Path(os.path.expanduser(root)).absolute() for root in roots)
         self.kind = kind
         self._reader = reader
-        folder = cache_dir or _user_cache()
+        folder = cache_dir or _find_user_cache_dir()
         cache_key = json.dumps(
-            [_FORMAT, __version__, kind, _code(reader), [str(root) for root in self.roots]]
+            [
+                _CACHE_FORMAT_VERSION,
+                __version__,
+                kind,
+                _fingerprint_reader(reader),
+                [str(root) for root in self.roots],
+            ]
         )
-        self._file: Path | None = None
+        self._cache_file: Path | None = None
         if folder:
-            self._file = folder / f"bundles-{hashlib.sha256(cache_key.encode()).hexdigest()[:24]}.json"
+            self._cache_file = folder / f"bundles-{hashlib.sha256(cache_key.encode()).hexdigest()[:24]}.json"
 
     def scan(self) -> Catalogue:
         """Scan the directories, reading only new and changed files."""
-        cached_entries = self._load()
-        prebuilt_index = ShippedIndex(self.roots, self.kind)
+        cached_entries = self._load_cache()
+        prebuilt_index = PrebuiltIndex(self.roots, self.kind)
         entries: dict[str, Any] = {}
         has_new_entries = False
         unreadable: list[Rejected] = []
@@ -168,20 +174,20 @@ class BundleIndex:
             key = list(identity(file_stat))
             entry = cached_entries.get(path)
             if entry is None or entry["key"] != key:
-                entry = prebuilt_index.get(path, file_stat, key)
+                entry = prebuilt_index.get_entry(path, file_stat, key)
                 if entry is not None:
                     has_new_entries = True
             if entry is None:
-                entry = {"key": key, **self._read(Path(path))}
+                entry = {"key": key, **self._read_entry(Path(path))}
                 has_new_entries = True
-                if time.time() - max(file_stat.st_ctime, file_stat.st_mtime) < _SETTLED:
+                if time.time() - max(file_stat.st_ctime, file_stat.st_mtime) < _MIN_CACHEABLE_AGE_SECONDS:
                     entry["unsettled"] = True
             entries[path] = entry
         if has_new_entries or entries.keys() != cached_entries.keys():
             cacheable_entries = {path: entry for path, entry in entries.items() if "unsettled" not in entry}
             if cacheable_entries != cached_entries:
-                self._store(cacheable_entries)
-        return self._catalogue(entries, unreadable)
+                self._store_cache(cacheable_entries)
+        return self._build_catalogue(entries, unreadable)
 
     def ship(self) -> list[Path]:
         """
@@ -192,11 +198,11 @@ class BundleIndex:
         index_paths = []
         for root in self.roots:
             if root.is_dir():
-                entries = {path: self._read(Path(path)) for path, _ in walk([root])}
-                index_paths.append(write_shipped(root, self.kind, entries))
+                entries = {path: self._read_entry(Path(path)) for path, _ in walk([root])}
+                index_paths.append(write_prebuilt_index(root, self.kind, entries))
         return index_paths
 
-    def _catalogue(self, entries: Mapping[str, Any], unreadable: Sequence[Rejected]) -> Catalogue:
+    def _build_catalogue(self, entries: Mapping[str, Any], unreadable: Sequence[Rejected]) -> Catalogue:
         valid_entries = {}
         invalid_bundles = []
         other_file_count = 0
@@ -215,7 +221,7 @@ class BundleIndex:
         """Return the bundle that contains a Dag. See :meth:`Catalogue.find`."""
         return self.scan().find(dag_id)
 
-    def _read(self, path: Path) -> dict[str, Any]:
+    def _read_entry(self, path: Path) -> dict[str, Any]:
         """Read a file into an index entry. An entry with the key ``unsettled`` must not be cached."""
         try:
             bundle = self._reader(path)
@@ -231,24 +237,24 @@ class BundleIndex:
         metadata = bundle.metadata.model_dump(mode="json", exclude_defaults=True)
         return {"kind": bundle.kind, "metadata": metadata, "digests": digests}
 
-    def _load(self) -> dict[str, Any]:
+    def _load_cache(self) -> dict[str, Any]:
         """Return the cached entries, or none if the cache is unreadable or untrusted."""
-        if self._file is None:
+        if self._cache_file is None:
             return {}
-        return read_sealed(self._file, os.getuid())
+        return read_checksummed_json(self._cache_file, os.getuid())
 
-    def _store(self, entries: dict[str, Any]) -> None:
+    def _store_cache(self, entries: dict[str, Any]) -> None:
         """Update the cache, ignoring errors such as a full or read-only disk."""
-        if self._file is None:
+        if self._cache_file is None:
             return
         with contextlib.suppress(OSError):
-            self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            folder_stat = self._file.parent.stat()
+            self._cache_file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            folder_stat = self._cache_file.parent.stat()
             if folder_stat.st_uid == os.getuid() and not folder_stat.st_mode & stat.S_IWOTH:
-                write_sealed(self._file, entries, 0o600)
+                write_checksummed_json(self._cache_file, entries, 0o600)
 
 
-def _code(reader: Reader) -> str:
+def _fingerprint_reader(reader: Reader) -> str:
     """Return a fingerprint of a reader's code, so that editing the reader invalidates the cache."""
     function = getattr(reader, "__func__", reader)
     code = getattr(function, "__code__", None)
@@ -258,7 +264,7 @@ def _code(reader: Reader) -> str:
     return hashlib.sha256(repr((code.co_code, code.co_names, constants)).encode()).hexdigest()
 
 
-def _user_cache() -> Path | None:
+def _find_user_cache_dir() -> Path | None:
     try:
         base = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     except RuntimeError:

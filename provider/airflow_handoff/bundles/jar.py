@@ -13,7 +13,7 @@ from airflow_handoff.exceptions import BundleError
 
 MANIFEST = "META-INF/MANIFEST.MF"
 MAIN_CLASS = "Main-Class"
-SCHEMA_VERSION = "Airflow-Supervisor-Schema-Version"
+SCHEMA_ATTRIBUTE = "Airflow-Supervisor-Schema-Version"
 #: The checks that ``handoff bundle verify`` shows, in order.
 RULES = ("archive-readable", "manifest-size")
 
@@ -54,7 +54,7 @@ def read_jar(stream: BinaryIO) -> BundleMetadata:
     if len(content) > MAX_MANIFEST:
         raise InvalidBundle(f"{MANIFEST} must be at most {MAX_MANIFEST} bytes", "manifest-size")
     attributes = parse_main_section(content)
-    schema = attributes.get(SCHEMA_VERSION.lower(), "").strip() or None
+    schema = attributes.get(SCHEMA_ATTRIBUTE.lower(), "").strip() or None
     main_class = attributes.get(MAIN_CLASS.lower(), "").strip() or None
     return BundleMetadata(sdk=Sdk(language="java", supervisor_schema_version=schema), main_class=main_class)
 
@@ -74,7 +74,9 @@ class JavaProgram:
     classpath: tuple[Path, ...]
 
 
-def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path] = ()) -> JavaProgram:
+def assemble_java_program(
+    jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path] = ()
+) -> JavaProgram:
     """
     Combine JARs into a program.
 
@@ -92,7 +94,7 @@ def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path]
         paths_by_class: dict[str, Path] = {
             jar.metadata.main_class: jar.path for jar in sorted_jars if jar.metadata.main_class
         }
-        main_class = _only(paths_by_class, location, MAIN_CLASS, "set main_class")
+        main_class = _require_unique_value(paths_by_class, location, MAIN_CLASS, "set main_class")
         if not main_class:
             raise BundleError(
                 location, f"none of {len(sorted_jars)} jars declares a {MAIN_CLASS}: set main_class"
@@ -100,11 +102,11 @@ def assemble(jars: Iterable[Bundle], main_class: str = "", roots: Sequence[Path]
     paths_by_schema: dict[str, Path] = {
         jar.metadata.schema_version: jar.path for jar in sorted_jars if jar.metadata.schema_version
     }
-    schema = _only(paths_by_schema, location, SCHEMA_VERSION, "use only one SDK version")
+    schema = _require_unique_value(paths_by_schema, location, SCHEMA_ATTRIBUTE, "use only one SDK version")
     return JavaProgram(main_class, schema or None, tuple(jar.path for jar in sorted_jars))
 
 
-def _only(paths_by_value: Mapping[str, Path], location: str, attribute: str, fix: str) -> str:
+def _require_unique_value(paths_by_value: Mapping[str, Path], location: str, attribute: str, fix: str) -> str:
     if len(paths_by_value) > 1:
         conflicts = " and ".join(
             f"{value} in {path}" for value, path in sorted(paths_by_value.items(), key=str)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from airflow_handoff.bundles.index import BundleIndex
-from airflow_handoff.bundles.jar import assemble
+from airflow_handoff.bundles.jar import assemble_java_program
 from airflow_handoff.bundles.readers import READERS
 from airflow_handoff.exceptions import BundleError
 
@@ -40,7 +40,7 @@ class Listing:
     rejected: tuple[str, ...]
 
 
-def listing(roots: Sequence[Path]) -> Listing:
+def list_bundles(roots: Sequence[Path]) -> Listing:
     """
     Scan directories for every kind of bundle.
 
@@ -67,7 +67,7 @@ def listing(roots: Sequence[Path]) -> Listing:
         errors += [str(skipped) for skipped in (*catalogue.rejected, *catalogue.unreadable)]
         if kind == "jar" and catalogue.entries:
             try:
-                program = assemble(catalogue.bundles(), "", catalogue.roots)
+                program = assemble_java_program(catalogue.bundles(), "", catalogue.roots)
                 programs.append(f"{program.main_class} with {len(program.classpath)} jars")
             except BundleError as error:
                 errors.append(str(error))

@@ -67,7 +67,7 @@ class Sdk(_Model):
 
     @field_validator("*", mode="before")
     @classmethod
-    def _text(cls, value: object, info: ValidationInfo) -> object:
+    def _require_string(cls, value: object, info: ValidationInfo) -> object:
         # The version is only displayed, and Airflow accepts any type.
         if info.field_name == "version" and value is not None:
             return str(value)
@@ -94,7 +94,7 @@ class DagEntry(_Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _shape(cls, value: object) -> object:
+    def _normalize_shape(cls, value: object) -> object:
         # Later manifests list handlers by task id, or only their names.
         if isinstance(value, list):
             return {"tasks": value}
@@ -128,7 +128,7 @@ class BundleMetadata(_Model):
 
     @field_validator("airflow_bundle_metadata_version", mode="before")
     @classmethod
-    def _known_version(cls, value: object) -> str:
+    def _require_supported_version(cls, value: object) -> str:
         text = str(value)
         if text.partition(".")[0] != METADATA_VERSION.partition(".")[0]:
             raise ValueError(f"expected metadata version {METADATA_VERSION}, got {text}")
@@ -136,7 +136,7 @@ class BundleMetadata(_Model):
 
     @model_validator(mode="before")
     @classmethod
-    def _handlers(cls, value: object) -> object:
+    def _accept_task_handlers(cls, value: object) -> object:
         if isinstance(value, Mapping) and "dags" not in value and "task_handlers" in value:
             return {**value, "dags": value["task_handlers"]}
         return value
@@ -177,7 +177,7 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
     :raises InvalidBundle: With the locations and reasons of the first errors.
     """
     if not isinstance(data, Mapping):
-        raise InvalidBundle(f"the manifest must be a mapping, got {_kind(data)}")
+        raise InvalidBundle(f"the manifest must be a mapping, got {_describe_type(data)}")
     try:
         metadata = BundleMetadata.model_validate(data)
     except ValidationError as error:
@@ -229,21 +229,23 @@ def parse_manifest(content: bytes, *, needs_dags: bool = True) -> BundleMetadata
 
 def write_manifest(metadata: BundleMetadata) -> bytes:
     """Serialize a manifest as YAML, quoting ambiguous strings."""
-    text: str = yaml.dump(_plain(metadata.to_manifest()), Dumper=_Dumper, sort_keys=False, allow_unicode=True)
+    text: str = yaml.dump(
+        _to_yaml_value(metadata.to_manifest()), Dumper=_Dumper, sort_keys=False, allow_unicode=True
+    )
     return text.encode()
 
 
-def _plain(value: object) -> object:
+def _to_yaml_value(value: object) -> object:
     if isinstance(value, Mapping):
-        return {key: _plain(item) for key, item in value.items()}
+        return {key: _to_yaml_value(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_plain(item) for item in value]
+        return [_to_yaml_value(item) for item in value]
     if isinstance(value, float) and math.isfinite(value) and value == int(value):
         return int(value)
     return value
 
 
-def _kind(value: object) -> str:
+def _describe_type(value: object) -> str:
     names = {list: "a list", str: "a string", type(None): "nothing"}
     return names.get(type(value), type(value).__name__)
 

@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import BinaryIO
 
-from airflow_handoff.bundles.footer import read_footer, read_verified, write_tail
+from airflow_handoff.bundles.footer import build_bundle_tail, read_footer, read_verified_manifest
 from airflow_handoff.bundles.jar import read_jar
 from airflow_handoff.bundles.metadata import (
     MAX_MANIFEST,
@@ -29,17 +29,17 @@ from airflow_handoff.bundles.metadata import (
     parse_manifest,
     rejected,
 )
-from airflow_handoff.bundles.script import read_node, read_python
+from airflow_handoff.bundles.script import read_node_manifest, read_python_manifest
 
 Reader = Callable[[Path], "Bundle | None"]
 #: The name of the manifest file in a Python archive.
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
-_CHUNK = 1024 * 1024
+_CHUNK_BYTES = 1024 * 1024
 
 
 def read_executable(path: Path) -> Bundle | None:
     """Read an AFBNDL01 file and verify its digests."""
-    return _open(path, _executable)
+    return _read_bundle_file(path, _parse_executable)
 
 
 def make_executable(path: Path) -> None:
@@ -59,23 +59,23 @@ def read_node_bundle(path: Path) -> Bundle | None:
     """Read a Node.js bundle (``.mjs``) in either version of the format."""
     if not path.name.endswith(".mjs"):
         return None
-    return _open(path, _node)
+    return _read_bundle_file(path, _parse_node_bundle)
 
 
 def read_python_bundle(path: Path) -> Bundle | None:
     """Read a Python script, a ``.pyz`` archive with an ``airflow-metadata.yaml``, or an AFBNDL01 file."""
     if path.suffix == ".py":
-        return _open(path, _python)
+        return _read_bundle_file(path, _parse_python_script)
     if path.suffix == ".pyz":
-        return _open(path, _archive)
-    return _open(path, _packed_python)
+        return _read_bundle_file(path, _parse_python_archive)
+    return _read_bundle_file(path, _parse_packed_python)
 
 
 def read_jar_file(path: Path) -> Bundle | None:
     """Read a jar."""
     if path.suffix != ".jar":
         return None
-    return _open(path, _jar)
+    return _read_bundle_file(path, _parse_jar)
 
 
 #: The reader for each kind. The CLI and the coordinators use the same ones, so they share a cache.
@@ -87,7 +87,7 @@ READERS: Mapping[str, Reader] = {
 }
 
 
-def _open(path: Path, parse_stream: Callable[[BinaryIO, Path], Bundle | None]) -> Bundle | None:
+def _read_bundle_file(path: Path, parse_stream: Callable[[BinaryIO, Path], Bundle | None]) -> Bundle | None:
     try:
         with path.open("rb") as stream:
             original_identity = identity(os.fstat(stream.fileno()))
@@ -104,17 +104,17 @@ def identity(found: os.stat_result) -> tuple[int, int, int, int, int]:
     return (found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)
 
 
-def _executable(stream: BinaryIO, path: Path) -> Bundle | None:
+def _parse_executable(stream: BinaryIO, path: Path) -> Bundle | None:
     file_stat = os.fstat(stream.fileno())
     footer = read_footer(stream, file_stat.st_size)
     if footer is None:
         return None
-    metadata, digests = read_verified(stream, footer)
+    metadata, digests = read_verified_manifest(stream, footer)
     return VerifiedBundle(path, "executable", metadata, digests)
 
 
-def _node(stream: BinaryIO, path: Path) -> Bundle | None:
-    contents = read_node(stream)
+def _parse_node_bundle(stream: BinaryIO, path: Path) -> Bundle | None:
+    contents = read_node_manifest(stream)
     if contents is None:
         return None
     metadata, digests = contents
@@ -123,25 +123,25 @@ def _node(stream: BinaryIO, path: Path) -> Bundle | None:
     return VerifiedBundle(path, "node", metadata, digests)
 
 
-def _python(stream: BinaryIO, path: Path) -> Bundle | None:
-    metadata = read_python(stream)
+def _parse_python_script(stream: BinaryIO, path: Path) -> Bundle | None:
+    metadata = read_python_manifest(stream)
     if metadata is None:
         return None
     return Bundle(path, "python", metadata)
 
 
-def _packed_python(stream: BinaryIO, path: Path) -> Bundle | None:
+def _parse_packed_python(stream: BinaryIO, path: Path) -> Bundle | None:
     footer = read_footer(stream, os.fstat(stream.fileno()).st_size)
     if footer is None:
         return None
-    metadata, digests = read_verified(stream, footer)
+    metadata, digests = read_verified_manifest(stream, footer)
     # Ignore executables in other languages that share the directory.
     if metadata.sdk.language != "python":
         return None
     return VerifiedBundle(path, "python", metadata, digests)
 
 
-def _archive(stream: BinaryIO, path: Path) -> Bundle | None:
+def _parse_python_archive(stream: BinaryIO, path: Path) -> Bundle | None:
     try:
         with zipfile.ZipFile(stream) as archive, archive.open(ARCHIVE_MANIFEST) as member:
             content = member.read(MAX_MANIFEST + 1)
@@ -153,7 +153,7 @@ def _archive(stream: BinaryIO, path: Path) -> Bundle | None:
     return Bundle(path, "python", parse_manifest(content))
 
 
-def _jar(stream: BinaryIO, path: Path) -> Bundle | None:
+def _parse_jar(stream: BinaryIO, path: Path) -> Bundle | None:
     return Bundle(path, "jar", read_jar(stream))
 
 
@@ -171,12 +171,12 @@ def read_any(path: Path) -> Bundle:
 
 
 #: The line that stops each interpreter before it reaches the appended manifest.
-_LAST_LINES = {
+_STOP_LINES = {
     "perl": b"__END__",
     "ruby": b"__END__",
     **dict.fromkeys(("sh", "bash", "dash", "ksh", "zsh"), b"exit"),
 }
-_NATIVE = (b"\x7fELF", b"MZ", b"\xcf\xfa\xed\xfe", b"\xce\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
+_BINARY_MAGIC_NUMBERS = (b"\x7fELF", b"MZ", b"\xcf\xfa\xed\xfe", b"\xce\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 
 
 def program_kind(path: Path) -> str:
@@ -190,7 +190,7 @@ def program_kind(path: Path) -> str:
             head = stream.read(4)
     except OSError as error:
         raise rejected(path, f"cannot be read: {error.strerror}") from error
-    if head.startswith(_NATIVE):
+    if head.startswith(_BINARY_MAGIC_NUMBERS):
         return "native"
     if head.startswith(b"#!"):
         return "script"
@@ -211,7 +211,7 @@ def last_line(path: Path) -> bytes | None:
         lines = stream.read().splitlines()
     for word in shebang_words:
         interpreter = Path(word).name.rstrip("0123456789.")
-        stop_line = _LAST_LINES.get(interpreter)
+        stop_line = _STOP_LINES.get(interpreter)
         if stop_line is None:
             continue
         if stop_line in lines or (lines and lines[-1].startswith(stop_line)):
@@ -253,9 +253,9 @@ def pack_executable(
                 output.write(b"\n" + stop_line + b"\n")
             output.seek(0)
             digest = hashlib.sha256()
-            while chunk := output.read(_CHUNK):
+            while chunk := output.read(_CHUNK_BYTES):
                 digest.update(chunk)
-            output.write(write_tail(digest.digest(), metadata, source))
+            output.write(build_bundle_tail(digest.digest(), metadata, source))
         mode = binary.stat().st_mode
         temporary_path.chmod(0o755 | stat.S_IMODE(mode) & 0o777)
         temporary_path.replace(target)

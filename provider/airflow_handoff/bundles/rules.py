@@ -11,14 +11,14 @@ from pathlib import Path
 from typing import BinaryIO
 
 from airflow_handoff.bundles import jar, script
-from airflow_handoff.bundles.footer import MAGIC, SEAL, TRAILER, VERSION
+from airflow_handoff.bundles.footer import MAGIC, MANIFEST_DIGEST_PATTERN, TRAILER, VERSION
 from airflow_handoff.bundles.metadata import MAX_MANIFEST, InvalidBundle, parse_manifest
 from airflow_handoff.bundles.readers import READERS
 from airflow_handoff.exceptions import BundleError
 
 
 @dataclass(frozen=True)
-class Verdict:
+class CheckResult:
     """
     The result of one check.
 
@@ -32,7 +32,7 @@ class Verdict:
     reason: str = ""
 
 
-def verify(path: Path) -> tuple[str, list[Verdict]]:
+def verify_bundle(path: Path) -> tuple[str, list[CheckResult]]:
     """
     Return the kind of a bundle and the result of each check.
 
@@ -41,7 +41,7 @@ def verify(path: Path) -> tuple[str, list[Verdict]]:
     try:
         with path.open("rb") as stream:
             if _is_packed(stream):
-                return "executable", list(_packed(stream, path))
+                return "executable", list(_check_packed_executable(stream, path))
     except OSError as error:
         raise BundleError(str(path), f"cannot be read: {error.strerror}") from error
     for kind in ("node", "python", "jar"):
@@ -50,10 +50,10 @@ def verify(path: Path) -> tuple[str, list[Verdict]]:
         except BundleError as error:
             cause = error.__cause__
             failed_rule = cause.rule if isinstance(cause, InvalidBundle) else f"{kind}-readable"
-            return kind, _broken(_rules(kind, path), failed_rule, error.reason)
+            return kind, _build_failure_results(_list_rules(kind, path), failed_rule, error.reason)
         if bundle is not None:
             digests = [f"{region}-digest" for region in getattr(bundle, "digests", {})]
-            return kind, [Verdict(rule, True) for rule in _rules(kind, path, digests)]
+            return kind, [CheckResult(rule, True) for rule in _list_rules(kind, path, digests)]
     raise BundleError(
         str(path),
         "not a bundle: expected an AFBNDL01 file, a .jar, or a .mjs, .py or .pyz file with a manifest; "
@@ -61,20 +61,20 @@ def verify(path: Path) -> tuple[str, list[Verdict]]:
     )
 
 
-def _rules(kind: str, path: Path, digests: Sequence[str] = ()) -> list[str]:
+def _list_rules(kind: str, path: Path, digests: Sequence[str] = ()) -> list[str]:
     """Return the ordered checks for a format that is read sequentially."""
     if kind == "jar":
         return list(jar.RULES)
     with path.open("rb") as stream:
-        head = stream.read(len(script.NODE_LAYOUT))
-    if head == script.NODE_LAYOUT:
+        head = stream.read(len(script.NODE_LAYOUT_PREFIX))
+    if head == script.NODE_LAYOUT_PREFIX:
         return [*script.LAYOUT_RULES, *(digests or ("manifest-digest", "code-digest")), "manifest-valid"]
     if head.startswith(b"PK"):  # A ZIP archive.
         return ["archive-readable", "manifest-valid"]
     return list(script.LINE_RULES)
 
 
-def _broken(rules: Sequence[str], failed_rule: str, reason: str) -> list[Verdict]:
+def _build_failure_results(rules: Sequence[str], failed_rule: str, reason: str) -> list[CheckResult]:
     """Mark the checks before a failed one as passed, and those after it as not run."""
     if failed_rule in rules:
         position = rules.index(failed_rule)
@@ -84,9 +84,9 @@ def _broken(rules: Sequence[str], failed_rule: str, reason: str) -> list[Verdict
         position = 0
     skip_reason = f"skipped because {failed_rule} failed"
     return [
-        *(Verdict(rule, True) for rule in rules[:position]),
-        Verdict(failed_rule, False, reason),
-        *(Verdict(rule, None, skip_reason) for rule in rules[position:] if rule != failed_rule),
+        *(CheckResult(rule, True) for rule in rules[:position]),
+        CheckResult(failed_rule, False, reason),
+        *(CheckResult(rule, None, skip_reason) for rule in rules[position:] if rule != failed_rule),
     ]
 
 
@@ -96,39 +96,41 @@ def _is_packed(stream: BinaryIO) -> bool:
     return stream.read() == MAGIC
 
 
-def _packed(stream: BinaryIO, path: Path) -> Iterator[Verdict]:
+def _check_packed_executable(stream: BinaryIO, path: Path) -> Iterator[CheckResult]:
     file_stat = os.fstat(stream.fileno())
     is_executable = os.access(path, os.X_OK)
-    yield _rule("execute-bit", is_executable, f"chmod +x: {stat.filemode(file_stat.st_mode)}")
+    yield _build_result("execute-bit", is_executable, f"chmod +x: {stat.filemode(file_stat.st_mode)}")
     stream.seek(max(0, file_stat.st_size - TRAILER.size))
     trailer = stream.read()
     if len(trailer) < TRAILER.size:
-        yield Verdict("trailer-complete", False, f"expected 64 bytes, got {len(trailer)}")
+        yield CheckResult("trailer-complete", False, f"expected 64 bytes, got {len(trailer)}")
         return
-    yield Verdict("trailer-complete", True)
+    yield CheckResult("trailer-complete", True)
     source_length, manifest_length, version, digest, reserved, _ = TRAILER.unpack(trailer)
-    yield _rule("footer-version", version == VERSION, f"expected {VERSION}, got {version}")
-    yield _rule("reserved-zero", not any(reserved), "the 12 reserved bytes of the trailer must be zero")
+    yield _build_result("footer-version", version == VERSION, f"expected {VERSION}, got {version}")
+    yield _build_result(
+        "reserved-zero", not any(reserved), "the 12 reserved bytes of the trailer must be zero"
+    )
     available = file_stat.st_size - TRAILER.size
     regions_fit = source_length + manifest_length <= available
-    yield _rule(
+    yield _build_result(
         "regions-inside",
         regions_fit,
         f"{source_length + manifest_length} bytes are declared, but only {available} exist",
     )
-    yield _rule(
+    yield _build_result(
         "binary-not-empty", source_length + manifest_length != available, "the executable region is empty"
     )
     if not regions_fit:
         for rule in ("binary-digest", "manifest-size", "manifest-seal", "manifest-valid", "source-digest"):
-            yield Verdict(rule, None, "the region offsets are invalid")
+            yield CheckResult(rule, None, "the region offsets are invalid")
         return
     manifest_start = available - manifest_length
     actual = script.hash_range(stream, 0, manifest_start - source_length)
-    yield _rule(
+    yield _build_result(
         "binary-digest", actual == digest.hex(), f"expected {digest.hex()[:16]}..., got {actual[:16]}..."
     )
-    yield _rule(
+    yield _build_result(
         "manifest-size",
         manifest_length <= MAX_MANIFEST,
         f"expected at most {MAX_MANIFEST} bytes, got {manifest_length}",
@@ -136,31 +138,39 @@ def _packed(stream: BinaryIO, path: Path) -> Iterator[Verdict]:
     if manifest_length > MAX_MANIFEST:
         return
     stream.seek(manifest_start)
-    yield from _manifest(stream, stream.read(manifest_length), manifest_start - source_length, manifest_start)
+    yield from _check_manifest(
+        stream, stream.read(manifest_length), manifest_start - source_length, manifest_start
+    )
 
 
-def _manifest(stream: BinaryIO, text: bytes, source_start: int, source_end: int) -> Iterator[Verdict]:
-    digest_match = SEAL.search(text)
+def _check_manifest(
+    stream: BinaryIO, text: bytes, source_start: int, source_end: int
+) -> Iterator[CheckResult]:
+    digest_match = MANIFEST_DIGEST_PATTERN.search(text)
     if digest_match:
         body = text[: digest_match.start(1) - len(b"# manifest-sha256: ")]
         digest_matches = hashlib.sha256(body).hexdigest() == digest_match[1].decode()
-        yield _rule("manifest-seal", digest_matches, "the manifest was changed after packing: pack it again")
+        yield _build_result(
+            "manifest-seal", digest_matches, "the manifest was changed after packing: pack it again"
+        )
     else:
-        yield Verdict("manifest-seal", None, "no digest recorded; `handoff bundle pack` adds one")
+        yield CheckResult("manifest-seal", None, "no digest recorded; `handoff bundle pack` adds one")
     try:
         metadata = parse_manifest(text)
     except InvalidBundle as error:
-        yield Verdict("manifest-valid", False, str(error))
+        yield CheckResult("manifest-valid", False, str(error))
         return
-    yield Verdict("manifest-valid", True)
+    yield CheckResult("manifest-valid", True)
     if metadata.source_sha256 is None:
-        yield Verdict("source-digest", None, "no digest recorded; `handoff bundle pack` adds one")
+        yield CheckResult("source-digest", None, "no digest recorded; `handoff bundle pack` adds one")
         return
     digest_matches = script.hash_range(stream, source_start, source_end) == metadata.source_sha256
-    yield _rule("source-digest", digest_matches, "the source was changed after packing: pack it again")
+    yield _build_result(
+        "source-digest", digest_matches, "the source was changed after packing: pack it again"
+    )
 
 
-def _rule(name: str, passed: bool, failure_reason: str) -> Verdict:
+def _build_result(name: str, passed: bool, failure_reason: str) -> CheckResult:
     if passed:
-        return Verdict(name, True)
-    return Verdict(name, False, failure_reason)
+        return CheckResult(name, True)
+    return CheckResult(name, False, failure_reason)

@@ -19,23 +19,23 @@ from airflow_handoff.bundles.metadata import (
     parse_metadata,
     rejected,
 )
-from airflow_handoff.suggestions import closest, did_you_mean
-from airflow_handoff.textfile import read_written, yaml_error
+from airflow_handoff.suggestions import find_closest_match, format_suggestion
+from airflow_handoff.textfile import describe_yaml_error, read_user_text
 
-_NAMES = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path", "approvals")
-_DAG_NAMES = ("tasks", "task_options")
-_KINDS = {"array": "a list", "object": "a mapping", "string": "a string"}
-_OPTION_NAMES = tuple(TaskOptions.model_fields)
+_MANIFEST_KEYS = ("airflow_bundle_metadata_version", "sdk", "source", "dags", "entrypoint_path", "approvals")
+_DAG_KEYS = ("tasks", "task_options")
+_TYPE_DESCRIPTIONS = {"array": "a list", "object": "a mapping", "string": "a string"}
+_OPTION_KEYS = tuple(TaskOptions.model_fields)
 
 
-def manifest_schema() -> dict[str, Any]:
+def load_manifest_schema() -> dict[str, Any]:
     """Return the JSON Schema of a manifest."""
     text = (files("airflow_handoff.bundles") / "manifest.schema.json").read_text()
     schema: dict[str, Any] = json.loads(text)
     return schema
 
 
-def read_written_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
+def read_user_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
     """
     Read a user-written manifest for packing.
 
@@ -43,32 +43,32 @@ def read_written_manifest(path: Path) -> tuple[BundleMetadata, list[str]]:
     :raises BundleError: With every error and a suggested fix for each.
     """
     try:
-        text = read_written(path)
+        text = read_user_text(path)
         data = decoded(text)
     except OSError as error:
         raise rejected(path, f"cannot be read: {error.strerror}") from error
     except yaml.YAMLError as error:
-        line_number, problem = yaml_error(text, error)
+        line_number, problem = describe_yaml_error(text, error)
         raise rejected(path, f"is not YAML: line {line_number}: {problem}") from error
     except ValueError as error:
         raise rejected(path, f"cannot be read: {error}") from error
     if not isinstance(data, Mapping):
         actual = "nothing" if data is None else f"a {type(data).__name__}"
         raise rejected(path, f"expected a mapping with sdk and dags, got {actual}")
-    problems = list(manifest_problems(data))
+    problems = list(find_manifest_problems(data))
     if problems:
         raise rejected(path, "; ".join(problems))
     try:
-        return parse_metadata(data), list(_unknown(data))
+        return parse_metadata(data), list(_find_ignored_keys(data))
     except InvalidBundle as error:
         raise rejected(path, error) from error
 
 
-def manifest_problems(data: Mapping[str, Any]) -> Iterator[str]:
+def find_manifest_problems(data: Mapping[str, Any]) -> Iterator[str]:
     """Yield each schema violation in a decoded manifest, with a suggested fix."""
     import jsonschema
 
-    validator = jsonschema.Draft202012Validator(manifest_schema())
+    validator = jsonschema.Draft202012Validator(load_manifest_schema())
     for error in sorted(validator.iter_errors(data), key=lambda error: [str(part) for part in error.path]):
         # A Dag can be a list or a mapping. Report the specific errors for the form that was used.
         nested_errors = []
@@ -82,19 +82,19 @@ def manifest_problems(data: Mapping[str, Any]) -> Iterator[str]:
         return
     for dag_id, entry in dags.items():
         if isinstance(entry, Mapping):
-            yield from _dag_problems(dag_id, entry)
+            yield from _find_dag_problems(dag_id, entry)
 
 
-def _dag_problems(dag_id: str, entry: Mapping[str, Any]) -> Iterator[str]:
+def _find_dag_problems(dag_id: str, entry: Mapping[str, Any]) -> Iterator[str]:
     """Yield the mistakes in a Dag's entry that the schema cannot express."""
-    if entry.keys().isdisjoint(_DAG_NAMES):  # Its keys are tasks.
+    if entry.keys().isdisjoint(_DAG_KEYS):  # Its keys are tasks.
         for key, value in entry.items():
             if isinstance(value, list):
-                yield f"dags.{dag_id}.{key}: unexpected list{_suggestion(key, _DAG_NAMES)}"
+                yield f"dags.{dag_id}.{key}: unexpected list{_suggest_key(key, _DAG_KEYS)}"
     elif isinstance(entry.get("tasks"), list):
         for task in entry.get("task_options") or ():
             if task not in entry["tasks"]:
-                hint = did_you_mean(task, entry["tasks"], or_list=True, cutoff=0.5)
+                hint = format_suggestion(task, entry["tasks"], list_choices=True, cutoff=0.5)
                 yield f"dags.{dag_id}.task_options: the Dag has no task {task!r}{hint}"
 
 
@@ -111,7 +111,7 @@ def _describe_error(location: str, error: Any) -> str:
         return f'{location}: expected a string, got the number {value}; put it in quotes: "{value}"'
     if error.validator == "required":
         missing_key = error.message.split("'")[1]
-        similar_key = closest(missing_key, value)
+        similar_key = find_closest_match(missing_key, value)
         hint = f"is {similar_key!r} a typo?" if similar_key else "add it"
         prefix = f"{location}." if location else ""
         return f"{prefix}{missing_key}: is missing; {hint}"
@@ -121,30 +121,30 @@ def _describe_error(location: str, error: Any) -> str:
         return f"{location}: {value!r} does not match {error.validator_value}"
     if location.endswith(".execution_timeout"):
         return f"{location}: expected a positive number of seconds, such as 300, got {value!r}"
-    if error.validator == "type" and error.validator_value in _KINDS:
+    if error.validator == "type" and error.validator_value in _TYPE_DESCRIPTIONS:
         actual = "nothing" if value is None else repr(value)
-        return f"{location}: expected {_KINDS[error.validator_value]}, got {actual}"
+        return f"{location}: expected {_TYPE_DESCRIPTIONS[error.validator_value]}, got {actual}"
     if error.validator == "oneOf":
         return f"{location}: expected a list of task ids or a mapping with `tasks`, got {value!r}"
     return f"{location or 'the manifest'}: {error.message}"
 
 
-def _unknown(data: Mapping[str, Any]) -> Iterator[str]:
-    yield from _unknown_keys(data, _NAMES)
+def _find_ignored_keys(data: Mapping[str, Any]) -> Iterator[str]:
+    yield from _describe_unknown_keys(data, _MANIFEST_KEYS)
     for dag_id, entry in data["dags"].items():
-        if isinstance(entry, Mapping) and not entry.keys().isdisjoint(_DAG_NAMES):  # else its keys are tasks
-            yield from _unknown_keys(entry, _DAG_NAMES, f" of {dag_id}")
+        if isinstance(entry, Mapping) and not entry.keys().isdisjoint(_DAG_KEYS):  # else its keys are tasks
+            yield from _describe_unknown_keys(entry, _DAG_KEYS, f" of {dag_id}")
             for task, options in (entry.get("task_options") or {}).items():
-                yield from _unknown_keys(options, _OPTION_NAMES, f" of {dag_id}.{task}")
+                yield from _describe_unknown_keys(options, _OPTION_KEYS, f" of {dag_id}.{task}")
 
 
-def _unknown_keys(
+def _describe_unknown_keys(
     mapping: Mapping[str, Any], valid_keys: Sequence[str], owner_suffix: str = ""
 ) -> Iterator[str]:
     for key in mapping:
         if key not in valid_keys:
-            yield f"unknown key {key!r}{owner_suffix} is ignored{_suggestion(key, valid_keys)}"
+            yield f"unknown key {key!r}{owner_suffix} is ignored{_suggest_key(key, valid_keys)}"
 
 
-def _suggestion(name: object, valid_keys: Sequence[str]) -> str:
-    return did_you_mean(name, valid_keys, cutoff=0.5)
+def _suggest_key(name: object, valid_keys: Sequence[str]) -> str:
+    return format_suggestion(name, valid_keys, cutoff=0.5)

@@ -21,15 +21,15 @@ from typing import Any, BinaryIO, NamedTuple
 from airflow_handoff.bundles.metadata import MAX_MANIFEST, BundleMetadata, InvalidBundle, parse_manifest
 from airflow_handoff.textfile import load_json
 
-NODE_MANIFEST = b"//# airflowMetadata="
+NODE_MANIFEST_PREFIX = b"//# airflowMetadata="
 #: The checks that ``handoff bundle verify`` shows, in order.
 LINE_RULES = ("line-length", "manifest-base64", "manifest-valid")
 LAYOUT_RULES = ("line-length", "layout-valid", "manifest-place", "regions-cover")
-NODE_LAYOUT = b"//# airflowBundle="
-PYTHON_MANIFEST = b"# airflowMetadata="
+NODE_LAYOUT_PREFIX = b"//# airflowBundle="
+PYTHON_MANIFEST_PREFIX = b"# airflowMetadata="
 #: The number of lines to search, which allows for a shebang, an encoding and a license line.
-PYTHON_LINES = 5
-_CHUNK = 1024 * 1024
+MAX_PYTHON_HEADER_LINES = 5
+_CHUNK_BYTES = 1024 * 1024
 
 
 class Region(NamedTuple):
@@ -47,7 +47,7 @@ class Region(NamedTuple):
     sha256: str
 
 
-def read_node(stream: BinaryIO) -> tuple[BundleMetadata, Mapping[str, str] | None] | None:
+def read_node_manifest(stream: BinaryIO) -> tuple[BundleMetadata, Mapping[str, str] | None] | None:
     """
     Read a Node.js bundle in either version of the format.
 
@@ -57,56 +57,56 @@ def read_node(stream: BinaryIO) -> tuple[BundleMetadata, Mapping[str, str] | Non
     :raises InvalidBundle: If the bundle is invalid.
     """
     line = stream.readline(MAX_MANIFEST + 1)
-    if line.startswith(NODE_MANIFEST):
-        encoded_manifest = _checked_line(line).removeprefix(NODE_MANIFEST)
-        return parse_manifest(_base64(encoded_manifest)), None
-    if not line.startswith(NODE_LAYOUT):
+    if line.startswith(NODE_MANIFEST_PREFIX):
+        encoded_manifest = _validate_and_strip_line(line).removeprefix(NODE_MANIFEST_PREFIX)
+        return parse_manifest(_decode_base64(encoded_manifest)), None
+    if not line.startswith(NODE_LAYOUT_PREFIX):
         return None
-    regions = _layout(_checked_line(line).removeprefix(NODE_LAYOUT))
-    manifest_line = _checked_line(stream.readline(MAX_MANIFEST + 1))
-    if not manifest_line.startswith(NODE_MANIFEST):
+    regions = _parse_layout(_validate_and_strip_line(line).removeprefix(NODE_LAYOUT_PREFIX))
+    manifest_line = _validate_and_strip_line(stream.readline(MAX_MANIFEST + 1))
+    if not manifest_line.startswith(NODE_MANIFEST_PREFIX):
         raise InvalidBundle("the line after the layout must be the manifest", "manifest-place")
-    start = len(line) + len(NODE_MANIFEST)
-    manifest = manifest_line.removeprefix(NODE_MANIFEST)
+    start = len(line) + len(NODE_MANIFEST_PREFIX)
+    manifest = manifest_line.removeprefix(NODE_MANIFEST_PREFIX)
     if (regions[0].start, regions[0].end) != (start, start + len(manifest)):
         raise InvalidBundle("the manifest is not at the offset given in the layout", "manifest-place")
-    _covers(stream, regions)
-    digests = {region.name: _check(stream, region) for region in regions}
+    _check_regions_cover_file(stream, regions)
+    digests = {region.name: _verify_region_digest(stream, region) for region in regions}
     return parse_manifest(manifest), digests
 
 
-def read_python(stream: BinaryIO) -> BundleMetadata | None:
+def read_python_manifest(stream: BinaryIO) -> BundleMetadata | None:
     """
     Read the manifest of a Python script, or return ``None`` if it has none.
 
     :param stream: The file, positioned at its start.
     :raises InvalidBundle: If the manifest is invalid.
     """
-    for _ in range(PYTHON_LINES):
+    for _ in range(MAX_PYTHON_HEADER_LINES):
         line = stream.readline(MAX_MANIFEST + 1)
-        if line.startswith(PYTHON_MANIFEST):
-            content = _checked_line(line).removeprefix(PYTHON_MANIFEST).strip()
+        if line.startswith(PYTHON_MANIFEST_PREFIX):
+            content = _validate_and_strip_line(line).removeprefix(PYTHON_MANIFEST_PREFIX).strip()
             if not content.startswith(b"{"):
-                content = _base64(content)
+                content = _decode_base64(content)
             return parse_manifest(content)
     return None
 
 
-def _checked_line(line: bytes) -> bytes:
+def _validate_and_strip_line(line: bytes) -> bytes:
     if len(line) > MAX_MANIFEST:
         message = f"a manifest line must be at most {MAX_MANIFEST} bytes"
         raise InvalidBundle(message, "line-length")
     return line.rstrip(b"\r\n")
 
 
-def _base64(content: bytes) -> bytes:
+def _decode_base64(content: bytes) -> bytes:
     try:
         return base64.b64decode(content.strip(), validate=True)
     except (binascii.Error, ValueError) as error:
         raise InvalidBundle(f"the manifest is not base64: {error}", "manifest-base64") from error
 
 
-def _layout(content: bytes) -> list[Region]:
+def _parse_layout(content: bytes) -> list[Region]:
     try:
         data = load_json(content)
     except (ValueError, RecursionError) as error:
@@ -116,11 +116,15 @@ def _layout(content: bytes) -> list[Region]:
     sources = []
     for source in data["sources"]:
         path = source.get("path") if isinstance(source, dict) else "?"
-        sources.append(_region(f"source {path}", source))
-    return [_region("manifest", data.get("metadata")), *sources, _region("code", data.get("code"))]
+        sources.append(_parse_region(f"source {path}", source))
+    return [
+        _parse_region("manifest", data.get("metadata")),
+        *sources,
+        _parse_region("code", data.get("code")),
+    ]
 
 
-def _region(name: str, data: Any) -> Region:
+def _parse_region(name: str, data: Any) -> Region:
     try:
         region = Region(name, int(data["start"], 16), int(data["end"], 16), str(data["sha256"]))
     except (TypeError, KeyError, ValueError) as error:
@@ -131,7 +135,7 @@ def _region(name: str, data: Any) -> Region:
     return region
 
 
-def _covers(stream: BinaryIO, regions: list[Region]) -> None:
+def _check_regions_cover_file(stream: BinaryIO, regions: list[Region]) -> None:
     """Check that the regions are contiguous up to the end of the file, so that digests cover all code."""
     size = stream.seek(0, os.SEEK_END)
     if regions[-1].end != size or any(region.end > size for region in regions):
@@ -139,7 +143,7 @@ def _covers(stream: BinaryIO, regions: list[Region]) -> None:
     for previous, current in itertools.pairwise(regions):
         if current.start <= previous.end:
             raise InvalidBundle(f"the layout's {current.name} overlaps {previous.name}", "regions-cover")
-        gap = _read(stream, previous.end, current.start)
+        gap = _read_range(stream, previous.end, current.start)
         opener = b""
         if current.name != "code":
             source_path = current.name.removeprefix("source ")
@@ -150,12 +154,12 @@ def _covers(stream: BinaryIO, regions: list[Region]) -> None:
                 f"no digest covers the content between {previous.name} and {current.name}",
                 "regions-cover",
             )
-        if current.name != "code" and b"*/" in _read(stream, current.start, current.end):
+        if current.name != "code" and b"*/" in _read_range(stream, current.start, current.end):
             message = f"{current.name} closes its comment early and would be executed"
             raise InvalidBundle(message, "regions-cover")
 
 
-def _read(stream: BinaryIO, start: int, end: int) -> bytes:
+def _read_range(stream: BinaryIO, start: int, end: int) -> bytes:
     stream.seek(start)
     return stream.read(end - start)
 
@@ -166,7 +170,7 @@ def hash_range(stream: BinaryIO, start: int, end: int) -> str:
     stream.seek(start)
     remaining_bytes = end - start
     while remaining_bytes > 0:
-        chunk = stream.read(min(_CHUNK, remaining_bytes))
+        chunk = stream.read(min(_CHUNK_BYTES, remaining_bytes))
         if not chunk:
             break
         digest.update(chunk)
@@ -174,7 +178,7 @@ def hash_range(stream: BinaryIO, start: int, end: int) -> str:
     return digest.hexdigest()
 
 
-def _check(stream: BinaryIO, region: Region) -> str:
+def _verify_region_digest(stream: BinaryIO, region: Region) -> str:
     if hash_range(stream, region.start, region.end) != region.sha256:
         raise InvalidBundle(
             f"the {region.name} was changed after packing: its SHA-256 differs; pack it again",

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 
-def read_sealed(path: Path, *trusted_uids: int) -> dict[str, Any]:
+def read_checksummed_json(path: Path, *trusted_uids: int) -> dict[str, Any]:
     """
     Return the data in a file, or an empty dictionary if it is unreadable or untrusted.
 
@@ -31,7 +31,7 @@ def read_sealed(path: Path, *trusted_uids: int) -> dict[str, Any]:
     return data
 
 
-def write_sealed(path: Path, data: dict[str, Any], mode: int) -> None:
+def write_checksummed_json(path: Path, data: dict[str, Any], mode: int) -> None:
     """
     Write or replace a file atomically.
 

@@ -13,14 +13,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff.bundles.sealed import read_sealed, write_sealed
+from airflow_handoff.bundles.sealed import read_checksummed_json, write_checksummed_json
 
-NAME = ".airflow-handoff-index.json"
+INDEX_FILE_NAME = ".airflow-handoff-index.json"
 #: Increment this when the data read from bundles changes. Releases with the same number share indexes.
-_FORMAT = 1
+_FORMAT_VERSION = 1
 
 
-class ShippedIndex:
+class PrebuiltIndex:
     """
     The entries in the prebuilt indexes of a set of directories.
 
@@ -30,10 +30,10 @@ class ShippedIndex:
     def __init__(self, roots: Sequence[Path], kind: str) -> None:
         self._entries: dict[str, Mapping[str, Any]] = {}
         for root in roots:
-            for relative_path, entry in read_shipped(root).get(kind, {}).items():
+            for relative_path, entry in read_prebuilt_index(root).get(kind, {}).items():
                 self._entries[str(root / relative_path)] = entry
 
-    def get(self, path: str, file_stat: os.stat_result, key: list[int]) -> dict[str, Any] | None:
+    def get_entry(self, path: str, file_stat: os.stat_result, key: list[int]) -> dict[str, Any] | None:
         """
         Return the entry for a file if the file is unchanged.
 
@@ -45,32 +45,34 @@ class ShippedIndex:
         return {**entry, "key": key}
 
 
-def read_shipped(root: Path) -> dict[str, Any]:
+def read_prebuilt_index(root: Path) -> dict[str, Any]:
     """Return the index entries of a directory by kind, or none if the index is untrusted."""
-    data = read_sealed(root / NAME, 0, os.getuid())
-    if data.get("format") != _FORMAT:
+    data = read_checksummed_json(root / INDEX_FILE_NAME, 0, os.getuid())
+    if data.get("format") != _FORMAT_VERSION:
         return {}
     entries_by_kind: dict[str, Any] = data["kinds"]
     return entries_by_kind
 
 
-def write_shipped(root: Path, kind: str, entries: Mapping[str, Mapping[str, Any]]) -> Path:
+def write_prebuilt_index(root: Path, kind: str, entries: Mapping[str, Mapping[str, Any]]) -> Path:
     """
     Write the entries for one kind, preserving those of other kinds.
 
     :param entries: The entries by absolute path. Other files are included so that they are not read again.
     :raises OSError: If the directory is not writable.
     """
-    entries_by_kind = read_shipped(root)
+    entries_by_kind = read_prebuilt_index(root)
     entries_by_kind[kind] = {
-        os.path.relpath(path, root): {"key": _key(path), **entry}
+        os.path.relpath(path, root): {"key": _build_file_key(path), **entry}
         for path, entry in entries.items()
-        if "unsettled" not in entry and os.path.basename(path) != NAME
+        if "unsettled" not in entry and os.path.basename(path) != INDEX_FILE_NAME
     }
-    write_sealed(root / NAME, {"format": _FORMAT, "kinds": entries_by_kind}, 0o644)
-    return root / NAME
+    write_checksummed_json(
+        root / INDEX_FILE_NAME, {"format": _FORMAT_VERSION, "kinds": entries_by_kind}, 0o644
+    )
+    return root / INDEX_FILE_NAME
 
 
-def _key(path: str) -> list[int]:
+def _build_file_key(path: str) -> list[int]:
     file_stat = Path(path).stat()
     return [file_stat.st_size, int(file_stat.st_mtime)]

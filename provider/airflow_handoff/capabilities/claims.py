@@ -11,7 +11,7 @@ from typing import Any
 from airflow_handoff.capabilities.dimensions import UNKNOWN, Dimension, DimensionList
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 from airflow_handoff.capabilities.locate import BuildFile, LocatorError, locate_sdk_version
-from airflow_handoff.capabilities.versions import is_older, newest
+from airflow_handoff.capabilities.versions import find_newest_version, is_older
 
 NO_PROOF = Proof()
 
@@ -76,7 +76,7 @@ class Claims:
         return {claim.dimension.name: claim for claim in self.claims}
 
 
-def join_claims(
+def build_claims(
     data: Mapping[str, Any],
     dimensions: DimensionList,
     evidence: Evidence | None = None,
@@ -102,7 +102,7 @@ def join_claims(
         proof = NO_PROOF
         if evidence and is_evidence_current:
             proof = evidence.proof(*dimension.names, *dimension.replaces)
-        claims.append(_claim(dimension, entries.get(dimension.name), proof, supports_native_dags))
+        claims.append(_build_claim(dimension, entries.get(dimension.name), proof, supports_native_dags))
     outdated = evidence is not None and not is_evidence_current
     return Claims(
         data["sdk"],
@@ -115,7 +115,9 @@ def join_claims(
     )
 
 
-def align(sdks: Sequence[Claims], all_dimensions: DimensionList) -> tuple[tuple[Claims, ...], DimensionList]:
+def align_claims(
+    sdks: Sequence[Claims], all_dimensions: DimensionList
+) -> tuple[tuple[Claims, ...], DimensionList]:
     """
     Give all SDKs the same dimensions, named as in the newest of their formats, and return both.
 
@@ -124,7 +126,7 @@ def align(sdks: Sequence[Claims], all_dimensions: DimensionList) -> tuple[tuple[
     revision = max(
         (sdk.revision for sdk in sdks), key=all_dimensions.revisions.index, default=all_dimensions.revision
     )
-    newest_format = all_dimensions.in_format(revision)
+    newest_format = all_dimensions.get_format(revision)
     declared_dimensions = {
         claim.dimension.key: claim.dimension for sdk in sdks for claim in sdk.claims if claim.declared
     }
@@ -149,7 +151,7 @@ def align(sdks: Sequence[Claims], all_dimensions: DimensionList) -> tuple[tuple[
     return tuple(aligned_sdks), replace(newest_format, dimensions=tuple(row_dimensions), groups=groups)
 
 
-def _claim(
+def _build_claim(
     dimension: Dimension, entry: Mapping[str, Any] | None, proof: Proof, supports_native_dags: bool
 ) -> Claim:
     if dimension.conditional and not supports_native_dags:
@@ -176,7 +178,7 @@ def _claim(
     )
 
 
-def current_version(data: object, build_file: BuildFile | None) -> str | None:
+def find_current_version(data: object, build_file: BuildFile | None) -> str | None:
     """
     Return the SDK version from the build file, or else the newest one in the manifest, if any.
 
@@ -197,4 +199,4 @@ def current_version(data: object, build_file: BuildFile | None) -> str | None:
         for fields in entries.values():
             if isinstance(fields, dict) and isinstance(fields.get("sdk_version"), str):
                 versions.append(fields["sdk_version"])
-    return newest(versions)
+    return find_newest_version(versions)

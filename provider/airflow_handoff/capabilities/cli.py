@@ -8,23 +8,23 @@ from typing import TYPE_CHECKING
 
 import click
 
-from airflow_handoff.output import Commands, json_option
+from airflow_handoff.output import ErrorHandlingGroup, json_option
 
 if TYPE_CHECKING:
     from airflow_handoff.capabilities.checks import Finding
-    from airflow_handoff.capabilities.config import Config, Target
+    from airflow_handoff.capabilities.config import Config, MatrixTarget
     from airflow_handoff.capabilities.project import Project
 
 # Commands import their dependencies lazily so that pre-commit hooks start quickly.
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
-_EXISTING = click.Path(path_type=Path, dir_okay=False, exists=True)
+_EXISTING_FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 
 
-_config = click.option(
+_config_option = click.option(
     "--config",
     "config_path",
-    type=_EXISTING,
+    type=_EXISTING_FILE,
     help="Path to handoff.toml, or to a pyproject.toml with [tool.handoff]. Defaults to the nearest one.",
 )
 
@@ -37,7 +37,7 @@ def _read_config(path: Path | None) -> Config | None:
     return find_config(Path.cwd())
 
 
-@click.group("capabilities", cls=Commands)
+@click.group("capabilities", cls=ErrorHandlingGroup)
 def capabilities() -> None:
     """Validate SDK capability manifests and generate compatibility matrices.
 
@@ -72,7 +72,7 @@ def capabilities() -> None:
 @click.option(
     "--changed", is_flag=True, hidden=True, help="Treat FILES as the changed files passed to a hook."
 )
-@_config
+@_config_option
 @json_option
 def check(
     files: tuple[Path, ...],
@@ -102,19 +102,24 @@ def check(
     from dataclasses import replace
 
     from airflow_handoff.capabilities.locate import BuildFile
-    from airflow_handoff.capabilities.project import check_sdk, close_gaps, manifests_of_changes, sources_of
+    from airflow_handoff.capabilities.project import (
+        check_sdk,
+        find_affected_manifests,
+        remove_stale_unmet_entries,
+        select_sdk_sources,
+    )
 
     config = _read_config(config_path)
     if changed and files:
-        affected_manifests = manifests_of_changes(files, config)
+        affected_manifests = find_affected_manifests(files, config)
         if affected_manifests == ():
             return
         files = affected_manifests or ()  # None means that all SDKs are affected.
     if fix and config:
-        config, removal_messages = close_gaps(config, files)
+        config, removal_messages = remove_stale_unmet_entries(config, files)
         for line in removal_messages:
             click.echo(line, err=as_json)
-    sources = sources_of(files, config)
+    sources = select_sdk_sources(files, config)
     if not sources:  # A missing configuration must not make CI pass.
         raise click.UsageError("There is nothing to check: specify a FILE, or list `sdks` in handoff.toml.")
     if (build_file or unmet) and len(sources) != 1:
@@ -143,9 +148,9 @@ def _print_findings(findings: list[Finding], manifest_count: int, as_json: bool)
         return
     for finding in findings:
         click.echo(str(finding))
-    summary = f"{_count(manifest_count, 'manifest')} checked: {_count(len(errors), 'error')}"
+    summary = f"{_format_count(manifest_count, 'manifest')} checked: {_format_count(len(errors), 'error')}"
     if warnings:
-        summary += f", {_count(len(warnings), 'warning')}"
+        summary += f", {_format_count(len(warnings), 'warning')}"
     click.echo(f"{summary}.")
 
 
@@ -155,11 +160,11 @@ def _dump_finding(finding: Finding) -> dict[str, object]:
         "line": finding.line,
         "rule": finding.rule,
         "message": finding.message,
-        "write": finding.write,
+        "write": finding.fix,
     }
 
 
-def _count(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
@@ -186,7 +191,7 @@ def _count(number: int, noun: str) -> str:
 )
 @click.option("--check", "only_check", is_flag=True, help="Do not write, and exit 1 if a file is outdated.")
 @click.option("--fail-on-change", is_flag=True, help="Exit 1 if a file was changed, as the hook does.")
-@_config
+@_config_option
 @json_option
 def matrix(
     files: tuple[Path, ...],
@@ -211,8 +216,8 @@ def matrix(
       handoff capabilities matrix --check
       handoff capabilities matrix go.yaml java.yaml --target README.md --style compact
     """
-    from airflow_handoff.capabilities.config import DEFAULT_STYLE, Target, target
-    from airflow_handoff.capabilities.project import Project, sources_of
+    from airflow_handoff.capabilities.config import DEFAULT_STYLE, MatrixTarget, build_target
+    from airflow_handoff.capabilities.project import Project, select_sdk_sources
 
     config = _read_config(config_path)
     features = None
@@ -220,8 +225,8 @@ def matrix(
     if config:
         features = config.features
         default_style = config.style
-    project = Project(sources_of(files, config), features, style or default_style)
-    selected_targets = tuple(target(path, form) for path in targets)
+    project = Project(select_sdk_sources(files, config), features, style or default_style)
+    selected_targets = tuple(build_target(path, form) for path in targets)
     if not selected_targets and not files and config and not form:
         selected_targets = config.targets
     if not selected_targets:
@@ -231,20 +236,20 @@ def matrix(
             )
         if as_json:
             form = "json"
-        _print(project, Target(Path("-"), form or "md"))
+        _print_matrix(project, MatrixTarget(Path("-"), form or "md"))
         return
-    changed_paths = project.render(selected_targets, write=not only_check)
+    changed_paths = project.update_targets(selected_targets, write=not only_check)
     options = [f"--target {path}" for path in targets]
     if style:
         options.append(f"--style {style}")
-    _report(changed_paths, len(selected_targets), only_check, as_json, (*files, *options))
+    _report_changes(changed_paths, len(selected_targets), only_check, as_json, (*files, *options))
     should_fail = changed_paths and (only_check or fail_on_change)
     raise SystemExit(1 if should_fail else 0)
 
 
 @capabilities.command("diff", short_help="Compare two capability manifests.")
-@click.argument("old", type=_EXISTING)
-@click.argument("new", type=_EXISTING)
+@click.argument("old", type=_EXISTING_FILE)
+@click.argument("new", type=_EXISTING_FILE)
 @json_option
 def diff(old: Path, new: Path, as_json: bool) -> None:
     """Compare two capability manifests, and print the changes as Markdown for release notes.
@@ -257,16 +262,16 @@ def diff(old: Path, new: Path, as_json: bool) -> None:
     from dataclasses import asdict
 
     from airflow_handoff.capabilities.config import SdkSource
-    from airflow_handoff.capabilities.difference import difference, release_notes
+    from airflow_handoff.capabilities.difference import list_changes, render_release_notes
     from airflow_handoff.capabilities.project import read_claims
 
     old_claims = read_claims(SdkSource(old))
     new_claims = read_claims(SdkSource(new))
     if as_json:
-        changes = [asdict(change) for change in difference(old_claims, new_claims)]
+        changes = [asdict(change) for change in list_changes(old_claims, new_claims)]
         click.echo(json.dumps({"sdk": new_claims.sdk, "changes": changes}, indent=2, ensure_ascii=False))
     else:
-        click.echo(release_notes(old_claims, new_claims), nl=False)
+        click.echo(render_release_notes(old_claims, new_claims), nl=False)
 
 
 @capabilities.command("schema", short_help="Print the JSON Schema for capability manifests.")
@@ -293,16 +298,16 @@ def schema(output: Path | None, as_json: bool) -> None:
         click.echo(f"Wrote {output}.")
 
 
-def _print(project: Project, stdout_target: Target) -> None:
-    render_file = project.file_renderer(stdout_target)
+def _print_matrix(project: Project, stdout_target: MatrixTarget) -> None:
+    render_file = project.build_file_renderer(stdout_target)
     if render_file:
         click.echo(render_file(), nl=False)
     else:
-        render_region = project.section(stdout_target)
+        render_region = project.build_region_renderer(stdout_target)
         click.echo(render_region("matrix"))
 
 
-def _report(
+def _report_changes(
     changed_paths: list[Path],
     target_count: int,
     only_check: bool,
@@ -319,4 +324,4 @@ def _report(
         command = " ".join(map(str, ("handoff capabilities matrix", *arguments)))
         click.echo(f"Run `{command}` and commit the result.")
     else:
-        click.echo(f"{_count(target_count, 'target')} up to date.")
+        click.echo(f"{_format_count(target_count, 'target')} up to date.")

@@ -42,7 +42,7 @@ class SdkSource:
 
 
 @dataclass(frozen=True)
-class Target:
+class MatrixTarget:
     """One file with generated tables.
 
     :param path: the file.
@@ -67,7 +67,7 @@ class Config:
 
     path: Path
     sdks: tuple[SdkSource, ...] = ()
-    targets: tuple[Target, ...] = ()
+    targets: tuple[MatrixTarget, ...] = ()
     features: Path | None = None
     style: str = DEFAULT_STYLE
 
@@ -84,9 +84,9 @@ def find_config(start: Path) -> Config | None:
         pyproject_toml = folder / "pyproject.toml"
         if handoff_toml.is_file():
             return read_config(handoff_toml)
-        if pyproject_toml.is_file() and "handoff" in _toml(pyproject_toml, read_text(pyproject_toml)).get(
-            "tool", {}
-        ):
+        if pyproject_toml.is_file() and "handoff" in _parse_toml(
+            pyproject_toml, read_text(pyproject_toml)
+        ).get("tool", {}):
             return read_config(pyproject_toml)
     return None
 
@@ -98,7 +98,7 @@ def read_config(path: Path) -> Config:
     :param path: ``handoff.toml``, or a pyproject.toml with ``[tool.handoff]``.
     :raises CapabilitiesError: For an unknown key, an invalid value, or a pattern that matches no file.
     """
-    return _parse(path, read_text(path))
+    return _parse_config(path, read_text(path))
 
 
 def remove_unmet(config: Config, manifest: Path, name: str) -> Config:
@@ -119,34 +119,34 @@ def remove_unmet(config: Config, manifest: Path, name: str) -> Config:
     for match in re.finditer(rf",\s*{quoted}|^[ \t]*{quoted},?[ \t]*\n|{quoted},?[ \t]*", text, re.MULTILINE):
         edited_text = text[: match.start()] + text[match.end() :]
         with contextlib.suppress(CapabilitiesError):
-            if _parse(config.path, edited_text) == expected_config:
+            if _parse_config(config.path, edited_text) == expected_config:
                 config.path.write_text(edited_text, encoding="utf-8")
                 return expected_config
     return config
 
 
-def _parse(path: Path, text: str) -> Config:
-    data = _toml(path, text)
+def _parse_config(path: Path, text: str) -> Config:
+    data = _parse_toml(path, text)
     if path.name == "pyproject.toml":
         data = data.get("tool", {}).get("handoff", {})
-    _known(path, "the configuration", data, ("sdks", "targets", "features", "style"))
+    _require_known_keys(path, "the configuration", data, ("sdks", "targets", "features", "style"))
     folder = path.parent
     sdks: list[SdkSource] = []
-    for entry in _list(path, data, "sdks"):
-        sdks += _sdks(path, folder, entry)
+    for entry in _require_list(path, data, "sdks"):
+        sdks += _parse_sdk_entry(path, folder, entry)
     targets = []
-    for entry in _list(path, data, "targets"):
-        targets += _targets(path, folder, entry)
+    for entry in _require_list(path, data, "targets"):
+        targets += _parse_target_entry(path, folder, entry)
     features = None
     if data.get("features"):
-        features = folder / _string(path, "features", data["features"])
+        features = folder / _require_string(path, "features", data["features"])
     style = data.get("style", DEFAULT_STYLE)
     if style not in STYLE_NAMES:
         raise CapabilitiesError(str(path), f"expected {' or '.join(STYLE_NAMES)} for `style`, got {style!r}")
     return Config(path, tuple(sdks), tuple(targets), features, style)
 
 
-def target(path: Path, output_format: str | None = None) -> Target:
+def build_target(path: Path, output_format: str | None = None) -> MatrixTarget:
     """
     Create a target, inferring its format from the file extension by default.
 
@@ -160,10 +160,10 @@ def target(path: Path, output_format: str | None = None) -> Target:
         raise CapabilitiesError(
             str(path), f"cannot determine the format; specify one of {', '.join(FORMATS)}"
         )
-    return Target(path, output_format)
+    return MatrixTarget(path, output_format)
 
 
-def _sdks(path: Path, folder: Path, entry: Any) -> Iterator[SdkSource]:
+def _parse_sdk_entry(path: Path, folder: Path, entry: Any) -> Iterator[SdkSource]:
     table = {"manifest": entry} if isinstance(entry, str) else entry
     keys = (
         "manifest",
@@ -175,37 +175,40 @@ def _sdks(path: Path, folder: Path, entry: Any) -> Iterator[SdkSource]:
         "require_evidence",
         "new_dimensions",
     )
-    _known(path, "an item of `sdks`", table, keys)
-    manifest_pattern = _string(path, "manifest", table.get("manifest"))
+    _require_known_keys(path, "an item of `sdks`", table, keys)
+    manifest_pattern = _require_string(path, "manifest", table.get("manifest"))
     build_file = _parse_build_file(path, folder, table)
-    unmet = tuple(_string(path, "unmet", dimension) for dimension in _list(path, table, "unmet"))
-    new_dimensions = tuple(
-        _string(path, "new_dimensions", dimension) for dimension in _list(path, table, "new_dimensions")
+    unmet = tuple(
+        _require_string(path, "unmet", dimension) for dimension in _require_list(path, table, "unmet")
     )
-    display_name = _string(path, "name", table["name"]) if "name" in table else None
+    new_dimensions = tuple(
+        _require_string(path, "new_dimensions", dimension)
+        for dimension in _require_list(path, table, "new_dimensions")
+    )
+    display_name = _require_string(path, "name", table["name"]) if "name" in table else None
     require_evidence = table.get("require_evidence", True)
     if not isinstance(require_evidence, bool):
         raise CapabilitiesError(
             str(path), f"expected true or false for `require_evidence`, got {require_evidence!r}"
         )
-    for manifest in _matching(path, folder, manifest_pattern):
+    for manifest in _expand_glob(path, folder, manifest_pattern):
         yield SdkSource(manifest, build_file, unmet, display_name, require_evidence, new_dimensions)
 
 
 def _parse_build_file(path: Path, folder: Path, table: Mapping[str, object]) -> BuildFile | None:
     if "build_file" not in table:
         return None
-    build_path = folder / _string(path, "build_file", table["build_file"])
+    build_path = folder / _require_string(path, "build_file", table["build_file"])
     key = None
     if "key" in table:
-        key = _string(path, "key", table["key"])
+        key = _require_string(path, "key", table["key"])
     release_path = None
     if "release_file" in table:
-        release_path = folder / _string(path, "release_file", table["release_file"])
+        release_path = folder / _require_string(path, "release_file", table["release_file"])
     return BuildFile(build_path, key, release_path)
 
 
-def _matching(path: Path, folder: Path, name: str) -> list[Path]:
+def _expand_glob(path: Path, folder: Path, name: str) -> list[Path]:
     """Expand a file name or glob pattern. A pattern must match at least one file."""
     if "*" not in name:
         return [folder / name]
@@ -215,24 +218,24 @@ def _matching(path: Path, folder: Path, name: str) -> list[Path]:
     return paths
 
 
-def _targets(path: Path, folder: Path, entry: Any) -> list[Target]:
+def _parse_target_entry(path: Path, folder: Path, entry: Any) -> list[MatrixTarget]:
     table = {"path": entry} if isinstance(entry, str) else entry
-    _known(path, "an item of `targets`", table, ("path", "format"))
-    name = _string(path, "path", table.get("path"))
+    _require_known_keys(path, "an item of `targets`", table, ("path", "format"))
+    name = _require_string(path, "path", table.get("path"))
     try:
-        return [target(file, table.get("format")) for file in _matching(path, folder, name)]
+        return [build_target(file, table.get("format")) for file in _expand_glob(path, folder, name)]
     except CapabilitiesError as error:
         raise CapabilitiesError(str(path), f"{name}: {error.reason}") from None
 
 
-def _toml(path: Path, text: str) -> dict[str, Any]:
+def _parse_toml(path: Path, text: str) -> dict[str, Any]:
     try:
         return load_toml(text)
     except ValueError as error:
         raise CapabilitiesError(str(path), f"expected TOML: {error}") from None
 
 
-def _known(path: Path, description: str, table: object, keys: tuple[str, ...]) -> None:
+def _require_known_keys(path: Path, description: str, table: object, keys: tuple[str, ...]) -> None:
     if not isinstance(table, Mapping):
         raise CapabilitiesError(str(path), f"expected {description} to be a table or a path, got {table!r}")
     unknown_keys = [key for key in table if key not in keys]
@@ -242,14 +245,14 @@ def _known(path: Path, description: str, table: object, keys: tuple[str, ...]) -
         )
 
 
-def _list(path: Path, table: Mapping[str, Any], key: str) -> list[Any]:
+def _require_list(path: Path, table: Mapping[str, Any], key: str) -> list[Any]:
     value = table.get(key, [])
     if not isinstance(value, list):
         raise CapabilitiesError(str(path), f"expected a list for `{key}`, got {value!r}")
     return value
 
 
-def _string(path: Path, key: str, value: object) -> str:
+def _require_string(path: Path, key: str, value: object) -> str:
     if not isinstance(value, str) or not value:
         raise CapabilitiesError(str(path), f"expected a string for `{key}`, got {value!r}")
     return value

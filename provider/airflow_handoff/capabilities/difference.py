@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from airflow_handoff.capabilities.claims import Claim, Claims, Status, align
-from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.claims import Claim, Claims, Status, align_claims
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
 
-_CLAIMED = (Status.PROVEN, Status.UNPROVEN, Status.FAILING)
+_CLAIMED_STATUSES = (Status.PROVEN, Status.UNPROVEN, Status.FAILING)
 
 
 @dataclass(frozen=True)
@@ -25,12 +25,12 @@ class Change:
     text: str
 
 
-def difference(old: Claims, new: Claims) -> tuple[Change, ...]:
+def list_changes(old: Claims, new: Claims) -> tuple[Change, ...]:
     """Return the changes from ``old`` to ``new``, with new capabilities first."""
-    (old, new), _ = align((old, new), known_dimensions())
+    (old, new), _ = align_claims((old, new), load_known_dimensions())
     changes = []
     for old_claim, new_claim in zip(old.claims, new.claims, strict=True):
-        changes += _claim(old_claim, new_claim)
+        changes += _compare_claims(old_claim, new_claim)
     requirements = (
         ("oldest Airflow", old.min_airflow_version, new.min_airflow_version),
         ("supervisor schema", old.supervisor_schema_version, new.supervisor_schema_version),
@@ -44,9 +44,9 @@ def difference(old: Claims, new: Claims) -> tuple[Change, ...]:
     return tuple(sorted(changes, key=lambda change: order.index(change.kind)))
 
 
-def release_notes(old: Claims, new: Claims) -> str:
+def render_release_notes(old: Claims, new: Claims) -> str:
     """Return the changes from ``old`` to ``new`` as Markdown."""
-    changes = difference(old, new)
+    changes = list_changes(old, new)
     if not changes:
         return f"No change in the capabilities of {new.sdk}.\n"
     titles = {
@@ -64,12 +64,12 @@ def release_notes(old: Claims, new: Claims) -> str:
     return "\n".join(lines)
 
 
-def _claim(old: Claim, new: Claim) -> list[Change]:
+def _compare_claims(old: Claim, new: Claim) -> list[Change]:
     name = new.dimension.name
     if new.dimension.replaced_by and not new.declared:
         return []
-    was_claimed = old.status in _CLAIMED
-    is_claimed = new.status in _CLAIMED
+    was_claimed = old.status in _CLAIMED_STATUSES
+    is_claimed = new.status in _CLAIMED_STATUSES
     if is_claimed and not was_claimed:
         text = f"`{name}`"
         if new.since:

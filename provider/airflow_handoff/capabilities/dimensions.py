@@ -61,7 +61,7 @@ class Dimension:
         return self.since not in ("3.3", "main") or bool(self.replaced_by)
 
 
-def placeholder(name: str, section: str) -> Dimension:
+def build_placeholder_dimension(name: str, section: str) -> Dimension:
     """Return a placeholder for a dimension that only a manifest contains."""
     return Dimension(name, (name,), section, UNKNOWN, UNKNOWN, UNKNOWN, "Unknown to this version of Handoff")
 
@@ -106,20 +106,20 @@ class DimensionList:
     @property
     def newest(self) -> DimensionList:
         """The newest format, without the dimensions that it has replaced."""
-        return (self, *self.later)[-1].without_replaced()
+        return (self, *self.later)[-1].drop_replaced()
 
-    def in_format(self, revision: str) -> DimensionList:
+    def get_format(self, revision: str) -> DimensionList:
         """Return the list of this or a later format."""
         return next(
             manifest_format for manifest_format in (self, *self.later) if manifest_format.revision == revision
         )
 
-    def includes(self, dimension: Dimension) -> bool:
+    def has_from_start(self, dimension: Dimension) -> bool:
         """Return whether a dimension already existed when this format was introduced."""
         earlier_revisions = self.revisions[: self.revisions.index(self.revision) + 1]
         return dimension.since in earlier_revisions and not dimension.replaced_by
 
-    def for_manifest(self, declared_names: Collection[str]) -> DimensionList:
+    def adapt_to_manifest(self, declared_names: Collection[str]) -> DimensionList:
         """Return the list in a manifest's format, with the names that the manifest uses."""
         matching_format = previous_format = self
         for manifest_format in self.later:
@@ -136,9 +136,9 @@ class DimensionList:
             name = next((name for name in spellings if name in declared_names), dimension.name)
             conditional = dimension.conditional and dimension.unconditional_since not in revisions
             dimensions.append(replace(dimension, name=name, conditional=conditional))
-        return replace(matching_format, dimensions=tuple(dimensions)).without_replaced(keep=declared_names)
+        return replace(matching_format, dimensions=tuple(dimensions)).drop_replaced(keep=declared_names)
 
-    def without_replaced(self, keep: Collection[str] = ()) -> DimensionList:
+    def drop_replaced(self, keep: Collection[str] = ()) -> DimensionList:
         """Return the list without the replaced dimensions, except for the names in ``keep``."""
         current_dimensions = []
         old_names_by_successor: dict[str, list[str]] = {}
@@ -153,11 +153,11 @@ class DimensionList:
         )
         return replace(self, dimensions=dimensions)
 
-    def in_group(self, group: str) -> tuple[Dimension, ...]:
+    def list_group_dimensions(self, group: str) -> tuple[Dimension, ...]:
         """Return the dimensions of one group."""
         return tuple(dimension for dimension in self.dimensions if dimension.group == group)
 
-    def in_section(self, section: str) -> tuple[str, ...]:
+    def list_section_names(self, section: str) -> tuple[str, ...]:
         """Return the names that a manifest may use in one of its two mappings.
 
         :param section: ``states`` or ``capabilities``.
@@ -203,13 +203,15 @@ def parse_dimensions(data: Mapping[str, Any], path: str) -> DimensionList:
                 path, f"a format changes {key}, which is not the first name of a dimension"
             )
     for revision, format_data in data["formats"].items():
-        formats.append(_next_format(formats[-1], revision, format_data))
+        formats.append(_derive_next_format(formats[-1], revision, format_data))
     for manifest_format in formats:
-        _require_sound(manifest_format, path)
+        _validate_format(manifest_format, path)
     return replace(formats[0], later=tuple(formats[1:]))
 
 
-def _next_format(previous_format: DimensionList, revision: str, data: Mapping[str, Any]) -> DimensionList:
+def _derive_next_format(
+    previous_format: DimensionList, revision: str, data: Mapping[str, Any]
+) -> DimensionList:
     dimensions = []
     for dimension in previous_format.dimensions:
         fields = {"group": data.get("renamed_groups", {}).get(dimension.group, dimension.group)}
@@ -220,7 +222,7 @@ def _next_format(previous_format: DimensionList, revision: str, data: Mapping[st
     return replace(previous_format, revision=revision, dimensions=tuple(dimensions), groups=groups)
 
 
-def _require_sound(manifest_format: DimensionList, path: str) -> None:
+def _validate_format(manifest_format: DimensionList, path: str) -> None:
     names = [name for dimension in manifest_format.dimensions for name in set(dimension.names)]
     for dimension in manifest_format.dimensions:
         for field, value, allowed_values in (
@@ -240,14 +242,14 @@ def _require_sound(manifest_format: DimensionList, path: str) -> None:
 
 
 @lru_cache(maxsize=1)
-def known_dimensions() -> DimensionList:
+def load_known_dimensions() -> DimensionList:
     """Return the list that ships with this package, in the first format."""
     path = Path(__file__).with_name("dimensions.yaml")
     return parse_dimensions(load_yaml(path.read_text(encoding="utf-8")), path.name)
 
 
 @lru_cache(maxsize=1)
-def known_schemas() -> dict[tuple[int, int], tuple[str, ...]]:
+def load_known_schemas() -> dict[tuple[int, int], tuple[str, ...]]:
     """Return the supervisor schema versions that each Airflow release accepts, keyed by (major, minor)."""
     path = Path(__file__).with_name("schemas.yaml")
     data = load_yaml(path.read_text(encoding="utf-8"))

@@ -11,11 +11,17 @@ from typing import Any
 import yaml
 
 from airflow_handoff.exceptions import CapabilitiesError
-from airflow_handoff.textfile import load_json, load_yaml, read_written, safe_loader, yaml_error
+from airflow_handoff.textfile import (
+    describe_yaml_error,
+    get_safe_loader,
+    load_json,
+    load_yaml,
+    read_user_text,
+)
 
-Keys = tuple[str, ...]
+KeyPath = tuple[str, ...]
 #: The limits of a manifest. A complete one has about 5,000 characters and 200 keys.
-MAX_MANIFEST_SIZE = 1024 * 1024
+MAX_MANIFEST_CHARS = 1024 * 1024
 MAX_MANIFEST_KEYS = 5000
 
 
@@ -27,17 +33,17 @@ class Document:
     :param path: The file path as given.
     :param data: The parsed data.
     :param lines: The line number of each key (starting at 1), by key path.
-    :param written: The source text of each scalar, by key path.
-    :param repeated: The paths and line numbers of duplicate keys.
+    :param scalar_texts: The source text of each scalar, by key path.
+    :param repeated_keys: The paths and line numbers of duplicate keys.
     """
 
     path: str
     data: Any
-    lines: Mapping[Keys, int]
-    written: Mapping[Keys, str]
-    repeated: tuple[tuple[Keys, int], ...] = ()
+    lines: Mapping[KeyPath, int]
+    scalar_texts: Mapping[KeyPath, str]
+    repeated_keys: tuple[tuple[KeyPath, int], ...] = ()
 
-    def line(self, *keys: str) -> int:
+    def find_line(self, *keys: str) -> int:
         """Return the line number of a key path, or of its nearest existing parent."""
         for length in range(len(keys), 0, -1):
             if keys[:length] in self.lines:
@@ -58,20 +64,20 @@ def parse_document(text: str, path: str) -> Document:
         data = parse_json(text, path)
         # JSON is valid YAML except for tabs, which JSON allows only between tokens.
         source = text.replace("\t", " ")
-    loader_class = safe_loader()
+    loader_class = get_safe_loader()
     loader = loader_class(source)
     try:
         if not is_json:
             data = load_yaml(source)
-        locations = tuple(_walk(loader.get_single_node(), (), set()))
+        locations = tuple(_iter_key_locations(loader.get_single_node(), (), set()))
     except yaml.YAMLError as error:
-        line, problem = yaml_error(text, error)
+        line, problem = describe_yaml_error(text, error)
         raise CapabilitiesError(path, f"expected YAML: {problem}", line) from None
     except ValueError as error:
         raise CapabilitiesError(path, f"expected YAML, but a value cannot be read: {error}") from None
     finally:
         loader.dispose()
-    return _with_marks(path, data, locations)
+    return _build_document(path, data, locations)
 
 
 def read_document(path: Path) -> Document:
@@ -90,10 +96,10 @@ def read_manifest(path: Path) -> Document:
     :raises CapabilitiesError: If the file cannot be read or parsed, or exceeds a limit.
     """
     text = read_text(path)
-    if len(text) > MAX_MANIFEST_SIZE:
-        raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_SIZE:,} characters")
+    if len(text) > MAX_MANIFEST_CHARS:
+        raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_CHARS:,} characters")
     document = parse_document(text, str(path))
-    if _count_keys(document.data) + len(document.repeated) > MAX_MANIFEST_KEYS:
+    if _count_keys(document.data) + len(document.repeated_keys) > MAX_MANIFEST_KEYS:
         raise CapabilitiesError(str(path), f"a manifest may have at most {MAX_MANIFEST_KEYS:,} keys")
     return document
 
@@ -111,7 +117,7 @@ def read_text(path: Path) -> str:
     :raises CapabilitiesError: If the file cannot be read as text.
     """
     try:
-        return read_written(path)
+        return read_user_text(path)
     except OSError as error:
         raise CapabilitiesError(str(path), f"cannot read the file: {error.strerror}") from None
 
@@ -131,9 +137,9 @@ def parse_json(text: str, path: str) -> Any:
         raise CapabilitiesError(path, f"expected JSON, but a value cannot be read: {error}") from None
 
 
-def _walk(
-    node: yaml.Node | None, keys: Keys, visited_ids: set[int]
-) -> Iterator[tuple[Keys, int, str | None]]:
+def _iter_key_locations(
+    node: yaml.Node | None, keys: KeyPath, visited_ids: set[int]
+) -> Iterator[tuple[KeyPath, int, str | None]]:
     """Yield each key's path, line and scalar text; an aliased node is visited once."""
     if not isinstance(node, yaml.MappingNode) or id(node) in visited_ids:
         return
@@ -144,14 +150,14 @@ def _walk(
         path = (*keys, key.value)
         scalar_text = value.value if isinstance(value, yaml.ScalarNode) else None
         yield path, key.start_mark.line + 1, scalar_text
-        yield from _walk(value, path, visited_ids)
+        yield from _iter_key_locations(value, path, visited_ids)
 
 
-def _with_marks(path: str, data: Any, locations: tuple[tuple[Keys, int, str | None], ...]) -> Document:
-    lines: dict[Keys, int] = {}
-    scalar_texts: dict[Keys, str] = {}
-    repeated_keys: list[tuple[Keys, int]] = []
-    reported_keys: set[Keys] = set()
+def _build_document(path: str, data: Any, locations: tuple[tuple[KeyPath, int, str | None], ...]) -> Document:
+    lines: dict[KeyPath, int] = {}
+    scalar_texts: dict[KeyPath, str] = {}
+    repeated_keys: list[tuple[KeyPath, int]] = []
+    reported_keys: set[KeyPath] = set()
     for keys, line, text in locations:
         # Report a duplicate key once, without also reporting its children.
         if keys in lines and keys[:-1] not in reported_keys:

@@ -98,11 +98,11 @@ def parse_evidence(text: str, path: str) -> Evidence:
         )
     try:
         return Evidence(
-            sdk=_text(data, "sdk"),
-            sdk_version=_text(data, "sdk_version"),
-            supervisor_schema_version=_text(data, "supervisor_schema_version"),
-            supervisor=_text(data, "supervisor"),
-            dimensions={str(name): _proof(proof) for name, proof in data["dimensions"].items()},
+            sdk=_require_string(data, "sdk"),
+            sdk_version=_require_string(data, "sdk_version"),
+            supervisor_schema_version=_require_string(data, "supervisor_schema_version"),
+            supervisor=_require_string(data, "supervisor"),
+            dimensions={str(name): _parse_proof(proof) for name, proof in data["dimensions"].items()},
             date=str(data.get("date", "")),
         )
     except (KeyError, TypeError, AttributeError) as error:
@@ -143,13 +143,13 @@ def write_evidence_beside(manifest: Path, evidence: Evidence) -> Path:
     return path
 
 
-def _text(data: Mapping[str, Any], key: str) -> str:
+def _require_string(data: Mapping[str, Any], key: str) -> str:
     if not isinstance(data[key], str):
         raise TypeError(f"`{key}`")
     return str(data[key])
 
 
-def _proof(data: Mapping[str, Any]) -> Proof:
+def _parse_proof(data: Mapping[str, Any]) -> Proof:
     case_names = {key: data.get(key, []) for key in ("passed", "failed")}
     for key, names in case_names.items():
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):

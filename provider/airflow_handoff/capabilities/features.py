@@ -28,13 +28,13 @@ class Support:
     """
     Support for a feature on one Airflow version.
 
-    :param how: How the feature is implemented on this version, or why it is unavailable.
+    :param description: How the feature is implemented on this version, or why it is unavailable.
     :param airflow: The full Airflow version that was tested.
     :param passed: The tests that passed.
     """
 
     status: FeatureStatus
-    how: str
+    description: str
     airflow: str = ""
     passed: tuple[str, ...] = ()
 
@@ -97,10 +97,10 @@ def read_features(path: Path) -> Features:
     runs: Runs = {}
     if evidence_file.is_file():
         runs = parse_runs(read_text(evidence_file), str(evidence_file))
-    return join_features(document, runs)
+    return build_features(document, runs)
 
 
-def join_features(document: Document, runs: Runs) -> Features:
+def build_features(document: Document, runs: Runs) -> Features:
     """
     Combine a features file with system test results.
 
@@ -126,7 +126,7 @@ def _build_feature(entry: Mapping[str, Any], versions: tuple[str, ...], runs: Ru
     name = entry["name"]
     title = entry["title"]
     support = {
-        version: _support(entry["airflow"][version], runs.get((name, version))) for version in versions
+        version: _build_support(entry["airflow"][version], runs.get((name, version))) for version in versions
     }
     return Feature(name, title, support)
 
@@ -153,7 +153,7 @@ def parse_runs(text: str, path: str) -> dict[tuple[str, str], FeatureRun]:
         ) from None
 
 
-def _support(description: object, run: FeatureRun | None) -> Support:
+def _build_support(description: object, run: FeatureRun | None) -> Support:
     if isinstance(description, dict):
         return Support(FeatureStatus.ABSENT, str(description["absent"]))
     if run is None or not (run.passed or run.failed):

@@ -20,21 +20,21 @@ from airflow_handoff.capabilities.document import read_text
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.textfile import read_yaml
 
-MAX_TOML_SIZE = 1024 * 1024
+MAX_TOML_CHARS = 1024 * 1024
 SCHEMA_KEY = "supervisor_schema_version"
-_C_SOURCES = (".c", ".h", ".cc", ".cpp", ".hpp")
-_HASH_SOURCES = (".py", ".rb")
-_SOURCES = (
+_C_SUFFIXES = (".c", ".h", ".cc", ".cpp", ".hpp")
+_HASH_COMMENT_SUFFIXES = (".py", ".rb")
+_SOURCE_SUFFIXES = (
     ".go", ".rs", ".ts", ".mts", ".js", ".mjs", ".kt", ".kts", ".java", ".cs", ".swift", ".zig",
-    *_C_SOURCES, *_HASH_SOURCES,
+    *_C_SUFFIXES, *_HASH_COMMENT_SUFFIXES,
 )  # fmt: skip
-_VERSION_KEYS = {
+_VERSION_KEYS_BY_FILE_NAME = {
     "gradle.properties": ("version", "sdkVersion"),
     "Cargo.toml": ("package.version", "workspace.package.version"),
     "package.json": ("version",),
     "pyproject.toml": ("project.version", "tool.poetry.version"),
 }
-_OTHER_VERSION_KEYS = {
+_VERSION_KEYS_BY_SUFFIX = {
     ".properties": ("version", "sdkVersion"),
     ".toml": ("version", "sdkVersion"),
     ".json": ("version", "sdkVersion"),
@@ -69,7 +69,7 @@ class BuildFile:
 
 
 @dataclass(frozen=True)
-class Located:
+class BuildValue:
     """A value found in a build file, with the name of its key or constant."""
 
     path: str
@@ -77,7 +77,7 @@ class Located:
     value: str
 
 
-def locate_schema_version(build_file: Path, key: str | None = None) -> Located:
+def locate_schema_version(build_file: Path, key: str | None = None) -> BuildValue:
     """Find the supervisor schema version in an SDK's build file.
 
     :param build_file: gradle.properties, a TOML, JSON or YAML file, a source file, or a folder of Go sources.
@@ -85,11 +85,17 @@ def locate_schema_version(build_file: Path, key: str | None = None) -> Located:
         ``supervisor_schema_version`` by default.
     :raises LocatorError: when nothing, or more than one value, is found.
     """
-    normalized_key = _fold(key or SCHEMA_KEY)
+    normalized_key = _normalize_key(key or SCHEMA_KEY)
     if key:
-        matches = [entry for entry in _values(build_file) if _fold(entry.key) == normalized_key]
+        matches = [
+            entry for entry in _read_build_values(build_file) if _normalize_key(entry.key) == normalized_key
+        ]
     else:
-        matches = [entry for entry in _values(build_file) if _fold(entry.key).endswith(normalized_key)]
+        matches = [
+            entry
+            for entry in _read_build_values(build_file)
+            if _normalize_key(entry.key).endswith(normalized_key)
+        ]
     if not matches:
         raise LocatorError(
             str(build_file),
@@ -104,7 +110,7 @@ def locate_schema_version(build_file: Path, key: str | None = None) -> Located:
     return matches[0]
 
 
-def locate_sdk_version(build_file: Path) -> Located | None:
+def locate_sdk_version(build_file: Path) -> BuildValue | None:
     """
     Return the SDK version from a build file, or ``None`` if it has none.
 
@@ -112,52 +118,55 @@ def locate_sdk_version(build_file: Path) -> Located | None:
         file with a ``version``.
     :raises LocatorError: If the file cannot be read.
     """
-    version_keys = _VERSION_KEYS.get(build_file.name) or _OTHER_VERSION_KEYS.get(build_file.suffix)
+    version_keys = _VERSION_KEYS_BY_FILE_NAME.get(build_file.name) or _VERSION_KEYS_BY_SUFFIX.get(
+        build_file.suffix
+    )
     if not version_keys:
         return None
-    entries_by_key = {entry.key: entry for entry in _values(build_file)}
+    entries_by_key = {entry.key: entry for entry in _read_build_values(build_file)}
     return next((entries_by_key[key] for key in version_keys if key in entries_by_key), None)
 
 
-def _fold(key: str) -> str:
+def _normalize_key(key: str) -> str:
     return re.sub(r"[^a-z0-9]", "", key.lower())
 
 
-def _values(path: Path) -> Iterator[Located]:
+def _read_build_values(path: Path) -> Iterator[BuildValue]:
     """Yield every key that has a scalar value."""
     if path.is_dir():
         sources = sorted(file for file in path.rglob("*.go") if not file.name.endswith("_test.go"))
         if not sources:
             raise LocatorError(str(path), "no Go sources found in this directory")
         for source in sources:
-            yield from _values(source)
+            yield from _read_build_values(source)
         return
     try:
         text = read_text(path)
     except CapabilitiesError as error:
         raise LocatorError(str(path), error.reason) from None
-    for key, value in _pairs(path, text):
-        yield Located(str(path), key, value)
+    for key, value in _parse_key_value_pairs(path, text):
+        yield BuildValue(str(path), key, value)
 
 
-def _pairs(path: Path, text: str) -> Iterator[tuple[str, str]]:
+def _parse_key_value_pairs(path: Path, text: str) -> Iterator[tuple[str, str]]:
     if path.suffix == ".properties":
-        return _properties(text)
+        return _parse_properties(text)
     if path.suffix == ".toml":
-        return _flatten(_parsed(path, load_toml, text))
+        return _flatten_mapping(_parse_or_raise(path, load_toml, text))
     if path.suffix == ".json":
-        return _flatten(_parsed(path, json.loads, text))
+        return _flatten_mapping(_parse_or_raise(path, json.loads, text))
     if path.suffix == ".yaml":
         try:
-            return _flatten(read_yaml(path))
+            return _flatten_mapping(read_yaml(path))
         except OSError as error:
             raise LocatorError(str(path), f"the file cannot be read: {error.strerror}") from None
-    if path.suffix in _HASH_SOURCES:
-        return _assignments(text, _HASH_COMMENT_OR_STRING)
-    if path.suffix in _SOURCES:
-        return _assignments(text, _COMMENT_OR_STRING)
+    if path.suffix in _HASH_COMMENT_SUFFIXES:
+        return _parse_assignments(text, _HASH_COMMENT_OR_STRING)
+    if path.suffix in _SOURCE_SUFFIXES:
+        return _parse_assignments(text, _COMMENT_OR_STRING)
     raise LocatorError(
-        str(path), f"expected .properties, .toml, .json, .yaml or a source file ({', '.join(_SOURCES)})"
+        str(path),
+        f"expected .properties, .toml, .json, .yaml or a source file ({', '.join(_SOURCE_SUFFIXES)})",
     )
 
 
@@ -167,8 +176,8 @@ def load_toml(text: str) -> dict[str, Any]:
 
     :raises ValueError: If the text is invalid, or too long to parse within seconds.
     """
-    if len(text) > MAX_TOML_SIZE:
-        raise ValueError(f"it has more than {MAX_TOML_SIZE:,} characters")
+    if len(text) > MAX_TOML_CHARS:
+        raise ValueError(f"it has more than {MAX_TOML_CHARS:,} characters")
     if sys.version_info >= (3, 11):
         import tomllib
     else:
@@ -179,14 +188,14 @@ def load_toml(text: str) -> dict[str, Any]:
         raise ValueError("the nesting is too deep") from None
 
 
-def _parsed(path: Path, parse: Callable[[str], object], text: str) -> object:
+def _parse_or_raise(path: Path, parse: Callable[[str], object], text: str) -> object:
     try:
         return parse(text)
     except (ValueError, RecursionError) as error:
         raise LocatorError(str(path), f"the file cannot be read: {error}") from None
 
 
-def _properties(text: str) -> Iterator[tuple[str, str]]:
+def _parse_properties(text: str) -> Iterator[tuple[str, str]]:
     for line in re.sub(r"\\\r?\n[ \t]*", "", text).splitlines():
         stripped = line.strip()
         if not stripped or stripped[0] in "#!":
@@ -195,16 +204,16 @@ def _properties(text: str) -> Iterator[tuple[str, str]]:
         yield key, value
 
 
-def _flatten(data: object, prefix: str = "") -> Iterator[tuple[str, str]]:
+def _flatten_mapping(data: object, prefix: str = "") -> Iterator[tuple[str, str]]:
     if isinstance(data, dict):
         for key, value in data.items():
             dotted_key = f"{prefix}.{key}" if prefix else str(key)
-            yield from _flatten(value, dotted_key)
+            yield from _flatten_mapping(value, dotted_key)
     elif prefix and not isinstance(data, (list, bool)) and data is not None:
         yield prefix, str(data)
 
 
-def _assignments(text: str, comments: re.Pattern[str]) -> Iterator[tuple[str, str]]:
+def _parse_assignments(text: str, comments: re.Pattern[str]) -> Iterator[tuple[str, str]]:
     code = comments.sub(lambda match: match["string"] or " ", text)
     for declaration, value in _ASSIGNMENT.findall(code):
         for word in re.findall(r"[A-Za-z_]\w*", declaration):

@@ -7,9 +7,13 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from airflow_handoff.capabilities.dimensions import Dimension, DimensionList, known_dimensions
-from airflow_handoff.capabilities.modes import modes_by_name
-from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION, VISIBLE_TEXT
+from airflow_handoff.capabilities.dimensions import Dimension, DimensionList, load_known_dimensions
+from airflow_handoff.capabilities.modes import collect_modes_by_entry
+from airflow_handoff.capabilities.patterns import (
+    AIRFLOW_VERSION_PATTERN,
+    SCHEMA_VERSION_PATTERN,
+    VISIBLE_TEXT_PATTERN,
+)
 
 SCHEMA_FILE = Path(__file__).with_name("capabilities.schema.json")
 
@@ -22,14 +26,14 @@ class Entry(BaseModel):
     supported: bool = Field(description="Whether the SDK supports this dimension.")
     since: str | None = Field(
         default=None,
-        pattern=AIRFLOW_VERSION,
+        pattern=AIRFLOW_VERSION_PATTERN,
         description="The first Airflow version on which it works, such as '3.3'. Omit if unsupported.",
     )
     sdk_version: str | None = Field(default=None, description="The SDK version that added support.")
     note: str | None = Field(default=None, description="A note in plain text.")
 
 
-def is_entry(data: object) -> bool:
+def is_valid_entry(data: object) -> bool:
     """Return whether the data is a valid entry."""
     try:
         Entry.model_validate(data)
@@ -46,30 +50,30 @@ class Manifest(BaseModel):
     json_schema: str | None = Field(
         default=None, alias="$schema", description="The schema location for editors."
     )
-    sdk: str = Field(pattern=VISIBLE_TEXT, description="The SDK's short name, such as 'rust'.")
+    sdk: str = Field(pattern=VISIBLE_TEXT_PATTERN, description="The SDK's short name, such as 'rust'.")
     min_airflow_version: str = Field(
-        pattern=AIRFLOW_VERSION, description="The oldest supported Airflow version, such as '3.3'."
+        pattern=AIRFLOW_VERSION_PATTERN, description="The oldest supported Airflow version, such as '3.3'."
     )
     supervisor_schema_version: str = Field(
-        pattern=SCHEMA_VERSION, description="The supported supervisor schema, such as '2026-06-16'."
+        pattern=SCHEMA_VERSION_PATTERN, description="The supported supervisor schema, such as '2026-06-16'."
     )
     oldest_schema_version: str | None = Field(
         default=None,
-        pattern=SCHEMA_VERSION,
+        pattern=SCHEMA_VERSION_PATTERN,
         description="The oldest supported schema, if there are several. Used with the oldest Airflow.",
     )
     states: dict[str, Entry] = Field(description="The states that a task can report.")
     capabilities: dict[str, Entry] = Field(description="The runtime and native Dag features.")
 
 
-def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
+def build_json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
     """
     Return the JSON Schema for manifests, which is published as ``capabilities.schema.json``.
 
     :param dimensions: The dimensions to include as properties. Defaults to the built-in list.
     """
-    first_format = dimensions or known_dimensions()
-    newest_format = first_format.in_format(first_format.newest.revision)
+    first_format = dimensions or load_known_dimensions()
+    newest_format = first_format.get_format(first_format.newest.revision)
     schema = Manifest.model_json_schema(by_alias=True)
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema"
     schema["title"] = "Capability manifest of an Airflow language SDK"
@@ -81,12 +85,12 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
         section_schema = schema["properties"][section]
         section_schema["additionalProperties"] = False
         section_schema["properties"] = {
-            name: {"$ref": "#/$defs/Entry", "description": _describe(dimension, newest_format)}
+            name: {"$ref": "#/$defs/Entry", "description": _describe_dimension(dimension, newest_format)}
             for name, dimension in newest_format.by_any_name.items()
             if dimension.section == section
         }
     entries = schema["properties"]["capabilities"]["properties"]
-    for name, modes in modes_by_name(first_format).items():
+    for name, modes in collect_modes_by_entry(first_format).items():
         properties = {mode: entries[dimension_name] for mode, dimension_name in modes.items()}
         modes_schema = {
             "type": "object",
@@ -102,7 +106,7 @@ def json_schema(dimensions: DimensionList | None = None) -> dict[str, Any]:
     return schema
 
 
-def _describe(dimension: Dimension, dimensions: DimensionList) -> str:
+def _describe_dimension(dimension: Dimension, dimensions: DimensionList) -> str:
     tier = dimension.tier
     if dimension.conditional:
         tier += f" if {dimensions.gate.name} is supported"

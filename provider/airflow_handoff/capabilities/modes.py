@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from airflow_handoff.capabilities.dimensions import DimensionList, known_dimensions
-from airflow_handoff.capabilities.document import Document, Keys
+from airflow_handoff.capabilities.dimensions import DimensionList, load_known_dimensions
+from airflow_handoff.capabilities.document import Document, KeyPath
 
 
 def flatten_modes(document: Document) -> Document:
@@ -17,9 +17,9 @@ def flatten_modes(document: Document) -> Document:
     section = document.data.get("capabilities")
     if not isinstance(section, dict):
         return document
-    implied_mode = known_dimensions().implied_mode
+    implied_mode = load_known_dimensions().implied_mode
     entries: dict[Any, Any] = {}
-    new_paths: dict[Keys, Keys] = {}
+    new_paths: dict[KeyPath, KeyPath] = {}
     for name, entry in section.items():
         if _has_modes(entry):
             for mode, fields in entry.items():
@@ -29,7 +29,7 @@ def flatten_modes(document: Document) -> Document:
         else:
             entries[name] = entry
 
-    def flatten_path(keys: Keys) -> Keys:
+    def flatten_path(keys: KeyPath) -> KeyPath:
         mode_path = keys[:3]
         return new_paths.get(mode_path, mode_path) + keys[3:]
 
@@ -37,22 +37,24 @@ def flatten_modes(document: Document) -> Document:
         document,
         data={**document.data, "capabilities": entries},
         lines={flatten_path(keys): line for keys, line in document.lines.items()},
-        written={flatten_path(keys): text for keys, text in document.written.items()},
+        scalar_texts={flatten_path(keys): text for keys, text in document.scalar_texts.items()},
     )
 
 
 def _has_modes(entry: object) -> bool:
     if not isinstance(entry, dict) or "supported" in entry:
         return False
-    known_modes = {mode for modes in modes_by_name(known_dimensions()).values() for mode in modes}
+    known_modes = {
+        mode for modes in collect_modes_by_entry(load_known_dimensions()).values() for mode in modes
+    }
     return bool(entry) and all(
         mode in known_modes or isinstance(fields, dict) for mode, fields in entry.items()
     )
 
 
-def modes_by_name(dimensions: DimensionList) -> dict[str, dict[str, str]]:
+def collect_modes_by_entry(dimensions: DimensionList) -> dict[str, dict[str, str]]:
     """Return the name of the dimension for each mode, for the names that have modes in any format."""
-    modes_by_entry = nest(dimensions.by_any_name)
+    modes_by_entry = group_by_entry_and_mode(dimensions.by_any_name)
     for modes in modes_by_entry.values():
         if "" in modes:
             modes[dimensions.implied_mode] = modes.pop("")
@@ -61,7 +63,7 @@ def modes_by_name(dimensions: DimensionList) -> dict[str, dict[str, str]]:
     }
 
 
-def nest(names: Iterable[str]) -> dict[str, dict[str, str]]:
+def group_by_entry_and_mode(names: Iterable[str]) -> dict[str, dict[str, str]]:
     """Group the names of dimensions by manifest entry and mode. A name without a mode has the mode ``""``."""
     modes_by_entry: dict[str, dict[str, str]] = {}
     for name in names:

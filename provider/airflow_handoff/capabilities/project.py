@@ -8,21 +8,21 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from airflow_handoff.capabilities.checks import Finding, Subject, check
+from airflow_handoff.capabilities.checks import Finding, Subject, check_manifest
 from airflow_handoff.capabilities.checks.finding import SECTIONS
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
-from airflow_handoff.capabilities.checks.tiers import unmet_musts
-from airflow_handoff.capabilities.claims import Claims, align, current_version, join_claims
-from airflow_handoff.capabilities.config import DEFAULT_STYLE, Config, SdkSource, Target, remove_unmet
+from airflow_handoff.capabilities.checks.tiers import list_unmet_musts
+from airflow_handoff.capabilities.claims import Claims, align_claims, build_claims, find_current_version
+from airflow_handoff.capabilities.config import DEFAULT_STYLE, Config, MatrixTarget, SdkSource, remove_unmet
 from airflow_handoff.capabilities.dimensions import (
     DimensionList,
-    known_dimensions,
-    known_schemas,
-    placeholder,
+    build_placeholder_dimension,
+    load_known_dimensions,
+    load_known_schemas,
 )
 from airflow_handoff.capabilities.document import read_manifest
 from airflow_handoff.capabilities.evidence import evidence_path, manifest_of, read_evidence_beside
-from airflow_handoff.capabilities.manifest import is_entry
+from airflow_handoff.capabilities.manifest import is_valid_entry
 from airflow_handoff.capabilities.modes import flatten_modes
 from airflow_handoff.exceptions import CapabilitiesError
 
@@ -36,7 +36,9 @@ def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Fin
     :param require_evidence: Also require passing evidence for each claim, unless the SDK is exempt.
     """
     try:
-        return check(read_subject(source), require_evidence=require_evidence and source.require_evidence)
+        return check_manifest(
+            read_subject(source), require_evidence=require_evidence and source.require_evidence
+        )
     except CapabilitiesError as error:
         is_evidence = error.path == str(evidence_path(source.manifest))
         file_kind = "evidence" if is_evidence else "manifest"
@@ -52,26 +54,26 @@ def read_subject(source: SdkSource) -> Subject:
     """
     subject = Subject(
         flatten_modes(read_manifest(source.manifest)),
-        known_dimensions(),
-        known_schemas(),
+        load_known_dimensions(),
+        load_known_schemas(),
         read_evidence_beside(source.manifest),
         source.build_file,
         source.unmet,
         source.new_dimensions,
     )
-    return replace(subject, dimensions=subject.dimensions.for_manifest(subject.declared))
+    return replace(subject, dimensions=subject.dimensions.adapt_to_manifest(subject.declared_names))
 
 
-def close_gaps(config: Config, files: Iterable[Path]) -> tuple[Config, list[str]]:
+def remove_stale_unmet_entries(config: Config, files: Iterable[Path]) -> tuple[Config, list[str]]:
     """
     Remove obsolete ``unmet`` entries, and return the new configuration and a message for each.
 
     :param files: The manifests to process. If empty, all configured SDKs are processed.
     """
     messages = []
-    for source in sources_of(files, config):
+    for source in select_sdk_sources(files, config):
         try:
-            unmet_names = unmet_musts(read_subject(source))
+            unmet_names = list_unmet_musts(read_subject(source))
         except CapabilitiesError:  # The check reports this error.
             continue
         for name in source.unmet:
@@ -94,19 +96,19 @@ def read_claims(source: SdkSource) -> Claims:
     dimensions = subject.dimensions
     placeholders = []
     for section in SECTIONS:
-        for name, entry in list(subject.section(section).items()):
+        for name, entry in list(subject.get_section(section).items()):
             if name in dimensions.by_name:
                 continue
-            if isinstance(name, str) and is_entry(entry) and not subject.mistake_in(name):
-                placeholders.append(placeholder(name, section))
+            if isinstance(name, str) and is_valid_entry(entry) and not subject.find_name_mistake(name):
+                placeholders.append(build_placeholder_dimension(name, section))
             else:  # Only `check` reports it, so that a dimension with a new structure does not stop a table.
-                del subject.top[section][name]
+                del subject.root_mapping[section][name]
     dimensions = replace(dimensions, dimensions=(*dimensions.dimensions, *placeholders))
     for run_rule in SHAPE_RULES:
         for finding in run_rule(subject):
-            raise CapabilitiesError(finding.path, f"{finding.message}. {finding.write}", finding.line)
+            raise CapabilitiesError(finding.path, f"{finding.message}. {finding.fix}", finding.line)
     data = subject.document.data
-    return join_claims(data, dimensions, subject.evidence, current_version(data, source.build_file))
+    return build_claims(data, dimensions, subject.evidence, find_current_version(data, source.build_file))
 
 
 @dataclass(frozen=True)
@@ -130,15 +132,15 @@ class Project:
 
         :raises CapabilitiesError: If a manifest cannot be read or two SDKs have the same name.
         """
-        return self._aligned[0]
+        return self._claims_and_dimensions[0]
 
     @property
     def dimensions(self) -> DimensionList:
         """The dimensions to display."""
-        return self._aligned[1]
+        return self._claims_and_dimensions[1]
 
     @cached_property
-    def _aligned(self) -> tuple[tuple[Claims, ...], DimensionList]:
+    def _claims_and_dimensions(self) -> tuple[tuple[Claims, ...], DimensionList]:
         manifests_by_sdk: dict[str, Path] = {}
         sdks = []
         for source in self.sources:
@@ -152,9 +154,9 @@ class Project:
                 )
             manifests_by_sdk[claims.sdk] = source.manifest
             sdks.append(claims)
-        return align(sdks, known_dimensions())
+        return align_claims(sdks, load_known_dimensions())
 
-    def render(self, targets: Iterable[Target], *, write: bool = True) -> list[Path]:
+    def update_targets(self, targets: Iterable[MatrixTarget], *, write: bool = True) -> list[Path]:
         """
         Regenerate the tables in the targets and return the files that change.
 
@@ -162,10 +164,12 @@ class Project:
 
         :raises CapabilitiesError: If a target cannot be rendered.
         """
-        from airflow_handoff.capabilities.targets import generate
+        from airflow_handoff.capabilities.targets import read_and_regenerate
 
         contents = {
-            target.path: generate(target, self.section(target), self.file_renderer(target))
+            target.path: read_and_regenerate(
+                target, self.build_region_renderer(target), self.build_file_renderer(target)
+            )
             for target in targets
         }
         updates = {path: expected for path, (current, expected) in contents.items() if current != expected}
@@ -175,16 +179,16 @@ class Project:
                 path.write_bytes(content.encode())
         return list(updates)
 
-    def section(self, target: Target) -> Callable[[str], str]:
+    def build_region_renderer(self, target: MatrixTarget) -> Callable[[str], str]:
         """Return a function that renders a named region of a target."""
         from airflow_handoff.capabilities.features import read_features
-        from airflow_handoff.capabilities.render import render
+        from airflow_handoff.capabilities.render import render_blocks
         from airflow_handoff.capabilities.render.styles import STYLES
         from airflow_handoff.capabilities.render.tables import (
-            dimension_blocks,
-            feature_blocks,
-            matrix_blocks,
-            sdk_blocks,
+            build_dimension_blocks,
+            build_feature_blocks,
+            build_matrix_blocks,
+            build_sdk_blocks,
         )
 
         style = STYLES[self.style]
@@ -201,39 +205,39 @@ class Project:
         def render_region(region: str) -> str:
             region_kind, _, name = region.partition(" ")
             if region_kind == "matrix" and not name:
-                blocks = matrix_blocks(self.sdks, self.dimensions, style)
+                blocks = build_matrix_blocks(self.sdks, self.dimensions, style)
             elif region_kind == "sdk" and name:
-                blocks = sdk_blocks(get_sdk_claims(name), self.dimensions, style)
+                blocks = build_sdk_blocks(get_sdk_claims(name), self.dimensions, style)
             elif region_kind == "dimensions" and not name:
-                blocks = dimension_blocks(self.dimensions, style)
+                blocks = build_dimension_blocks(self.dimensions, style)
             elif region_kind == "features" and not name and self.features:
-                blocks = feature_blocks(read_features(self.features), style)
+                blocks = build_feature_blocks(read_features(self.features), style)
             else:
                 raise CapabilitiesError(
                     str(target.path),
                     f"unknown marker `{region}`; use `matrix`, `sdk NAME`, `dimensions`, or `features` "
                     "if a features file is configured",
                 )
-            return render(blocks, target.format)
+            return render_blocks(blocks, target.format)
 
         return render_region
 
-    def file_renderer(self, target: Target) -> Callable[[], str] | None:
+    def build_file_renderer(self, target: MatrixTarget) -> Callable[[], str] | None:
         """Return a function that renders a complete file, or ``None`` if the format requires markers."""
-        from airflow_handoff.capabilities.render.data import to_json
-        from airflow_handoff.capabilities.render.html import to_page
+        from airflow_handoff.capabilities.render.data import render_json
+        from airflow_handoff.capabilities.render.html import render_page
         from airflow_handoff.capabilities.render.styles import STYLES
-        from airflow_handoff.capabilities.render.tables import page_blocks
+        from airflow_handoff.capabilities.render.tables import build_page_blocks
 
         if target.format == "json":
-            return lambda: to_json(self.sdks)
+            return lambda: render_json(self.sdks)
         if target.format == "html":
             style = STYLES[self.style]
-            return lambda: to_page(style.page_title, page_blocks(self.sdks, self.dimensions, style))
+            return lambda: render_page(style.page_title, build_page_blocks(self.sdks, self.dimensions, style))
         return None
 
 
-def sources_of(files: Iterable[Path], config: Config | None) -> tuple[SdkSource, ...]:
+def select_sdk_sources(files: Iterable[Path], config: Config | None) -> tuple[SdkSource, ...]:
     """Return the configured SDK for each manifest, or all configured SDKs if ``files`` is empty."""
     configured_sources = config.sdks if config else ()
     sources_by_manifest = {source.manifest.resolve(): source for source in configured_sources}
@@ -241,7 +245,7 @@ def sources_of(files: Iterable[Path], config: Config | None) -> tuple[SdkSource,
     return selected_sources or configured_sources
 
 
-def manifests_of_changes(files: Iterable[Path], config: Config | None) -> tuple[Path, ...] | None:
+def find_affected_manifests(files: Iterable[Path], config: Config | None) -> tuple[Path, ...] | None:
     """
     Return the manifests affected by changed files, or ``None`` if all SDKs are affected.
 

@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from airflow_handoff.capabilities.config import Target
+from airflow_handoff.capabilities.config import MatrixTarget
 from airflow_handoff.capabilities.document import read_text
-from airflow_handoff.capabilities.render.html import GENERATED
+from airflow_handoff.capabilities.render.html import GENERATED_MARKER
 from airflow_handoff.exceptions import CapabilitiesError
 
 #: For each format: the template of a comment, and the pattern of a marker.
-_COMMENTS = {
+_MARKER_SYNTAX = {
     "md": ("<!-- {} -->", re.compile(r"<!--\s*handoff:(begin|end)\b\s*(.*?)\s*-->\s*$")),
     "html": ("<!-- {} -->", re.compile(r"\s*<!--\s*handoff:(begin|end)\b\s*(.*?)\s*-->\s*$")),
     "rst": (".. {}", re.compile(r"\.\. handoff:(begin|end)\b\s*(.*?)\s*$")),
@@ -26,17 +26,17 @@ class Region:
     """
     The lines between two markers.
 
-    :param what: The content to generate, such as ``matrix`` or ``sdk rust``.
+    :param name: The content to generate, such as ``matrix`` or ``sdk rust``.
     :param begin: The line index of the opening marker.
     :param end: The line index of the closing marker.
     """
 
-    what: str
+    name: str
     begin: int
     end: int
 
 
-def rewrite(text: str, target: Target, render_region: Callable[[str], str]) -> str:
+def rewrite_regions(text: str, target: MatrixTarget, render_region: Callable[[str], str]) -> str:
     """
     Return ``text`` with every region regenerated.
 
@@ -47,7 +47,7 @@ def rewrite(text: str, target: Target, render_region: Callable[[str], str]) -> s
     lines = text.split(newline)
     regions = find_regions(lines, target)
     if not regions:
-        comment = _COMMENTS[target.format][0]
+        comment = _MARKER_SYNTAX[target.format][0]
         begin = comment.format("handoff:begin matrix")
         end = comment.format("handoff:end")
         raise CapabilitiesError(
@@ -55,12 +55,12 @@ def rewrite(text: str, target: Target, render_region: Callable[[str], str]) -> s
             f"no markers found; add the lines `{begin}` and `{end}` where the table belongs",
         )
     for region in reversed(regions):
-        region_lines = render_region(region.what).split("\n")
+        region_lines = render_region(region.name).split("\n")
         lines[region.begin + 1 : region.end] = ["", *region_lines, ""]
     return newline.join(lines)
 
 
-def find_regions(lines: list[str], target: Target) -> list[Region]:
+def find_regions(lines: list[str], target: MatrixTarget) -> list[Region]:
     """
     Return the regions of a file, ignoring markers in fenced code blocks.
 
@@ -70,7 +70,7 @@ def find_regions(lines: list[str], target: Target) -> list[Region]:
     regions: list[Region] = []
     region_name = ""
     begin_index: int | None = None
-    for index, kind, name in _markers(lines, target.format):
+    for index, kind, name in _find_markers(lines, target.format):
         if kind == "begin" and begin_index is None:
             region_name = " ".join(name.split())
             begin_index = index
@@ -78,14 +78,14 @@ def find_regions(lines: list[str], target: Target) -> list[Region]:
             regions.append(Region(region_name, begin_index, index))
             begin_index = None
         else:
-            raise _unmatched(target, index, kind)
+            raise _build_unmatched_error(target, index, kind)
     if begin_index is not None:
-        raise _unmatched(target, begin_index, "begin")
+        raise _build_unmatched_error(target, begin_index, "begin")
     return regions
 
 
-def generate(
-    target: Target, render_region: Callable[[str], str], render_file: Callable[[], str] | None
+def read_and_regenerate(
+    target: MatrixTarget, render_region: Callable[[str], str], render_file: Callable[[], str] | None
 ) -> tuple[str, str]:
     """
     Return the current content of a target (empty if it does not exist) and the expected content.
@@ -99,13 +99,16 @@ def generate(
     if not target.path.exists():
         if render_file:
             return "", render_file()
-        return "", _new_file(target, render_region)
-    current_text = _read_exactly(target.path)
-    if target.format in _COMMENTS and find_regions(re.split(r"\r?\n", current_text), target):
-        return current_text, rewrite(current_text, target, render_region)
+        return "", _render_new_file(target, render_region)
+    current_text = _read_unnormalized_text(target.path)
+    if target.format in _MARKER_SYNTAX and find_regions(re.split(r"\r?\n", current_text), target):
+        return current_text, rewrite_regions(current_text, target, render_region)
     if render_file is None:
-        return current_text, rewrite(current_text, target, render_region)
-    if GENERATED not in current_text and '"generated_by": "handoff capabilities matrix"' not in current_text:
+        return current_text, rewrite_regions(current_text, target, render_region)
+    if (
+        GENERATED_MARKER not in current_text
+        and '"generated_by": "handoff capabilities matrix"' not in current_text
+    ):
         raise CapabilitiesError(
             str(target.path),
             "this file was not generated by Handoff; specify a new file, or add markers for the table",
@@ -113,13 +116,13 @@ def generate(
     return current_text, render_file()
 
 
-def _new_file(target: Target, render_region: Callable[[str], str]) -> str:
-    comment = _COMMENTS[target.format][0]
+def _render_new_file(target: MatrixTarget, render_region: Callable[[str], str]) -> str:
+    comment = _MARKER_SYNTAX[target.format][0]
     empty_region = f"{comment.format('handoff:begin matrix')}\n{comment.format('handoff:end')}\n"
-    return rewrite(empty_region, target, render_region)
+    return rewrite_regions(empty_region, target, render_region)
 
 
-def _read_exactly(path: Path) -> str:
+def _read_unnormalized_text(path: Path) -> str:
     read_text(path)  # Raises a descriptive error if the file is unreadable.
     try:
         return path.read_bytes().decode("utf-8")
@@ -129,8 +132,8 @@ def _read_exactly(path: Path) -> str:
         ) from None
 
 
-def _markers(lines: list[str], output_format: str) -> Iterator[tuple[int, str, str]]:
-    pattern = _COMMENTS[output_format][1]
+def _find_markers(lines: list[str], output_format: str) -> Iterator[tuple[int, str, str]]:
+    pattern = _MARKER_SYNTAX[output_format][1]
     open_fence = ""
     for index, line in enumerate(lines):
         fence_match = _FENCE.match(line) if output_format == "md" else None
@@ -142,7 +145,7 @@ def _markers(lines: list[str], output_format: str) -> Iterator[tuple[int, str, s
             yield index, match[1], match[2]
 
 
-def _unmatched(target: Target, index: int, kind: str) -> CapabilitiesError:
+def _build_unmatched_error(target: MatrixTarget, index: int, kind: str) -> CapabilitiesError:
     partner = "end" if kind == "begin" else "begin"
     return CapabilitiesError(
         str(target.path),

@@ -6,7 +6,7 @@ import re
 
 #: Version qualifiers in ascending order. One list covers PEP 440 (``dev`` to ``post``), Maven (``alpha`` to
 #: ``SNAPSHOT`` and ``sp``) and semantic versioning.
-_ORDER = (
+_QUALIFIER_ORDER = (
     ("dev",),
     ("a", "alpha"),
     ("b", "beta"),
@@ -16,13 +16,15 @@ _ORDER = (
     ("", "final", "ga", "release"),
     ("post", "rev", "r", "sp"),
 )
-_STAGES = {qualifier: rank for rank, qualifiers in enumerate(_ORDER) for qualifier in qualifiers}
-_RELEASE = (_STAGES[""], 0)
+_RANK_BY_QUALIFIER = {
+    qualifier: rank for rank, qualifiers in enumerate(_QUALIFIER_ORDER) for qualifier in qualifiers
+}
+_RELEASE_STAGE = (_RANK_BY_QUALIFIER[""], 0)
 # The lookahead matches each run of letters as a unit, which prevents catastrophic backtracking.
-_VERSION = re.compile(
+_VERSION_PATTERN = re.compile(
     r"v?(?P<release>\d+(?:\.\d+)*)(?P<stages>(?:[-._]?[a-z]+(?![a-z])(?:[-._]?\d+)?)*)", re.IGNORECASE
 )
-_STAGE = re.compile(r"([a-z]+)[-._]?(\d*)")
+_STAGE_PATTERN = re.compile(r"([a-z]+)[-._]?(\d*)")
 
 Version = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
 
@@ -34,18 +36,18 @@ def parse_version(text: str) -> Version | None:
     ``1.0.0-beta3`` (Maven), ``1.0.0-beta.3`` (npm, Cargo), ``1.0.0b3`` (Python) and ``v1.0.0-beta3`` (Go) are
     equal. Build metadata after ``+`` is ignored.
     """
-    match = _VERSION.fullmatch(text.strip().split("+")[0])
+    match = _VERSION_PATTERN.fullmatch(text.strip().split("+")[0])
     if match is None or len(match[0]) > 1000:  # int() refuses thousands of digits.
         return None
     release = [int(part) for part in match["release"].split(".")]
     while len(release) > 1 and release[-1] == 0:
         release.pop()
-    stages = _STAGE.findall(match["stages"].lower())
-    if any(qualifier not in _STAGES for qualifier, _ in stages):
+    stages = _STAGE_PATTERN.findall(match["stages"].lower())
+    if any(qualifier not in _RANK_BY_QUALIFIER for qualifier, _ in stages):
         return None
-    stage_keys = ((_STAGES[qualifier], int(number or 0)) for qualifier, number in stages)
+    stage_keys = ((_RANK_BY_QUALIFIER[qualifier], int(number or 0)) for qualifier, number in stages)
     # The release itself comes last, so that 1.0rc1.dev2 is before 1.0rc1, and 1.0 before 1.0.post1.
-    return tuple(release), (*(stage for stage in stage_keys if stage != _RELEASE), _RELEASE)
+    return tuple(release), (*(stage for stage in stage_keys if stage != _RELEASE_STAGE), _RELEASE_STAGE)
 
 
 def is_older(version: str, other: str) -> bool:
@@ -57,7 +59,7 @@ def is_older(version: str, other: str) -> bool:
     return version_key < other_key
 
 
-def newest(versions: list[str]) -> str | None:
+def find_newest_version(versions: list[str]) -> str | None:
     """Return the newest version that can be parsed, or ``None``."""
     candidates = []
     for text in versions:
@@ -70,7 +72,7 @@ def newest(versions: list[str]) -> str | None:
     return newest_text
 
 
-def release_of(airflow_version: str) -> tuple[int, int]:
+def parse_major_minor(airflow_version: str) -> tuple[int, int]:
     """Return ``(major, minor)`` for a version that matches ``AIRFLOW_VERSION_PATTERN``."""
     major, minor = airflow_version.split(".")[:2]
     return int(major), int(re.match(r"\d+", minor)[0])  # type: ignore[index]

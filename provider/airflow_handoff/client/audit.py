@@ -11,16 +11,18 @@ import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from airflow_handoff.client.calls import NO_ROUTES, Call, ask, part
+from airflow_handoff.client.calls import NO_ENDPOINTS_MESSAGE, Call, require_field, send_call
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 
 #: Entries per page.
-PAGE = 1000
+PAGE_SIZE = 1000
 Page = list[dict[str, Any]]
-_OUTDATED = "--full, --until, --search and XLSX exports require a newer Handoff on the API server."
-_NO_ROWS = "Released rows and changes require a newer Handoff on the API server."
+_OUTDATED_SERVER_MESSAGE = (
+    "--full, --until, --search and XLSX exports require a newer Handoff on the API server."
+)
+_NO_ROWS_MESSAGE = "Released rows and changes require a newer Handoff on the API server."
 
 COLUMNS = (
     *("when", "who", "request", "dag_id", "run_id", "task_id", "map_index", "try_number", "approval_key"),
@@ -35,7 +37,7 @@ _FIRST_FULL_COLUMNS = (
 )
 
 
-def full_columns() -> tuple[str, ...]:
+def list_full_columns() -> tuple[str, ...]:
     """Return the columns of a full export as CSV."""
     from airflow_handoff.hitl import export  # It imports Pydantic, which would slow down every command.
 
@@ -43,18 +45,18 @@ def full_columns() -> tuple[str, ...]:
     return tuple(name for name in names if name != "tables")
 
 
-def pages(
+def fetch_pages(
     client: HandoffClient,
     *,
     warn: Callable[[str], object],
-    about: dict[str, Any] | None = None,
+    export_metadata: dict[str, Any] | None = None,
     map_index: int | None = None,
     **filters: Any,
 ) -> Iterator[Page]:
     """Yield the answers that the caller can view, oldest first, as the pages arrive.
 
     :param warn: Called once if some answers are hidden from the caller, and for each other gap.
-    :param about: Receives the caller's name and the start of the audit log.
+    :param export_metadata: Receives the caller's name and the start of the audit log.
     :param filters: Query parameters of the endpoint. ``None`` values are omitted.
     :raises RequestNotFound: If the plugin is not loaded.
     """
@@ -63,20 +65,26 @@ def pages(
     has_warned = False
     while None not in position.values():
         try:
-            page = client.run(ask(Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE, **position})))
+            page = client.run(
+                send_call(Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE_SIZE, **position}))
+            )
         except RequestNotFound:
-            raise RequestNotFound(NO_ROUTES, status=404) from None
-        entries = [_named(entry) for entry in part(page, "entries", list) if isinstance(entry, Mapping)]
+            raise RequestNotFound(NO_ENDPOINTS_MESSAGE, status=404) from None
+        entries = [
+            _add_request_name_and_channel(entry)
+            for entry in require_field(page, "entries", list)
+            if isinstance(entry, Mapping)
+        ]
         if page.get("full") is None and {"full", "until", "search"} & set(filters):
-            raise ServerUnreachable(_OUTDATED)  # It has ignored them.
+            raise ServerUnreachable(_OUTDATED_SERVER_MESSAGE)  # It has ignored them.
         warning = _describe_missing_data(page, wants_rows="rows" in filters)
         if warning and not has_warned:
             warn(warning)
             has_warned = True
         for text in page.get("incomplete") or ():
             warn(text)
-        if about is not None:
-            about |= {name: page.get(name) for name in ("user", "oldest")}
+        if export_metadata is not None:
+            export_metadata |= {name: page.get(name) for name in ("user", "oldest")}
         yield [entry for entry in entries if map_index in (None, entry.get("map_index"))]
         # Older servers support only offsets.
         paging_parameter = "cursor" if "next_cursor" in page else "offset"
@@ -88,7 +96,7 @@ def _describe_missing_data(page: Mapping[str, Any], *, wants_rows: bool) -> str:
     if page.get("withheld"):
         sentences.append(page["withheld"])
     if wants_rows and "user" not in page:  # Servers that can export rows also name the user.
-        sentences.append(_NO_ROWS)
+        sentences.append(_NO_ROWS_MESSAGE)
     return " ".join(sentences)
 
 
@@ -120,7 +128,7 @@ def write_csv(pages: Iterable[Page], columns: Sequence[str] = COLUMNS, *, bom: b
             if bom:
                 sys.stdout.write("\ufeff")
             writer.writeheader()
-        writer.writerows(flat(entry, columns) for entry in page)
+        writer.writerows(format_csv_row(entry, columns) for entry in page)
         sys.stdout.flush()
 
 
@@ -132,15 +140,15 @@ def write_xlsx(pages: Iterable[Page], filters: Mapping[str, Any], warnings: Sequ
     from airflow_handoff import workbook  # It imports Pydantic.
 
     with tempfile.TemporaryFile() as file:
-        with workbook.writing(file) as book:
+        with workbook.open_audit_workbook(file) as book:
             for page in pages:
-                book.add(page)
-            book.describe(filters, warnings)
+                book.add_decisions(page)
+            book.add_about_sheet(filters, warnings)
         file.seek(0)
         shutil.copyfileobj(file, sys.stdout.buffer)
 
 
-def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
+def _add_request_name_and_channel(entry: Mapping[str, Any]) -> dict[str, Any]:
     dag_id, run_id, task_id = (str(entry.get(name) or "") for name in ("dag_id", "run_id", "task_id"))
     map_index = entry.get("map_index")
     if not isinstance(map_index, int):
@@ -150,15 +158,15 @@ def _named(entry: Mapping[str, Any]) -> dict[str, Any]:
     return {"request": str(ref), "channel": entry.get("door"), "door": entry.get("channel"), **entry}
 
 
-def flat(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str, str]:
+def format_csv_row(entry: Mapping[str, Any], columns: Sequence[str] = COLUMNS) -> dict[str, str]:
     """Return one entry as text cells for CSV.
 
     Comments and form values are user input, so cells that look like formulas get a leading apostrophe.
     """
-    return {name: _cell(entry.get(name)) for name in columns}
+    return {name: _format_csv_cell(entry.get(name)) for name in columns}
 
 
-def _cell(value: object) -> str:
+def _format_csv_cell(value: object) -> str:
     from airflow_handoff import workbook  # It imports Pydantic.
 
     if value is None:
@@ -171,4 +179,4 @@ def _cell(value: object) -> str:
         text = json.dumps(value, sort_keys=True, ensure_ascii=False)
     else:
         text = str(value)
-    return workbook.csv_text(text)
+    return workbook.escape_formulas(text)

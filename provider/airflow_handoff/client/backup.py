@@ -16,28 +16,28 @@ import click
 from airflow_handoff import workbook
 from airflow_handoff.client import audit, present, profile
 from airflow_handoff.client.backup_files import FileCollector
-from airflow_handoff.client.calls import Call, ask, part
-from airflow_handoff.client.cli import WRITE_ERRORS, client_of, epilog, with_connection
+from airflow_handoff.client.calls import Call, require_field, send_call
+from airflow_handoff.client.cli import WRITE_ONLY_EXIT_CODES, build_epilog, create_client, pass_connection
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import InvalidUse, RequestNotFound
 
 #: An entry with a part of a file has 60 KB.
-_PAGE = 500
+_PAGE_SIZE = 500
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff backup handoff-2027-03-31.zip && airflow db clean --clean-before-timestamp 2026-03-31
   handoff backup payment_run.zip --dag-id payment_run
 """,
-        *WRITE_ERRORS,
+        *WRITE_ONLY_EXIT_CODES,
     )
 )
 @click.argument("target", metavar="FILE", type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--dag-id", help="Save only the record of this Dag.")
 @click.option("--json", "as_json", is_flag=True, help="Print the summary as JSON.")
-@with_connection
+@pass_connection
 def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, as_json: bool) -> None:
     """Save Handoff's audit log entries, decisions, released rows and files as a ZIP archive.
 
@@ -49,16 +49,16 @@ def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, 
     try:
         with (
             tempfile.TemporaryDirectory(prefix=".handoff-backup-", dir=target.parent) as folder,
-            client_of(connection) as client,
+            create_client(connection) as client,
         ):
             partial_path = Path(folder, target.name)
             with zipfile.ZipFile(partial_path, "w", zipfile.ZIP_DEFLATED) as archive:
-                summary = _Backup(client, archive, dag_id).write(Path(folder))
+                summary = _BackupWriter(client, archive, dag_id).write(Path(folder))
             partial_path.rename(target)
     except OSError as error:
         raise InvalidUse(f"Cannot write {target}: {error.strerror}.") from None
     for text in summary["incomplete"]:
-        click.echo(f"handoff: {present.plain(text)}", err=True)
+        click.echo(f"handoff: {present.replace_control_characters(text)}", err=True)
     if as_json:
         click.echo(json.dumps(summary, indent=2))
         return
@@ -69,7 +69,7 @@ def backup(connection: profile.Connection, *, target: Path, dag_id: str | None, 
     click.echo(f"Saved {target} ({', '.join(counts)}).")
 
 
-class _Backup:
+class _BackupWriter:
     """Fills an archive."""
 
     def __init__(self, client: HandoffClient, archive: zipfile.ZipFile, dag_id: str | None) -> None:
@@ -78,7 +78,7 @@ class _Backup:
         self._dag_id = dag_id
         self._counts = dict.fromkeys(("entries", "decisions", "released_rows", "files"), 0)
         self._warnings: list[str] = []
-        self._truncated: list[int] = []
+        self._truncated_entry_ids: list[int] = []
 
     def write(self, folder: Path) -> dict[str, Any]:
         """Write everything, and return the summary.
@@ -88,7 +88,7 @@ class _Backup:
         started_at = datetime.now(timezone.utc).replace(microsecond=0)
         file_collector = FileCollector(self._client, folder)
         with self._archive.open("audit-log.jsonl", "w", force_zip64=True) as member:
-            for entry in self._stored_entries():
+            for entry in self._fetch_log_entries():
                 member.write(json.dumps(entry).encode() + b"\n")
                 file_collector.read_entry(entry)
         workbook_path = folder / "decisions.xlsx"
@@ -100,12 +100,12 @@ class _Backup:
         self._archive.write(workbook_path, workbook_path.name)
         for _ in file_collector.write_files(self._archive):
             self._counts["files"] += 1
-            self._report()
+            self._show_progress()
         self._warnings += file_collector.warnings
-        if self._truncated:
-            ids = ", ".join(map(str, self._truncated))
+        if self._truncated_entry_ids:
+            ids = ", ".join(map(str, self._truncated_entry_ids))
             self._warnings.append(f"Part of the text, values or rows is missing in these entries: {ids}.")
-        self._report(is_done=True)
+        self._show_progress(is_done=True)
         summary = {
             "version": 1,
             "created_at": started_at.isoformat(),
@@ -116,48 +116,48 @@ class _Backup:
         self._archive.writestr("summary.json", json.dumps(summary, indent=2))
         return summary
 
-    def _stored_entries(self) -> Iterator[Any]:
-        query: dict[str, Any] = {"limit": _PAGE, "cursor": 0}
+    def _fetch_log_entries(self) -> Iterator[Any]:
+        query: dict[str, Any] = {"limit": _PAGE_SIZE, "cursor": 0}
         if self._dag_id is not None:
             query["dag_id"] = self._dag_id
         while query["cursor"] is not None:
             try:
-                page = self._client.run(ask(Call("GET", "/handoff/v1/audit/entries", query)))
+                page = self._client.run(send_call(Call("GET", "/handoff/v1/audit/entries", query)))
             except RequestNotFound:
                 text = "A backup requires Handoff's plugin on the API server, in a version that supports it."
                 raise RequestNotFound(text, status=404) from None
-            entries = part(page, "entries", list)
+            entries = require_field(page, "entries", list)
             yield from entries
             self._counts["entries"] += len(entries)
-            self._report()
+            self._show_progress()
             query["cursor"] = page.get("next_cursor")
 
     def _write_decisions(self, jsonl_file: IO[bytes], workbook_file: IO[bytes]) -> None:
         export_metadata: dict[str, Any] = {"dag_id": self._dag_id}
-        pages = audit.pages(
+        pages = audit.fetch_pages(
             self._client,
             warn=self._warnings.append,
-            about=export_metadata,
+            export_metadata=export_metadata,
             dag_id=self._dag_id,
             full=True,
             rows=True,
         )
-        with workbook.writing(workbook_file) as book:
+        with workbook.open_audit_workbook(workbook_file) as book:
             for page in pages:
-                book.add(page)
+                book.add_decisions(page)
                 for decision in page:
                     jsonl_file.write(json.dumps(decision).encode() + b"\n")
                     self._count_decision(decision)
-                self._report()
-            book.describe(export_metadata, self._warnings)
+                self._show_progress()
+            book.add_about_sheet(export_metadata, self._warnings)
 
     def _count_decision(self, decision: Mapping[str, Any]) -> None:
         self._counts["decisions"] += 1
         self._counts["released_rows"] += sum(len(table["rows"]) for table in decision["tables"])
         if decision["truncated"]:
-            self._truncated.append(decision["id"])
+            self._truncated_entry_ids.append(decision["id"])
 
-    def _report(self, *, is_done: bool = False) -> None:
+    def _show_progress(self, *, is_done: bool = False) -> None:
         """Show a running count in the terminal."""
         if sys.stderr.isatty():
             text = "Saved {entries:,} entries, {decisions:,} decisions and {files:,} files".format(

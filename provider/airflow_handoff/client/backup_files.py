@@ -16,13 +16,13 @@ from airflow_handoff.client import calls
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import RequestNotFound, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
-from airflow_handoff.hitl.files import unpacked
+from airflow_handoff.hitl.files import unpack_content
 
 _INDEX_COLUMNS = ("name", "request", "path", "sha256")
 
 
 @dataclass
-class _Sources:
+class _FileSources:
     """What the audit log says about one file.
 
     :param names: Its names in each request that has it. A copy in the audit log may have none.
@@ -50,16 +50,16 @@ class FileCollector:
     def __init__(self, client: HandoffClient, folder: Path) -> None:
         self._client = client
         self._folder = folder
-        self._files = defaultdict[str, _Sources](_Sources)
-        self._undecided: dict[RequestRef, None] = {}
+        self._files = defaultdict[str, _FileSources](_FileSources)
+        self._pending_requests: dict[RequestRef, None] = {}
         #: A sentence about each file that could not be saved.
         self.warnings: list[str] = []
 
     def read_entry(self, entry: Mapping[str, Any]) -> None:
         """Note the files of an entry of ``/v1/audit/entries``."""
-        if entry["event"] not in entries.KINDS or not (entry["run_id"] and entry["task_id"]):
+        if entry["event"] not in entries.MODELS_BY_EVENT or not (entry["run_id"] and entry["task_id"]):
             return
-        details = entries.parse(entry["event"], entry["extra"])
+        details = entries.parse_details(entry["event"], entry["extra"])
         map_index = -1 if entry["map_index"] is None else entry["map_index"]
         iteration = details.iteration if isinstance(details, entries.AboutRequest) else None
         ref = RequestRef(entry["dag_id"], entry["run_id"], entry["task_id"], map_index, iteration)
@@ -72,9 +72,9 @@ class FileCollector:
             for file in _list_files(details):
                 self._add_file(ref, file.sha256, file.name)
         if isinstance(details, entries.Requested):
-            self._undecided[ref] = None
+            self._pending_requests[ref] = None
         elif isinstance(details, entries.Closing):
-            self._undecided.pop(ref, None)
+            self._pending_requests.pop(ref, None)
 
     def write_files(self, archive: zipfile.ZipFile) -> Iterator[str]:
         """Add the files and their index, and yield the path of each file."""
@@ -94,7 +94,7 @@ class FileCollector:
             index += [
                 {"name": name, "request": str(ref), "path": path, "sha256": sha256} for name, ref in names
             ]
-        archive.writestr("files.csv", workbook.as_csv(dict.fromkeys(_INDEX_COLUMNS), index))
+        archive.writestr("files.csv", workbook.render_csv(dict.fromkeys(_INDEX_COLUMNS), index))
 
     def _add_file(self, ref: RequestRef, sha256: str, name: str | None) -> None:
         names = self._files[sha256].names.setdefault(ref, set())
@@ -103,23 +103,23 @@ class FileCollector:
 
     def _add_pending_files(self) -> None:
         """Ask the API server, because the entry of a new request does not list its files."""
-        for ref in self._undecided:
+        for ref in self._pending_requests:
             try:
-                files = self._client.run(calls.files(ref))
+                files = self._client.run(calls.list_files(ref))
             except RequestNotFound:
                 continue
             for file in files:
                 self._add_file(ref, file["sha256"], file["name"])
 
-    def _read_content(self, sha256: str, sources: _Sources) -> bytes | None:
+    def _read_content(self, sha256: str, sources: _FileSources) -> bytes | None:
         data = "".join(path.read_text(encoding="ascii") for _, path in sorted(sources.parts.items()))
-        content = unpacked(data, sha256)
+        content = unpack_content(data, sha256)
         if content is not None:
             return content
         # A large attachment is stored only with the runs that still exist, which are the latest.
         for ref in reversed(sources.names):
             try:
-                content = self._client.run(calls.file(ref, sha256))
+                content = self._client.run(calls.download_file(ref, sha256))
             except RequestNotFound:
                 continue
             if hashlib.sha256(content).hexdigest() != sha256:

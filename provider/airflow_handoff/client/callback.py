@@ -7,18 +7,24 @@ from typing import BinaryIO
 
 import click
 
-from airflow_handoff.client.cli import client_of, epilog, json_option, print_result, server_options
+from airflow_handoff.client.cli import (
+    add_server_options,
+    build_epilog,
+    create_client,
+    json_option,
+    print_result,
+)
 from airflow_handoff.client.errors import InvalidUse
-from airflow_handoff.client.posting import post
-from airflow_handoff.client.profile import URL_VARIABLE, Connection, resolve
-from airflow_handoff.textfile import MAX_SIZE, load_json
+from airflow_handoff.client.posting import send_callback
+from airflow_handoff.client.profile import URL_VARIABLE, Connection, resolve_connection
+from airflow_handoff.textfile import MAX_DOCUMENT_CHARS, load_json
 
 #: The environment variable for a callback's signing secret, which replaces a login.
 SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - a variable name
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff callback manual__1 payment --data result.json
   echo '{"id": 7}' | handoff callback manual__1 payment --data - --idempotency-key pay-7
@@ -43,7 +49,7 @@ SECRET_VARIABLE = "HANDOFF_CALLBACK_SECRET"  # noqa: S105 - a variable name
 @click.option("--iteration", type=click.IntRange(min=1), help="Loop iteration. Defaults to the latest.")
 @click.option("--idempotency-key", help="Key that makes it safe to send the same callback again.")
 @json_option
-@server_options
+@add_server_options
 def callback(
     *,
     url: str | None,
@@ -67,7 +73,7 @@ def callback(
     payload = None
     if data is not None:
         try:
-            payload = load_json(data.read(MAX_SIZE + 1))
+            payload = load_json(data.read(MAX_DOCUMENT_CHARS + 1))
         except ValueError as error:
             raise InvalidUse(f"--data must be valid JSON: {error}") from None
     secret = os.environ.get(SECRET_VARIABLE)
@@ -76,12 +82,12 @@ def callback(
         base_url = url.rstrip("/")
         connection = Connection(base_url, token="")  # The signature replaces the token.
     else:
-        connection = resolve(url, token, profile)
+        connection = resolve_connection(url, token, profile)
     if map_index is None:
         map_index = -1
-    with client_of(connection) as client:
+    with create_client(connection) as client:
         result = client.run(
-            post(
+            send_callback(
                 run_id,
                 callback_key,
                 payload=payload,

@@ -33,19 +33,21 @@ from airflow_handoff.client.request import Request
 T = TypeVar("T")
 
 #: Airflow's maximum page size.
-PAGE = 100
+PAGE_SIZE = 100
 #: The header that identifies the attempt and digest that the respondent saw.
-SEEN = "Handoff-Seen"
+SEEN_HEADER = "Handoff-Seen"
 #: The login endpoint.
-LOGIN = "/auth/token"
+LOGIN_PATH = "/auth/token"
 #: The options of an approval.
 APPROVE = "Approve"
 REJECT = "Reject"
 #: Seconds for which to retry an answer while its task is not ready. Each earlier vote takes one task start.
-RETRY_TIMEOUT = 300.0
-NO_ROUTES = "The server has no /handoff endpoints. Install Handoff in the API server's environment."
-_CHECK_URL = "Check that the URL points to the API server and includes any path prefix."
-_CHECK_VERSION = "Check that the URL points to the API server and that its Handoff version is up to date."
+RETRY_TIMEOUT_SECONDS = 300.0
+NO_ENDPOINTS_MESSAGE = (
+    "The server has no /handoff endpoints. Install Handoff in the API server's environment."
+)
+_URL_HINT = "Check that the URL points to the API server and includes any path prefix."
+_VERSION_HINT = "Check that the URL points to the API server and that its Handoff version is up to date."
 
 
 @dataclass(frozen=True)
@@ -88,7 +90,7 @@ class Reply:
 Operation = Generator["Call | Pause", "Reply | ServerUnreachable | None", T]
 
 
-def ask(call: Call) -> Operation[Any]:
+def send_call(call: Call) -> Operation[Any]:
     """Make one call and return its body, a JSON object.
 
     :raises ClientError: A subclass that corresponds to the HTTP status.
@@ -102,26 +104,26 @@ def ask(call: Call) -> Operation[Any]:
         return reply.body
     # For an unknown path, Airflow serves its UI (GET) or returns 405 (other methods).
     if reply.status in (200, 405) and call.path.startswith("/handoff/"):
-        raise RequestNotFound(NO_ROUTES, status=reply.status)
+        raise RequestNotFound(NO_ENDPOINTS_MESSAGE, status=reply.status)
     if 300 <= reply.status < 400:
         raise ServerUnreachable(
-            f"{call.path} redirects to {reply.location or 'another URL'}. {_CHECK_URL} "
-            f"Also check that the token is an Airflow API token. {_LOGIN_PROXY}",
+            f"{call.path} redirects to {reply.location or 'another URL'}. {_URL_HINT} "
+            f"Also check that the token is an Airflow API token. {_LOGIN_PROXY_HINT}",
             status=reply.status,
         )
     if 200 <= reply.status < 300 or reply.status == 405:
-        raise ServerUnreachable(f"Unexpected response from {call.path}. {_CHECK_URL}", status=reply.status)
-    raise error_of(reply, call)
+        raise ServerUnreachable(f"Unexpected response from {call.path}. {_URL_HINT}", status=reply.status)
+    raise build_client_error(reply, call)
 
 
-def error_of(reply: Reply, call: Call) -> ClientError:
+def build_client_error(reply: Reply, call: Call) -> ClientError:
     """Convert an error response to an exception."""
-    detail = _detail(reply.body) or f"{call.method} {call.path} returned HTTP {reply.status}"
+    detail = _extract_error_detail(reply.body) or f"{call.method} {call.path} returned HTTP {reply.status}"
     if reply.status in (425, 429):
         retry_after = 1.0 if reply.retry_after is None else reply.retry_after
         return NotSettled(detail, retry_after=retry_after, status=reply.status, body=reply.body)
     if reply.status == 409 and isinstance(reply.body, Mapping):
-        for name, option in _CHOICES.items():
+        for name, option in _OPTION_BY_AMBIGUOUS_FIELD.items():
             if name in reply.body:
                 return InvalidUse(f"{detail} (on the command line: {option})", status=409, body=reply.body)
     if reply.status in (400, 422) and (call.method == "GET" or _is_url_error(reply.body)):
@@ -137,34 +139,42 @@ def error_of(reply: Reply, call: Call) -> ClientError:
         422: AnswerRejected,
     }
     error_class = classes_by_status.get(reply.status, ServerUnreachable)
-    detail = _with_hint(detail, error_class, reply, call)
+    detail = _append_hint(detail, error_class, reply, call)
     return error_class(detail, status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
 
-def _with_hint(detail: str, error_class: type[ClientError], reply: Reply, call: Call) -> str:
+def _append_hint(detail: str, error_class: type[ClientError], reply: Reply, call: Call) -> str:
     """Add the likely cause of an error, if the server does not say it."""
     # Airflow and Handoff answer with JSON, and proxies with HTML or text.
     if reply.status in _PROXY_HINTS and not isinstance(reply.body, Mapping):
         return f"{call.method} {call.path} returned HTTP {reply.status}. {_PROXY_HINTS[reply.status]}"
     # Airflow returns 403 for a malformed token.
-    if (error_class is NotAuthenticated and call.path != LOGIN) or detail == "Invalid JWT token":
+    if (error_class is NotAuthenticated and call.path != LOGIN_PATH) or detail == "Invalid JWT token":
         return f"{detail} (The token is missing, invalid or expired. Run `handoff login`.)"
-    if error_class is NotAllowed and call.path != LOGIN and (call.method == "GET" or detail == "Forbidden"):
+    if (
+        error_class is NotAllowed
+        and call.path != LOGIN_PATH
+        and (call.method == "GET" or detail == "Forbidden")
+    ):
         # Keycloak reports an expired session in the same way as a missing permission.
         return f"{detail} (If your session has expired, run `handoff login`.)"
     return detail
 
 
-_LOGIN_PROXY = (
+_LOGIN_PROXY_HINT = (
     "If a login proxy is in front of Airflow, use a token that it accepts (`handoff login --token-command`), "
     "or exempt /api/v2/ and /handoff/v1/ from its login."
 )
 _PROXY_HINTS = {
-    401: _LOGIN_PROXY,
+    401: _LOGIN_PROXY_HINT,
     413: "A proxy probably limits the size of requests. For nginx, raise client_max_body_size.",
 }
 #: Fields that mark a 409 response as ambiguous, and the CLI option that resolves each ambiguity.
-_CHOICES = {"dags": "--dag-id", "map_indexes": "--map-index", "task_ids": "the task id as KEY"}
+_OPTION_BY_AMBIGUOUS_FIELD = {
+    "dags": "--dag-id",
+    "map_indexes": "--map-index",
+    "task_ids": "the task id as KEY",
+}
 
 
 def _is_url_error(body: object) -> bool:
@@ -175,27 +185,27 @@ def _is_url_error(body: object) -> bool:
     return bool(locations) and all(location[0] in ("query", "path") for location in locations)
 
 
-def part(body: Mapping[str, Any], name: str, expected_type: type) -> Any:
+def require_field(body: Mapping[str, Any], name: str, expected_type: type) -> Any:
     """Return a field of a response.
 
     :raises ServerUnreachable: If the field is missing or has the wrong type.
     """
     value = body.get(name)
     if not isinstance(value, expected_type):
-        raise ServerUnreachable(f"The response has no {name} field. {_CHECK_VERSION}")
+        raise ServerUnreachable(f"The response has no {name} field. {_VERSION_HINT}")
     return value
 
 
-def _request(detail: Any) -> Request:
+def _parse_request(detail: Any) -> Request:
     try:
         return Request.from_detail(detail)
     except (KeyError, TypeError, AttributeError) as error:
         raise ServerUnreachable(
-            f"Cannot parse a request in the response ({type(error).__name__}: {error}). {_CHECK_VERSION}"
+            f"Cannot parse a request in the response ({type(error).__name__}: {error}). {_VERSION_HINT}"
         ) from None
 
 
-def _detail(body: object) -> str:
+def _extract_error_detail(body: object) -> str:
     if not isinstance(body, Mapping):
         return ""
     detail = body.get("detail") or ""
@@ -225,25 +235,25 @@ def list_requests(
     """
     scope = {name: value for name, value in (("dag_id", dag_id), ("run_id", run_id)) if value != "~"}
     try:
-        return (yield from _all_pages("/handoff/v1/requests", {**(filters or {}), **scope}))
+        return (yield from _fetch_all_pages("/handoff/v1/requests", {**(filters or {}), **scope}))
     except RequestNotFound:
         path = f"/api/v2/dags/{quote(dag_id, safe='~')}/dagRuns/{quote(run_id, safe='~')}/hitlDetails"
-        return (yield from _all_pages(path, filters or {}))
+        return (yield from _fetch_all_pages(path, filters or {}))
 
 
-def _all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]]:
+def _fetch_all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]]:
     params = {name: value for name, value in filters.items() if value is not None}
     requests_by_key: dict[tuple[str, str, RequestRef], Request] = {}
     offset = 0
     previous_total = 0
     while True:
-        page = yield from ask(
-            Call("GET", path, {"order_by": "created_at", **params, "limit": PAGE, "offset": offset})
+        page = yield from send_call(
+            Call("GET", path, {"order_by": "created_at", **params, "limit": PAGE_SIZE, "offset": offset})
         )
-        details: list[Any] = part(page, "hitl_details", list)
-        for request in map(_request, details):
+        details: list[Any] = require_field(page, "hitl_details", list)
+        for request in map(_parse_request, details):
             requests_by_key.setdefault((*request.identity, request.ref), request)
-        total: int = part(page, "total_entries", int)
+        total: int = require_field(page, "total_entries", int)
         # Requests answered since the previous page shift the rest forward, so step back by that number.
         removed_count = max(0, previous_total - total)
         previous_total = total
@@ -255,57 +265,61 @@ def _all_pages(path: str, filters: Mapping[str, Any]) -> Operation[list[Request]
             return list(requests_by_key.values())
 
 
-def pending(
+def list_pending_requests(
     filters: Mapping[str, Any] | None = None,
     *,
     dag_id: str = "~",
     run_id: str = "~",
     user: str | None = None,
-    mine: Callable[[Request], bool] | None = None,
+    is_mine: Callable[[Request], bool] | None = None,
 ) -> Operation[list[Request]]:
     """List pending requests, oldest first.
 
     :param user: Include only requests that are unassigned or assigned to this user ID or name.
-    :param mine: Include only requests that satisfy this predicate.
+    :param is_mine: Include only requests that satisfy this predicate.
     """
     requests = None
     if set(filters or ()) <= {"task_id"}:  # Only Airflow's slower endpoint has the other filters.
         with contextlib.suppress(RequestNotFound):
-            requests = yield from _pending_pages({**(filters or {}), "dag_id": dag_id, "run_id": run_id})
+            requests = yield from _fetch_pending_pages(
+                {**(filters or {}), "dag_id": dag_id, "run_id": run_id}
+            )
     if requests is None:
         unanswered_filters = {"response_received": "false", **(filters or {})}
         requests = yield from list_requests(unanswered_filters, dag_id=dag_id, run_id=run_id)
     requests = [request for request in requests if request.waiting]
     if user is not None:
         requests = [request for request in requests if request.open_to(user)]
-    if mine is not None:
-        requests = [request for request in requests if mine(request)]
+    if is_mine is not None:
+        requests = [request for request in requests if is_mine(request)]
     return requests
 
 
-def oldest(filters: Mapping[str, Any], limit: int) -> Operation[tuple[list[Request], str | None]]:
+def fetch_oldest_requests(
+    filters: Mapping[str, Any], limit: int
+) -> Operation[tuple[list[Request], str | None]]:
     """Return one page of pending requests, oldest first, and the cursor of the next.
 
     :raises RequestNotFound: If the plugin is missing or too old.
     """
     params = {name: value for name, value in filters.items() if value not in (None, "", "~")}
-    page = yield from ask(Call("GET", "/handoff/v1/inbox", {**params, "limit": limit}))
-    requests = [_request(detail) for detail in part(page, "hitl_details", list)]
+    page = yield from send_call(Call("GET", "/handoff/v1/inbox", {**params, "limit": limit}))
+    requests = [_parse_request(detail) for detail in require_field(page, "hitl_details", list)]
     return requests, page.get("next_cursor")
 
 
-def _pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]:
+def _fetch_pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]:
     params = {name: value for name, value in filters.items() if value not in (None, "~")}
     requests: list[Request] = []
     while True:
-        page = yield from ask(Call("GET", "/handoff/v1/pending", {**params, "limit": 1000}))
-        requests += map(_request, part(page, "hitl_details", list))
+        page = yield from send_call(Call("GET", "/handoff/v1/pending", {**params, "limit": 1000}))
+        requests += map(_parse_request, require_field(page, "hitl_details", list))
         if not page.get("next_cursor"):
             return sorted(requests, key=lambda request: request.created_at.rstrip("Z"))
         params["cursor"] = page["next_cursor"]
 
 
-def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
+def fetch_request(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
     """Read one request.
 
     :param try_number: An earlier attempt to read (Airflow 3.2 and later).
@@ -314,7 +328,7 @@ def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
     if try_number is not None:
         params["try"] = try_number
     try:
-        detail = yield from ask(Call("GET", _request_path(ref), params))
+        detail = yield from send_call(Call("GET", _build_request_path(ref), params))
     except RequestNotFound:
         if ref.iteration is not None:
             raise  # Airflow's endpoint identifies iterations only by region.
@@ -322,32 +336,32 @@ def show(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
         path = ref.path
         if try_number is not None:
             path += f"/tries/{try_number}"
-        detail = yield from ask(Call("GET", path))
-    return _request(detail)
+        detail = yield from send_call(Call("GET", path))
+    return _parse_request(detail)
 
 
-def _request_path(ref: RequestRef) -> str:
+def _build_request_path(ref: RequestRef) -> str:
     dag, run, task = (quote(part, safe="") for part in (ref.dag_id, ref.run_id, ref.task_id))
     return f"/handoff/v1/dags/{dag}/runs/{run}/requests/{task}"
 
 
-def files(ref: RequestRef, try_number: int | None = None) -> Operation[list[dict[str, Any]]]:
+def list_files(ref: RequestRef, try_number: int | None = None) -> Operation[list[dict[str, Any]]]:
     """List the ``name``, ``size`` and ``sha256`` of a request's files."""
     params = dict(ref.instance)
     if try_number is not None:
         params["try"] = try_number
-    body = yield from ask(Call("GET", f"{_request_path(ref)}/files", params))
-    return list(part(body, "files", list))
+    body = yield from send_call(Call("GET", f"{_build_request_path(ref)}/files", params))
+    return list(require_field(body, "files", list))
 
 
-def file(ref: RequestRef, sha256: str) -> Operation[bytes]:
+def download_file(ref: RequestRef, sha256: str) -> Operation[bytes]:
     """Download a file of a request."""
-    path = f"{_request_path(ref)}/files/{quote(sha256, safe='')}"
-    body = yield from ask(Call("GET", path, ref.instance))
-    return bytes(part(body, "content", bytes))
+    path = f"{_build_request_path(ref)}/files/{quote(sha256, safe='')}"
+    body = yield from send_call(Call("GET", path, ref.instance))
+    return bytes(require_field(body, "content", bytes))
 
 
-def answer(
+def answer_request(
     ref: RequestRef,
     options: list[str],
     params_input: Mapping[str, Any] | None = None,
@@ -355,7 +369,7 @@ def answer(
     *,
     try_number: int | None = None,
     digest: str | None = None,
-    retry_timeout: float = RETRY_TIMEOUT,
+    retry_timeout: float = RETRY_TIMEOUT_SECONDS,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
     """Answer a request through Airflow's endpoint.
@@ -371,20 +385,20 @@ def answer(
     form = dict(params_input or {})
     if comment is not None:
         form["comment"] = comment
-    seen_header, region = yield from _seen(ref, try_number, digest)
+    seen_header, region = yield from _fetch_seen_header_and_region(ref, try_number, digest)
     payload = {"chosen_options": list(options), "params_input": form}
-    headers = {SEEN: seen_header} if seen_header else {}
+    headers = {SEEN_HEADER: seen_header} if seen_header else {}
     call = Call("PATCH", ref.path, region, json=payload, headers=headers)
-    body: dict[str, Any] = yield from _with_retries(call, retry_timeout, clock)
+    body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
     return body
 
 
-def _seen(
+def _fetch_seen_header_and_region(
     ref: RequestRef, try_number: int | None, digest: str | None
 ) -> Operation[tuple[str | None, Mapping[str, Any]]]:
     """Return the ``Handoff-Seen`` header and the region parameters of the current request."""
     try:
-        request = yield from show(ref)
+        request = yield from fetch_request(ref)
     except RequestNotFound:
         if try_number is not None or digest is not None:
             raise
@@ -403,7 +417,7 @@ def _seen(
     return f"{request.ti_id}:{request.digest or ''}", request.region
 
 
-def decide_one(
+def decide_by_ref(
     ref: RequestRef,
     approved: bool,
     *,
@@ -416,7 +430,7 @@ def decide_one(
 
     :raises InvalidUse: If the request is not an approval.
     """
-    request = yield from show(ref)
+    request = yield from fetch_request(ref)
     option = APPROVE if approved else REJECT
     if set(request.options) != {APPROVE, REJECT}:
         raise InvalidUse(
@@ -426,16 +440,16 @@ def decide_one(
     expected_question: dict[str, Any] = {"try_number": try_number, "digest": digest}
     key = (request.handoff or {}).get("approval_key")
     if not isinstance(key, str):
-        return (yield from answer(ref, [option], data, comment, **expected_question))
+        return (yield from answer_request(ref, [option], data, comment, **expected_question))
     task_selector: dict[str, Any] = {"dag_id": ref.dag_id, **ref.instance}
     return (
-        yield from decide(
+        yield from decide_by_key(
             ref.run_id, key, approved, data=data, comment=comment, **task_selector, **expected_question
         )
     )
 
 
-def form_of(
+def fetch_form(
     run_id: str,
     approval_key: str,
     *,
@@ -459,7 +473,7 @@ def form_of(
     return {}
 
 
-def decide(
+def decide_by_key(
     run_id: str,
     approval_key: str,
     approved: bool,
@@ -471,7 +485,7 @@ def decide(
     iteration: int | None = None,
     try_number: int | None = None,
     digest: str | None = None,
-    retry_timeout: float = RETRY_TIMEOUT,
+    retry_timeout: float = RETRY_TIMEOUT_SECONDS,
     clock: Callable[[], float] = time.monotonic,
 ) -> Operation[dict[str, Any]]:
     """Approve or reject a request by its approval key.
@@ -486,19 +500,21 @@ def decide(
         payload["comment"] = comment
     expected_question = {"try_number": try_number, "digest": digest}
     payload.update({name: value for name, value in expected_question.items() if value is not None})
-    path = f"{run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"
+    path = f"{build_run_path(run_id, dag_id)}/approve/{quote(approval_key, safe='')}"
     instance = {"map_index": map_index, "iteration": iteration}
     params = {name: value for name, value in instance.items() if value is not None}
-    body: dict[str, Any] = yield from _with_retries(Call("POST", path, params, payload), retry_timeout, clock)
+    body: dict[str, Any] = yield from _send_with_retries(
+        Call("POST", path, params, payload), retry_timeout, clock
+    )
     return body
 
 
-def _with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) -> Operation[Any]:
+def _send_with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) -> Operation[Any]:
     """Send an answer, retrying while the server reports that the task is not ready."""
     deadline = clock() + retry_timeout
     while True:
         try:
-            return (yield from ask(call))
+            return (yield from send_call(call))
         except NotSettled as error:
             if clock() + error.retry_after > deadline:
                 raise
@@ -509,16 +525,18 @@ def _with_retries(call: Call, retry_timeout: float, clock: Callable[[], float]) 
             yield Pause(error.retry_after, "The task is not ready, so the answer is not saved yet. Retrying.")
 
 
-def trigger(dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> Operation[str]:
+def trigger_run(
+    dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None
+) -> Operation[str]:
     """Trigger a Dag run and return its ID."""
     payload: dict[str, Any] = {"conf": dict(conf or {}), "logical_date": None}
     if run_id is not None:
         payload["dag_run_id"] = run_id
-    body = yield from ask(Call("POST", f"/api/v2/dags/{quote(dag_id, safe='')}/dagRuns", json=payload))
-    return str(part(body, "dag_run_id", str))
+    body = yield from send_call(Call("POST", f"/api/v2/dags/{quote(dag_id, safe='')}/dagRuns", json=payload))
+    return str(require_field(body, "dag_run_id", str))
 
 
-def run_path(run_id: str, dag_id: str | None = None) -> str:
+def build_run_path(run_id: str, dag_id: str | None = None) -> str:
     """Return the path of a Dag run in Handoff's API."""
     prefix = "/handoff/v1"
     if dag_id is not None:
@@ -526,13 +544,13 @@ def run_path(run_id: str, dag_id: str | None = None) -> str:
     return f"{prefix}/runs/{quote(run_id, safe='')}"
 
 
-def run_status(run_id: str, dag_id: str | None = None) -> Operation[dict[str, Any]]:
+def fetch_run_status(run_id: str, dag_id: str | None = None) -> Operation[dict[str, Any]]:
     """Return the status of a Dag run."""
-    body: dict[str, Any] = yield from ask(Call("GET", run_path(run_id, dag_id)))
+    body: dict[str, Any] = yield from send_call(Call("GET", build_run_path(run_id, dag_id)))
     return body
 
 
-def wait(
+def wait_for_run(
     run_id: str,
     dag_id: str | None = None,
     *,
@@ -548,7 +566,7 @@ def wait(
     has_responded = False
     while True:
         try:
-            status = yield from run_status(run_id, dag_id)
+            status = yield from fetch_run_status(run_id, dag_id)
         except (ServerUnreachable, NotSettled) as error:
             pause = max(every, error.retry_after or 0)
             is_transient = error.status in (425, 429, 502, 503, 504) or (
@@ -559,25 +577,25 @@ def wait(
             yield Pause(pause)
             continue
         has_responded = True
-        state = part(status, "status", str)
+        state = require_field(status, "status", str)
         if state == "Completed":
             return status
         if state == "Failed":
             raise RunFailed(run_id, (status.get("error") or {}).get("code"), status)
         if state == "Interrupted":
-            interrupts = part(status, "interrupts", list)
+            interrupts = require_field(status, "interrupts", list)
             first_interrupt: Mapping[str, Any] = {}
             if interrupts and isinstance(interrupts[0], Mapping):
                 first_interrupt = interrupts[0]
-            raise RunInterrupted(run_id, part(first_interrupt, "approval_key", str), interrupts)
+            raise RunInterrupted(run_id, require_field(first_interrupt, "approval_key", str), interrupts)
         if deadline is not None and clock() + every > deadline:
             raise WaitTimedOut(f"Run {run_id} is still {state} after {timeout:g} seconds.", body=status)
         yield Pause(every)
 
 
-def login(username: str, password: str) -> Operation[str]:
+def fetch_token(username: str, password: str) -> Operation[str]:
     """Exchange a username and password for an Airflow API token."""
-    body = yield from ask(Call("POST", LOGIN, json={"username": username, "password": password}))
+    body = yield from send_call(Call("POST", LOGIN_PATH, json={"username": username, "password": password}))
     token = body.get("access_token")
     if not token:
         raise InvalidUse(

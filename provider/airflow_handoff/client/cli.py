@@ -20,11 +20,11 @@ from airflow_handoff.client.errors import (
     RequestNotFound,
     ServerUnreachable,
 )
-from airflow_handoff.client.identity import user_of
-from airflow_handoff.client.profile import resolve
+from airflow_handoff.client.identity import extract_user_id
+from airflow_handoff.client.profile import resolve_connection
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
-from airflow_handoff.client.watch import NewRequests
+from airflow_handoff.client.watch import RequestTracker
 from airflow_handoff.hitl.fields import command_line
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -40,12 +40,12 @@ EXIT_CODES: Mapping[int, str] = {
     7: "Server unreachable",
     74: "Output could not be written",
 }
-_FIRST_PAGE = 200
+_FIRST_PAGE_SIZE = 200
 #: Exit codes that read-only commands never return.
-WRITE_ERRORS = (1, 5)
+WRITE_ONLY_EXIT_CODES = (1, 5)
 
 
-def epilog(examples: str, *omitted_codes: int) -> str:
+def build_epilog(examples: str, *omitted_codes: int) -> str:
     """Return a help epilog with examples and exit codes.
 
     :param omitted_codes: Exit codes to omit.
@@ -60,8 +60,8 @@ def epilog(examples: str, *omitted_codes: int) -> str:
 json_option = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
-def server_options(command: F) -> F:
-    """Add the options that select a server, which are the arguments of :func:`profile.resolve`."""
+def add_server_options(command: F) -> F:
+    """Add the options that select a server, which are the arguments of :func:`profile.resolve_connection`."""
     for option, variable, description in (
         ("--profile", profile.PROFILE_VARIABLE, "Profile saved by `handoff login`."),
         ("--token", profile.TOKEN_VARIABLE, "Bearer token. Prefer the environment variable."),
@@ -71,32 +71,34 @@ def server_options(command: F) -> F:
     return command
 
 
-def with_connection(command: F) -> F:
+def pass_connection(command: F) -> F:
     """Add the server options, and pass the resolved connection as the first argument."""
 
-    @server_options
+    @add_server_options
     @functools.wraps(command)
     def call_with_connection(
         *, url: str | None, token: str | None, profile: str | None, **kwargs: Any
     ) -> Any:
-        return command(resolve(url, token, profile), **kwargs)
+        return command(resolve_connection(url, token, profile), **kwargs)
 
     return call_with_connection  # type: ignore[return-value]
 
 
-def client_of(connection: profile.Connection) -> HandoffClient:
+def create_client(connection: profile.Connection) -> HandoffClient:
     """Return a client for the resolved server."""
-    return HandoffClient(connection.url, connection.token, refresh_token=connection.refresh, on_retry=_warn)
+    return HandoffClient(
+        connection.url, connection.token, refresh_token=connection.refresh_token, on_retry=_print_warning
+    )
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff pending
   handoff pending --mine --dag-id expense_approval
   handoff pending --watch --json | while read -r line; do ...; done
 """,
-        *WRITE_ERRORS,
+        *WRITE_ONLY_EXIT_CODES,
     )
 )
 @click.option("--dag-id", default="~", help="Filter by Dag ID.")
@@ -119,7 +121,7 @@ def client_of(connection: profile.Connection) -> HandoffClient:
 @click.option(
     "--created-before",
     "created_at_lte",
-    type=times.RangeBound(last=True),
+    type=times.RangeBound(end_of_day=True),
     help="Latest creation time, as ISO 8601 or Unix time.",
 )
 @click.option("--responded-by-id", "responded_by_user_id", help="Filter by the respondent's user ID.")
@@ -133,7 +135,7 @@ def client_of(connection: profile.Connection) -> HandoffClient:
     "--every", default=3.0, show_default=True, type=click.FloatRange(min=0.2), help="Seconds between polls."
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON. With --watch, print one object per line.")
-@with_connection
+@pass_connection
 def pending(
     connection: profile.Connection,
     *,
@@ -150,7 +152,7 @@ def pending(
     """List pending requests, oldest first."""
     filters = _normalize_filters(filters)
     answered = answered or any(name.startswith("responded_by") for name in filters)
-    with client_of(connection) as client:
+    with create_client(connection) as client:
 
         def is_mine(request: Request) -> bool:
             if user:
@@ -158,23 +160,25 @@ def pending(
             if not mine:
                 return True
             if request.mine is None:  # Without the plugin, fall back to the user ID in the token.
-                return request.open_to(user_of(connection.token))
+                return request.open_to(extract_user_id(connection.token))
             return request.mine
 
         def fetch_requests() -> list[Request]:
             scope = {"dag_id": dag_id, "run_id": run_id}
             if not answered:
-                return client.run(calls.pending(filters, **scope, mine=is_mine))
+                return client.run(calls.list_pending_requests(filters, **scope, is_mine=is_mine))
             operation = calls.list_requests({"response_received": "true", **filters}, **scope)
             return [request for request in client.run(operation) if is_mine(request)]
 
         if watch:
-            _watch(fetch_requests, every, as_json, connection.url)
+            _watch_requests(fetch_requests, every, as_json, connection.url)
         elif as_json:
-            print_result([entry(request, connection.url) for request in fetch_requests()], as_json=True)
+            print_result(
+                [dump_request(request, connection.url) for request in fetch_requests()], as_json=True
+            )
         elif answered or set(filters) - {"task_id"}:
             empty_message = "No answered requests." if answered else "No pending requests."
-            present.table(fetch_requests(), empty_message)
+            present.print_requests(fetch_requests(), empty_message)
         else:
             _print_pending(client, {**filters, "dag_id": dag_id, "run_id": run_id}, is_mine, fetch_requests)
 
@@ -198,36 +202,36 @@ def _print_pending(
 ) -> None:
     """Print the oldest requests before loading the rest, which takes seconds for a long list."""
     try:
-        oldest_requests, next_cursor = client.run(calls.oldest(filters, _FIRST_PAGE))
+        oldest_requests, next_cursor = client.run(calls.fetch_oldest_requests(filters, _FIRST_PAGE_SIZE))
         may_have_more = bool(next_cursor)
     except RequestNotFound:
         oldest_requests = []
         may_have_more = True
     oldest_requests = list(filter(is_mine, oldest_requests))
     if oldest_requests:
-        present.table(oldest_requests, "")
+        present.print_requests(oldest_requests, "")
     printed_refs = {request.ref for request in oldest_requests}
     remaining_requests = []
     if may_have_more:
         remaining_requests = [request for request in fetch_requests() if request.ref not in printed_refs]
     if remaining_requests or not oldest_requests:
-        present.table(remaining_requests, "No pending requests.", header=not oldest_requests)
+        present.print_requests(remaining_requests, "No pending requests.", header=not oldest_requests)
 
 
-def _watch(
+def _watch_requests(
     fetch_requests: Callable[[], list[Request]], interval_seconds: float, as_json: bool, url: str
 ) -> None:
-    tracker = NewRequests()
+    tracker = RequestTracker()
     is_in_outage = False
     try:
         while True:
             pause = interval_seconds
             try:
-                new_requests = tracker.among(fetch_requests())
+                new_requests = tracker.detect_new(fetch_requests())
             except (ServerUnreachable, NotSettled) as error:
                 # Keep watching through a server restart, and report each outage once.
                 if not is_in_outage:
-                    _warn(f"{error} (still watching)")
+                    _print_warning(f"{error} (still watching)")
                 is_in_outage = True
                 new_requests = []
                 pause = max(interval_seconds, error.retry_after or 0)
@@ -235,28 +239,28 @@ def _watch(
                 is_in_outage = False
             for request in new_requests:
                 if as_json:
-                    click.echo(json.dumps(entry(request, url)))
+                    click.echo(json.dumps(dump_request(request, url)))
                 else:
-                    present.line(request)
+                    present.print_request_line(request)
             sys.stdout.flush()
             time.sleep(pause)
     except KeyboardInterrupt:
         return
 
 
-def entry(request: Request, url: str) -> dict[str, Any]:
+def dump_request(request: Request, url: str) -> dict[str, Any]:
     """Return the ``--json`` representation of a request."""
     return {**request.as_json(), "url": request.page(url)}
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff show expense_approval/manual__1/manager_approval
   handoff show expense_approval/manual__1/manager_approval --try 1 --json
   handoff show letter/manual__1/revise.approve/iteration=2
 """,
-        *WRITE_ERRORS,
+        *WRITE_ONLY_EXIT_CODES,
     )
 )
 @click.argument("request_name", metavar="REQUEST")
@@ -264,22 +268,22 @@ def entry(request: Request, url: str) -> dict[str, Any]:
     "--try", "try_number", type=click.IntRange(min=1), help="An earlier attempt (Airflow 3.2 and later)."
 )
 @json_option
-@with_connection
+@pass_connection
 def show(connection: profile.Connection, *, request_name: str, try_number: int | None, as_json: bool) -> None:
     """Show a request's question, form and answer.
 
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
     select an iteration other than the latest.
     """
-    with client_of(connection) as client:
+    with create_client(connection) as client:
         request = client.show(request_name, try_number)
     if as_json:
-        print_result(entry(request, connection.url), as_json=True)
+        print_result(dump_request(request, connection.url), as_json=True)
     else:
-        present.detail(request, connection.url)
+        present.print_request_details(request, connection.url)
 
 
-def question_options(command: F) -> F:
+def add_question_options(command: F) -> F:
     """Add the ``--try`` and ``--digest`` options."""
     command = click.option(
         "--digest",
@@ -293,7 +297,7 @@ def question_options(command: F) -> F:
     )(command)
 
 
-def form_options(command: F) -> F:
+def add_form_options(command: F) -> F:
     """Add the ``--set`` and ``--comment`` options."""
     command = click.option("--comment", help="Comment to store with the answer.")(command)
     return click.option(
@@ -307,7 +311,7 @@ def form_options(command: F) -> F:
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff answer expense_approval/manual__1/manager_approval Approve
   handoff answer forms/manual__1/entry OK --set amount=120 --set 'note=see receipt'
@@ -319,10 +323,10 @@ def form_options(command: F) -> F:
 )
 @click.argument("request_name", metavar="REQUEST")
 @click.argument("options", nargs=-1, required=True, metavar="OPTION...")
-@form_options
-@question_options
+@add_form_options
+@add_question_options
 @json_option
-@with_connection
+@pass_connection
 def answer(
     connection: profile.Connection,
     *,
@@ -340,15 +344,15 @@ def answer(
     select an iteration other than the latest.
     """
     ref = RequestRef.parse(request_name)
-    raw_values = _split(assignments)
-    with client_of(connection) as client:
-        form = _form(client, ref) if raw_values else {}
-        values = _typed(raw_values, form)
+    raw_values = _split_assignments(assignments)
+    with create_client(connection) as client:
+        form = _fetch_form(client, ref) if raw_values else {}
+        values = _parse_form_values(raw_values, form)
         result = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
     print_result(result, as_json, f"Answered {ref}: {', '.join(options)}")
 
 
-def _split(assignments: Iterable[str]) -> dict[str, str]:
+def _split_assignments(assignments: Iterable[str]) -> dict[str, str]:
     """Split each pair of ``--set`` at its first ``=``."""
     raw_values: dict[str, str] = {}
     for assignment in assignments:
@@ -361,19 +365,19 @@ def _split(assignments: Iterable[str]) -> dict[str, str]:
     return raw_values
 
 
-def _typed(raw_values: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
+def _parse_form_values(raw_values: Mapping[str, str], form: Mapping[str, Any]) -> dict[str, Any]:
     """Parse ``--set`` values by field type. The server reports unknown fields."""
     values = {}
     for name, text in raw_values.items():
         field = form.get(name) or {}
         try:
-            values[name] = command_line.read(text, field.get("schema"), field.get("value"))
+            values[name] = command_line.parse_value(text, field.get("schema"), field.get("value"))
         except ValueError as error:
             raise InvalidUse(f"The value of --set {name} {error}.") from None
     return values
 
 
-def _form(client: HandoffClient, ref: RequestRef) -> Mapping[str, Any]:
+def _fetch_form(client: HandoffClient, ref: RequestRef) -> Mapping[str, Any]:
     try:
         return client.show(ref).form
     except RequestNotFound:
@@ -394,12 +398,12 @@ def _add_row_options(command: click.Command) -> click.Command:
     return command
 
 
-def _row_changes(pairs: Iterable[tuple[str, str]]) -> dict[str, dict[str, Any]]:
+def _parse_row_changes(pairs: Iterable[tuple[str, str]]) -> dict[str, dict[str, Any]]:
     """Parse the values of ``--change``."""
     changes: dict[str, dict[str, Any]] = {}
     for key, text in pairs:
         try:
-            cells = command_line.read(text, {"type": "object"})
+            cells = command_line.parse_value(text, {"type": "object"})
         except ValueError:
             cells = None
         if not isinstance(cells, dict) or not cells:
@@ -410,22 +414,22 @@ def _row_changes(pairs: Iterable[tuple[str, str]]) -> dict[str, dict[str, Any]]:
     return changes
 
 
-def _decision_command(name: str, approved: bool, verb: str, example: str) -> click.Command:
+def _build_decision_command(name: str, approved: bool, verb: str, example: str) -> click.Command:
     @click.command(
         name=name,
         help=f"{verb} a request.\n\nREQUEST is dag/run/task or dag/run/task/map_index, as printed by "
         "`pending`. You can also pass a RUN ID and an approval KEY.",
-        epilog=epilog(example),
+        epilog=build_epilog(example),
     )
     @click.argument("run_id", metavar="REQUEST|RUN")
     @click.argument("approval_key", metavar="[KEY]", required=False)
     @click.option("--dag-id", help="Dag ID. Required if several Dags have this run ID.")
     @click.option("--map-index", type=int, help="Map index of a mapped task.")
     @click.option("--iteration", type=click.IntRange(min=1), help="Loop iteration. Defaults to the latest.")
-    @form_options
-    @question_options
+    @add_form_options
+    @add_question_options
     @json_option
-    @with_connection
+    @pass_connection
     def send_decision(
         connection: profile.Connection,
         *,
@@ -443,28 +447,30 @@ def _decision_command(name: str, approved: bool, verb: str, example: str) -> cli
         exclude: tuple[tuple[str, str], ...] = (),
         include: tuple[str, ...] = (),
     ) -> None:
-        raw_values = _split(assignments)
+        raw_values = _split_assignments(assignments)
         row_options: dict[str, Any] = {
-            "changes": _row_changes(change),
+            "changes": _parse_row_changes(change),
             "exclude": dict(exclude),
             "include": include,
         }
         if any(row_options.values()) and approval_key is not None:
             raise InvalidUse("--change, --exclude and --include require REQUEST as dag/run/task.")
         answer_options: dict[str, Any] = {"comment": comment, "try_number": try_number, "digest": digest}
-        with client_of(connection) as client:
+        with create_client(connection) as client:
             if approval_key is None:
                 if (dag_id, map_index, iteration) != (None, None, None):
                     raise InvalidUse("--dag-id, --map-index and --iteration can only be used with RUN KEY.")
                 ref = RequestRef.parse(run_id)
-                form = _form(client, ref) if raw_values else {}
-                values = _typed(raw_values, form)
+                form = _fetch_form(client, ref) if raw_values else {}
+                values = _parse_form_values(raw_values, form)
                 if any(row_options.values()):
                     result = client.run(
-                        corrections.approve(ref, data=values, **row_options, **answer_options)
+                        corrections.approve_with_corrections(
+                            ref, data=values, **row_options, **answer_options
+                        )
                     )
                 else:
-                    result = client.run(calls.decide_one(ref, approved, data=values, **answer_options))
+                    result = client.run(calls.decide_by_ref(ref, approved, data=values, **answer_options))
                 target = str(ref)
             else:
                 task_selector: dict[str, Any] = {
@@ -474,9 +480,9 @@ def _decision_command(name: str, approved: bool, verb: str, example: str) -> cli
                 }
                 form = {}
                 if raw_values:
-                    form = client.run(calls.form_of(run_id, approval_key, **task_selector))
-                answer_options |= {"data": _typed(raw_values, form), **task_selector}
-                result = client.run(calls.decide(run_id, approval_key, approved, **answer_options))
+                    form = client.run(calls.fetch_form(run_id, approval_key, **task_selector))
+                answer_options |= {"data": _parse_form_values(raw_values, form), **task_selector}
+                result = client.run(calls.decide_by_key(run_id, approval_key, approved, **answer_options))
                 target = f"{approval_key} in run {run_id}"
         outcome = "Approved" if approved else "Rejected"
         print_result(result, as_json, f"{outcome} {target}")
@@ -486,7 +492,7 @@ def _decision_command(name: str, approved: bool, verb: str, example: str) -> cli
     return send_decision
 
 
-approve = _decision_command(
+approve = _build_decision_command(
     "approve",
     True,
     "Approve",
@@ -494,7 +500,7 @@ approve = _decision_command(
     "  handoff approve payment_run/manual__1/review --exclude INV-4106 'Paid in December'\n"
     "  handoff approve run-7 publish --dag-id news",
 )
-reject = _decision_command(
+reject = _build_decision_command(
     "reject",
     False,
     "Reject",
@@ -503,7 +509,7 @@ reject = _decision_command(
 )
 
 
-def _warn(sentence: str) -> None:
+def _print_warning(sentence: str) -> None:
     click.echo(f"handoff: {sentence}", err=True)
 
 
@@ -518,19 +524,21 @@ def print_result(result: object, as_json: bool, sentence: str = "") -> None:
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff audit expense_approval/manual__1/manager_approval
   handoff audit --since 2026-01-01T00:00:00Z
   handoff audit --dag-id expense_approval --format csv > answers.csv
   handoff audit --since 2026-01-01T00:00Z --until 2026-03-31T23:59:59Z --format xlsx > q1.xlsx
 """,
-        *WRITE_ERRORS,
+        *WRITE_ONLY_EXIT_CODES,
     )
 )
 @click.argument("request_name", metavar="[REQUEST]", required=False)
 @click.option("--since", type=times.RangeBound(), help="Earliest answer time, as ISO 8601 or Unix time.")
-@click.option("--until", type=times.RangeBound(last=True), help="Latest answer time. A date is inclusive.")
+@click.option(
+    "--until", type=times.RangeBound(end_of_day=True), help="Latest answer time. A date is inclusive."
+)
 @click.option("--dag-id", help="Filter by Dag ID.")
 @click.option("--run-id", help="Filter by run ID.")
 @click.option("--task-id", help="Filter by task ID.")
@@ -550,7 +558,7 @@ def print_result(result: object, as_json: bool, sentence: str = "") -> None:
     "--bom", is_flag=True, help="Start CSV with a byte order mark, so that Excel reads it as UTF-8."
 )
 @click.option("--json", "as_json", is_flag=True, help="Same as --format json.")
-@with_connection
+@pass_connection
 def audit(
     connection: profile.Connection,
     *,
@@ -588,22 +596,24 @@ def audit(
 
     def record_warning(text: str) -> None:
         warnings.append(text)
-        _warn(text)
+        _print_warning(text)
 
-    with client_of(connection) as client:
-        pages = _with_progress(audit_trail.pages(client, **query, warn=record_warning, about=query))
+    with create_client(connection) as client:
+        pages = _show_progress(
+            audit_trail.fetch_pages(client, **query, warn=record_warning, export_metadata=query)
+        )
         if form == "xlsx":
             audit_trail.write_xlsx(pages, query, warnings)
         elif form == "csv":
-            columns = audit_trail.full_columns() if full else audit_trail.COLUMNS
+            columns = audit_trail.list_full_columns() if full else audit_trail.COLUMNS
             audit_trail.write_csv(pages, columns, bom=bom)
         elif form == "json":
             audit_trail.write_json(pages)
         else:
-            present.audit(pages, full)
+            present.print_audit_table(pages, full)
 
 
-def _with_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Page]:
+def _show_progress(pages: Iterable[audit_trail.Page]) -> Iterator[audit_trail.Page]:
     """Show a running count in the terminal while the output is redirected."""
     count = 0
     is_visible = sys.stderr.isatty() and not sys.stdout.isatty()

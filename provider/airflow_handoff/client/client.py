@@ -16,12 +16,12 @@ from airflow_handoff.client.calls import Call, Operation, Pause, Reply
 from airflow_handoff.client.errors import InvalidUse, ServerUnreachable
 from airflow_handoff.client.reference import RequestRef
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl.delivery.retry_after import retry_after
+from airflow_handoff.hitl.delivery.retry_after import parse_retry_after
 
 T = TypeVar("T")
 
 #: Seconds per HTTP request. It must allow for answers that the server delays.
-TIMEOUT = 60.0
+TIMEOUT_SECONDS = 60.0
 
 
 class HandoffClient:
@@ -40,7 +40,7 @@ class HandoffClient:
         base_url: str,
         token: str | None = None,
         *,
-        timeout: float = TIMEOUT,
+        timeout: float = TIMEOUT_SECONDS,
         transport: httpx.BaseTransport | None = None,
         refresh_token: Callable[[], str | None] | None = None,
         on_retry: Callable[[str], object] = lambda _: None,
@@ -48,9 +48,9 @@ class HandoffClient:
         self._token = token
         self._refresh_token = refresh_token
         self._on_retry = on_retry
-        self.base_url = _base(base_url)
-        with _settings():
-            self._http = httpx.Client(headers=_headers(token), timeout=timeout, transport=transport)
+        self.base_url = _normalize_base_url(base_url)
+        with _convert_environment_errors():
+            self._http = httpx.Client(headers=_build_headers(token), timeout=timeout, transport=transport)
 
     def __enter__(self) -> HandoffClient:
         return self
@@ -73,35 +73,35 @@ class HandoffClient:
             except StopIteration as stop:
                 result: T = stop.value
                 return result
-            reply = self._perform(step)
+            reply = self._perform_step(step)
 
-    def _perform(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
+    def _perform_step(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
         if isinstance(step, Pause):
             if step.reason:
                 self._on_retry(step.reason)
             time.sleep(step.seconds)
             return None
-        reply = self._send(step)
+        reply = self._send_call(step)
         is_denied = isinstance(reply, Reply) and reply.status in (401, 403)
         if not is_denied or not self._refresh_token:
             return reply
         token = self._refresh_token()
         if token and token != self._token:
             self._token = token
-            self._http.headers.update(_headers(token))
-            return self._send(step)
+            self._http.headers.update(_build_headers(token))
+            return self._send_call(step)
         return reply
 
-    def _send(self, step: Call) -> Reply | ServerUnreachable:
-        request = _request(self._http, self.base_url, step)
+    def _send_call(self, step: Call) -> Reply | ServerUnreachable:
+        request = _build_http_request(self._http, self.base_url, step)
         try:
-            return _reply(self._http.send(request))
+            return _parse_response(self._http.send(request))
         except httpx.HTTPError as error:
-            return _unreachable(self.base_url, error, request.method)
+            return _build_unreachable_error(self.base_url, error, request.method)
 
     def trigger(self, dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> str:
         """Trigger a Dag run and return its ID."""
-        return self.run(calls.trigger(dag_id, conf, run_id))
+        return self.run(calls.trigger_run(dag_id, conf, run_id))
 
     def wait(
         self, run_id: str, dag_id: str | None = None, *, timeout: float | None = None, every: float = 1.0
@@ -116,11 +116,11 @@ class HandoffClient:
         :raises WaitTimedOut: If the run is unfinished after *timeout*.
         :raises ServerUnreachable: If the server never responded, or is still down after *timeout*.
         """
-        return self.run(calls.wait(run_id, dag_id, timeout=timeout, every=every))
+        return self.run(calls.wait_for_run(run_id, dag_id, timeout=timeout, every=every))
 
     def status(self, run_id: str, dag_id: str | None = None) -> dict[str, Any]:
         """Return a Dag run's ``status``, ``interrupts``, ``error``, ``outcome`` and ``result``."""
-        return self.run(calls.run_status(run_id, dag_id))
+        return self.run(calls.fetch_run_status(run_id, dag_id))
 
     def pending(
         self, *, dag_id: str = "~", run_id: str = "~", user: str | None = None, **filters: Any
@@ -130,7 +130,7 @@ class HandoffClient:
         :param user: Include only requests that are unassigned or assigned to this user ID or name.
         :param filters: Query parameters of Airflow's ``hitlDetails`` endpoint.
         """
-        return self.run(calls.pending(filters, dag_id=dag_id, run_id=run_id, user=user))
+        return self.run(calls.list_pending_requests(filters, dag_id=dag_id, run_id=run_id, user=user))
 
     def show(self, ref: RequestRef | str, try_number: int | None = None) -> Request:
         """Return a request.
@@ -138,7 +138,7 @@ class HandoffClient:
         :param ref: ``dag/run/task[/map_index][/iteration=N]``, or the ``ref`` of a listed request.
         :param try_number: An earlier attempt to read (Airflow 3.2 and later).
         """
-        return self.run(calls.show(_ref(ref), try_number))
+        return self.run(calls.fetch_request(_coerce_ref(ref), try_number))
 
     def answer(
         self,
@@ -160,8 +160,13 @@ class HandoffClient:
         :raises AnswerRejected: If the answer is invalid.
         :raises NotOpen: If the request is closed or does not match *try_number* or *digest*.
         """
-        operation = calls.answer(
-            _ref(ref), _options(options), params_input, comment, try_number=try_number, digest=digest
+        operation = calls.answer_request(
+            _coerce_ref(ref),
+            _coerce_options(options),
+            params_input,
+            comment,
+            try_number=try_number,
+            digest=digest,
         )
         return self.run(operation)
 
@@ -171,7 +176,7 @@ class HandoffClient:
         :param more: ``data`` (form values), ``comment``, ``try_number`` and ``digest``, as for
             :meth:`answer`. Use ``dag_id``, ``map_index`` and ``iteration`` to select a task instance.
         """
-        return self.run(calls.decide(run_id, approval_key, True, **more))
+        return self.run(calls.decide_by_key(run_id, approval_key, True, **more))
 
     def approve_with_corrections(self, ref: RequestRef | str, **more: Any) -> dict[str, Any]:
         """Approve a table, and add to the corrections of earlier approvers. Requires the plugin.
@@ -182,11 +187,11 @@ class HandoffClient:
             :meth:`approve`.
         :raises NotOpen: If the request is closed, or another approver corrects it at the same time.
         """
-        return self.run(corrections.approve(_ref(ref), **more))
+        return self.run(corrections.approve_with_corrections(_coerce_ref(ref), **more))
 
     def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request. Accepts the same arguments as :meth:`approve`."""
-        return self.run(calls.decide(run_id, approval_key, False, **more))
+        return self.run(calls.decide_by_key(run_id, approval_key, False, **more))
 
     def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback to an ``ExternalCallbackOperator``.
@@ -195,7 +200,7 @@ class HandoffClient:
             ``idempotency_key``, and ``secret`` to sign the callback instead of using the token. Use
             ``dag_id``, ``map_index`` and ``iteration`` to select a task instance.
         """
-        return self.run(posting.post(run_id, callback_key, **more))
+        return self.run(posting.send_callback(run_id, callback_key, **more))
 
 
 class AsyncHandoffClient:
@@ -206,12 +211,14 @@ class AsyncHandoffClient:
         base_url: str,
         token: str | None = None,
         *,
-        timeout: float = TIMEOUT,
+        timeout: float = TIMEOUT_SECONDS,
         transport: httpx.AsyncBaseTransport | None = None,
     ) -> None:
-        self.base_url = _base(base_url)
-        with _settings():
-            self._http = httpx.AsyncClient(headers=_headers(token), timeout=timeout, transport=transport)
+        self.base_url = _normalize_base_url(base_url)
+        with _convert_environment_errors():
+            self._http = httpx.AsyncClient(
+                headers=_build_headers(token), timeout=timeout, transport=transport
+            )
 
     async def __aenter__(self) -> AsyncHandoffClient:
         return self
@@ -234,43 +241,43 @@ class AsyncHandoffClient:
             except StopIteration as stop:
                 result: T = stop.value
                 return result
-            reply = await self._perform(step)
+            reply = await self._perform_step(step)
 
-    async def _perform(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
+    async def _perform_step(self, step: Call | Pause) -> Reply | ServerUnreachable | None:
         if isinstance(step, Pause):
             await asyncio.sleep(step.seconds)
             return None
-        request = _request(self._http, self.base_url, step)
+        request = _build_http_request(self._http, self.base_url, step)
         try:
-            return _reply(await self._http.send(request))
+            return _parse_response(await self._http.send(request))
         except httpx.HTTPError as error:
-            return _unreachable(self.base_url, error, request.method)
+            return _build_unreachable_error(self.base_url, error, request.method)
 
     async def trigger(
         self, dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None
     ) -> str:
         """Trigger a Dag run and return its ID."""
-        return await self.run(calls.trigger(dag_id, conf, run_id))
+        return await self.run(calls.trigger_run(dag_id, conf, run_id))
 
     async def wait(
         self, run_id: str, dag_id: str | None = None, *, timeout: float | None = None, every: float = 1.0
     ) -> dict[str, Any]:
         """Poll a Dag run until it completes; see :meth:`HandoffClient.wait`."""
-        return await self.run(calls.wait(run_id, dag_id, timeout=timeout, every=every))
+        return await self.run(calls.wait_for_run(run_id, dag_id, timeout=timeout, every=every))
 
     async def status(self, run_id: str, dag_id: str | None = None) -> dict[str, Any]:
         """Return the status of a Dag run."""
-        return await self.run(calls.run_status(run_id, dag_id))
+        return await self.run(calls.fetch_run_status(run_id, dag_id))
 
     async def pending(
         self, *, dag_id: str = "~", run_id: str = "~", user: str | None = None, **filters: Any
     ) -> list[Request]:
         """List pending requests; see :meth:`HandoffClient.pending`."""
-        return await self.run(calls.pending(filters, dag_id=dag_id, run_id=run_id, user=user))
+        return await self.run(calls.list_pending_requests(filters, dag_id=dag_id, run_id=run_id, user=user))
 
     async def show(self, ref: RequestRef | str, try_number: int | None = None) -> Request:
         """Return a request; see :meth:`HandoffClient.show`."""
-        return await self.run(calls.show(_ref(ref), try_number))
+        return await self.run(calls.fetch_request(_coerce_ref(ref), try_number))
 
     async def answer(
         self,
@@ -283,43 +290,48 @@ class AsyncHandoffClient:
         digest: str | None = None,
     ) -> dict[str, Any]:
         """Answer a request; see :meth:`HandoffClient.answer`."""
-        operation = calls.answer(
-            _ref(ref), _options(options), params_input, comment, try_number=try_number, digest=digest
+        operation = calls.answer_request(
+            _coerce_ref(ref),
+            _coerce_options(options),
+            params_input,
+            comment,
+            try_number=try_number,
+            digest=digest,
         )
         return await self.run(operation)
 
     async def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request; see :meth:`HandoffClient.approve`."""
-        return await self.run(calls.decide(run_id, approval_key, True, **more))
+        return await self.run(calls.decide_by_key(run_id, approval_key, True, **more))
 
     async def approve_with_corrections(self, ref: RequestRef | str, **more: Any) -> dict[str, Any]:
         """Approve a table with corrections; see :meth:`HandoffClient.approve_with_corrections`."""
-        return await self.run(corrections.approve(_ref(ref), **more))
+        return await self.run(corrections.approve_with_corrections(_coerce_ref(ref), **more))
 
     async def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request; see :meth:`HandoffClient.reject`."""
-        return await self.run(calls.decide(run_id, approval_key, False, **more))
+        return await self.run(calls.decide_by_key(run_id, approval_key, False, **more))
 
     async def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback; see :meth:`HandoffClient.call_back`."""
-        return await self.run(posting.post(run_id, callback_key, **more))
+        return await self.run(posting.send_callback(run_id, callback_key, **more))
 
 
-def _ref(ref: RequestRef | str) -> RequestRef:
+def _coerce_ref(ref: RequestRef | str) -> RequestRef:
     return RequestRef.parse(ref) if isinstance(ref, str) else ref
 
 
-def _options(options: str | list[str]) -> list[str]:
+def _coerce_options(options: str | list[str]) -> list[str]:
     return [options] if isinstance(options, str) else list(options)
 
 
-def _base(url: str) -> str:
+def _normalize_base_url(url: str) -> str:
     if not url.startswith(("http://", "https://")):
         raise InvalidUse(f"The URL must start with http:// or https://, got {url!r}.")
     return url.rstrip("/")
 
 
-def _headers(token: str | None) -> dict[str, str]:
+def _build_headers(token: str | None) -> dict[str, str]:
     if token and not (token.isascii() and token.isprintable()):
         raise InvalidUse("The token contains characters that are invalid in an HTTP header. Copy it again.")
     headers = {"Accept": "application/json"}
@@ -329,7 +341,7 @@ def _headers(token: str | None) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def _settings() -> Iterator[None]:
+def _convert_environment_errors() -> Iterator[None]:
     """Convert errors in the proxy and certificate environment variables to client errors."""
     try:
         yield
@@ -346,7 +358,7 @@ def _settings() -> Iterator[None]:
         ) from None
 
 
-def _request(http: httpx.Client | httpx.AsyncClient, base_url: str, call: Call) -> httpx.Request:
+def _build_http_request(http: httpx.Client | httpx.AsyncClient, base_url: str, call: Call) -> httpx.Request:
     try:
         return http.build_request(
             call.method,
@@ -357,7 +369,7 @@ def _request(http: httpx.Client | httpx.AsyncClient, base_url: str, call: Call) 
             headers=dict(call.headers),
         )
     except httpx.InvalidURL as error:
-        raise _unreachable(base_url, error) from None
+        raise _build_unreachable_error(base_url, error) from None
     except (TypeError, ValueError) as error:
         raise InvalidUse(f"Cannot encode the request's JSON body or headers: {error}") from None
 
@@ -372,13 +384,15 @@ def _decode_body(response: httpx.Response) -> object:
         return response.text
 
 
-def _reply(response: httpx.Response) -> Reply:
+def _parse_response(response: httpx.Response) -> Reply:
     body = _decode_body(response)
     headers = response.headers
-    return Reply(response.status_code, body, retry_after(headers.get("retry-after")), headers.get("location"))
+    return Reply(
+        response.status_code, body, parse_retry_after(headers.get("retry-after")), headers.get("location")
+    )
 
 
-def _unreachable(base_url: str, error: Exception, method: str = "GET") -> ServerUnreachable:
+def _build_unreachable_error(base_url: str, error: Exception, method: str = "GET") -> ServerUnreachable:
     # httpx ignores the system trust store and REQUESTS_CA_BUNDLE.
     if any(word in str(error) for word in ("local issuer", "self-signed", "self signed")):
         return ServerUnreachable(

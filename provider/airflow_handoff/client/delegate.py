@@ -10,12 +10,19 @@ from urllib.parse import quote
 import click
 
 from airflow_handoff.client import profile, times
-from airflow_handoff.client.calls import NO_ROUTES, Call, Operation, ask, part, run_path
-from airflow_handoff.client.cli import client_of, epilog, json_option, print_result, with_connection
+from airflow_handoff.client.calls import (
+    NO_ENDPOINTS_MESSAGE,
+    Call,
+    Operation,
+    build_run_path,
+    require_field,
+    send_call,
+)
+from airflow_handoff.client.cli import build_epilog, create_client, json_option, pass_connection, print_result
 from airflow_handoff.client.errors import InvalidUse, RequestNotFound
 from airflow_handoff.client.reference import RequestRef
 
-PATH = "/handoff/v1/delegations"
+DELEGATIONS_PATH = "/handoff/v1/delegations"
 
 #: For the examples, because a delegation must end in the future.
 _NEXT_YEAR = date.today().year + 1
@@ -27,10 +34,10 @@ def list_delegations() -> Operation[list[dict[str, Any]]]:
     :raises RequestNotFound: If the plugin is not loaded.
     """
     try:
-        page = yield from ask(Call("GET", PATH))
+        page = yield from send_call(Call("GET", DELEGATIONS_PATH))
     except RequestNotFound:
-        raise RequestNotFound(NO_ROUTES, status=404) from None
-    return [dict(entry) for entry in part(page, "delegations", list) if isinstance(entry, Mapping)]
+        raise RequestNotFound(NO_ENDPOINTS_MESSAGE, status=404) from None
+    return [dict(entry) for entry in require_field(page, "delegations", list) if isinstance(entry, Mapping)]
 
 
 def _build_body(delegator: str | None, receiver: str) -> dict[str, str]:
@@ -47,14 +54,14 @@ def create_delegation(
     body["until"] = until
     if start:
         body["start"] = start
-    result = yield from ask(Call("POST", PATH, json=body))
+    result = yield from send_call(Call("POST", DELEGATIONS_PATH, json=body))
     return dict(result)
 
 
 def revoke_delegation(delegator: str | None, receiver: str) -> Operation[dict[str, Any]]:
     """Revoke a delegation."""
     body = _build_body(delegator, receiver)
-    result = yield from ask(Call("POST", f"{PATH}/end", json=body))
+    result = yield from send_call(Call("POST", f"{DELEGATIONS_PATH}/end", json=body))
     return dict(result)
 
 
@@ -65,13 +72,13 @@ def reassign_request(
     body = _build_body(delegator, receiver)
     if note:
         body["note"] = note
-    path = f"{run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
-    result = yield from ask(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
+    path = f"{build_run_path(ref.run_id, ref.dag_id)}/requests/{quote(ref.task_id, safe='')}"
+    result = yield from send_call(Call("POST", f"{path}/hand-over", params=ref.instance, json=body))
     return dict(result)
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         f"""\
   handoff delegate --to bob --until {_NEXT_YEAR}-08-24
   handoff delegate --to bob --start {_NEXT_YEAR}-08-20 --until {_NEXT_YEAR}-08-24
@@ -84,11 +91,13 @@ def reassign_request(
 @click.option("--from", "delegator", help="ID or name of the user who is away. Defaults to you.")
 @click.option("--to", "receiver", help="ID or name of the delegate.")
 @click.option("--start", type=times.Timestamp(), help="Start date or time, in local time. Defaults to now.")
-@click.option("--until", type=times.Timestamp(last=True), help="End date (inclusive) or time, in local time.")
+@click.option(
+    "--until", type=times.Timestamp(end_of_day=True), help="End date (inclusive) or time, in local time."
+)
 @click.option("--revoke", "--end", "end", is_flag=True, help="Revoke the delegation.")
 @click.option("--list", "show", is_flag=True, help="List active and scheduled delegations.")
 @json_option
-@with_connection
+@pass_connection
 def delegate(
     connection: profile.Connection,
     *,
@@ -105,10 +114,10 @@ def delegate(
     The delegation also applies to pending requests, and the audit log records both users. Delegating for
     another user requires permission to edit Variables.
     """
-    with client_of(connection) as client:
+    with create_client(connection) as client:
         if show:
             delegations = client.run(list_delegations())
-            print_result(delegations, as_json, _table(delegations))
+            print_result(delegations, as_json, _format_delegations(delegations))
             return
         is_creation = until is not None and not end
         is_revocation = end and until is None and not start
@@ -121,7 +130,7 @@ def delegate(
             assert until is not None  # noqa: S101 - checked above
             result = client.run(create_delegation(delegator, receiver, until, start))
             delegation = result.get("delegation") or {}
-            summary = f"{receiver} can answer for {delegation.get('from')} {_period(delegation)}"
+            summary = f"{receiver} can answer for {delegation.get('from')} {_format_period(delegation)}"
             _warn_if_unverified(result, receiver, f"run `handoff delegate --to {receiver} --revoke`")
     print_result(result, as_json, f"{summary}. Pending requests affected: {result.get('open_requests')}.")
 
@@ -132,25 +141,25 @@ def _warn_if_unverified(result: Mapping[str, Any], receiver: str, remedy: str) -
         click.echo(f"handoff: {text} {remedy}.", err=True)
 
 
-def _period(delegation: Mapping[str, Any]) -> str:
-    period = f"until {times.local(delegation.get('until'))}"
+def _format_period(delegation: Mapping[str, Any]) -> str:
+    period = f"until {times.format_time_with_age(delegation.get('until'))}"
     if delegation.get("start"):
-        return f"from {times.local(delegation['start'])} {period}"
+        return f"from {times.format_time_with_age(delegation['start'])} {period}"
     return period
 
 
-def _table(delegations: list[dict[str, Any]]) -> str:
+def _format_delegations(delegations: list[dict[str, Any]]) -> str:
     if not delegations:
         return "No active delegations."
     lines = []
     for delegation in delegations:
         parties = f"{delegation.get('to')} for {delegation.get('from')}"
-        lines.append(f"{parties} {_period(delegation)}, created by {delegation.get('by')}")
+        lines.append(f"{parties} {_format_period(delegation)}, created by {delegation.get('by')}")
     return "\n".join(lines)
 
 
 @click.command(
-    epilog=epilog(
+    epilog=build_epilog(
         """\
   handoff reassign expense_approval/manual__1/manager_approval --to bob --note "Bob's order"
   handoff reassign expense_approval/manual__1/manager_approval --from carol --to bob
@@ -162,7 +171,7 @@ def _table(delegations: list[dict[str, Any]]) -> str:
 @click.option("--from", "delegator", help="ID or name of the current assignee. Defaults to you.")
 @click.option("--note", default="", help="Note for the audit log.")
 @json_option
-@with_connection
+@pass_connection
 def reassign(
     connection: profile.Connection,
     *,
@@ -178,7 +187,7 @@ def reassign(
     in, any user who can edit Variables can reassign the request.
     """
     ref = RequestRef.parse(request_name)
-    with client_of(connection) as client:
+    with create_client(connection) as client:
         result = client.run(reassign_request(ref, delegator, receiver, note))
     _warn_if_unverified(result, receiver, "run the command again with the correct name")
     summary = f"Reassigned {ref} from {result.get('from')} to {result.get('to')}."

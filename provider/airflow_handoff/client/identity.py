@@ -9,7 +9,7 @@ import json
 from airflow_handoff.client.errors import InvalidUse
 
 
-def user_of(token: str) -> str:
+def extract_user_id(token: str) -> str:
     """Return the user id (``sub``, or ``user_id`` with Keycloak) of a JSON Web Token, unverified.
 
     Use it only for filtering. The server performs authorization.

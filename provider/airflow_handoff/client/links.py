@@ -5,9 +5,9 @@ from __future__ import annotations
 import click
 
 from airflow_handoff.client import profile
-from airflow_handoff.client.calls import Call, ask
-from airflow_handoff.client.cli import client_of, epilog, json_option, print_result, with_connection
-from airflow_handoff.output import hidden_alias
+from airflow_handoff.client.calls import Call, send_call
+from airflow_handoff.client.cli import build_epilog, create_client, json_option, pass_connection, print_result
+from airflow_handoff.output import build_hidden_alias
 
 
 @click.group(epilog="\b\nExample:\n  handoff links revoke carol\n")
@@ -15,21 +15,21 @@ def links() -> None:
     """Manage signed links."""
 
 
-@links.command(epilog=epilog("  handoff links revoke carol\n  handoff links revoke 7 --json"))
+@links.command(epilog=build_epilog("  handoff links revoke carol\n  handoff links revoke 7 --json"))
 @click.argument("user")
 @json_option
-@with_connection
+@pass_connection
 def revoke(connection: profile.Connection, *, user: str, as_json: bool) -> None:
     """Revoke all links sent to a user.
 
     USER is a user ID or name. Links that are sent later are valid. Revoking another user's links requires
     permission to edit Variables.
     """
-    with client_of(connection) as client:
-        result = client.run(ask(Call("POST", "/handoff/v1/links/end", json={"person": user})))
+    with create_client(connection) as client:
+        result = client.run(send_call(Call("POST", "/handoff/v1/links/end", json={"person": user})))
     pending_count = result.get("open_requests")
     summary = f"Revoked all links for {user}. Pending requests assigned to {user}: {pending_count}."
     print_result(result, as_json, summary)
 
 
-links.add_command(hidden_alias(revoke, "end"))
+links.add_command(build_hidden_alias(revoke, "end"))

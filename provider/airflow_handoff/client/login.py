@@ -11,7 +11,7 @@ from airflow_handoff.client.cli import json_option, print_result
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse
 
-_SSO = "If this server uses single sign-on, use --token-stdin or --token-command instead of a password."
+_SSO_HINT = "If this server uses single sign-on, use --token-stdin or --token-command instead of a password."
 
 
 @click.command(
@@ -50,17 +50,17 @@ def login(
     login_methods = [method for method in (username or password_stdin, token_stdin, token_command) if method]
     if len(login_methods) > 1:
         raise InvalidUse("Use only one of a username and password, --token-stdin and --token-command.")
-    url, name = profile.login_target(url, name)
+    url, name = profile.resolve_login_target(url, name)
     if token_stdin or token_command:
         token = _read_token(token_command)
         if not token:
             raise InvalidUse("Standard input contains no token.")
         with HandoffClient(url, token) as client:  # Verify it before replacing a working token.
-            client.run(calls.ask(calls.Call("GET", "/api/v2/dags", {"limit": 1})))
+            client.run(calls.send_call(calls.Call("GET", "/api/v2/dags", {"limit": 1})))
     else:
         username = username or click.prompt("Username")
-        token = _with_password(url, username, password_stdin)
-    path = profile.profiles_path()
+        token = _fetch_token_with_password(url, username, password_stdin)
+    path = profile.get_profiles_path()
     profile.write_profile(path, name, profile.Connection(url.rstrip("/"), token, token_command))
     greeting = f"Logged in as {username}" if username else "Logged in"
     message = f"{greeting}. Saved profile {name!r} in {path}."
@@ -73,15 +73,15 @@ def _read_token(token_command: str | None) -> str:
     return sys.stdin.readline().strip()
 
 
-def _with_password(url: str, username: str, from_stdin: bool) -> str:
+def _fetch_token_with_password(url: str, username: str, from_stdin: bool) -> str:
     if from_stdin:
         password = sys.stdin.readline().rstrip("\r\n")
     else:
         password = click.prompt("Password", hide_input=True)
     with HandoffClient(url) as client:
         try:
-            return client.run(calls.login(username, password))
+            return client.run(calls.fetch_token(username, password))
         except ClientError as error:
             if error.status is not None and error.status < 500:
-                error.args = (f"{error.detail.rstrip('.')}. {_SSO}",)
+                error.args = (f"{error.detail.rstrip('.')}. {_SSO_HINT}",)
             raise

@@ -15,18 +15,18 @@ import click
 
 from airflow_handoff import __version__
 from airflow_handoff.client import calls, times
-from airflow_handoff.client.cli import client_of, entry, server_options
+from airflow_handoff.client.cli import add_server_options, create_client, dump_request
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.errors import ClientError, InvalidUse, RequestNotFound
-from airflow_handoff.client.profile import Connection, resolve
+from airflow_handoff.client.profile import Connection, resolve_connection
 from airflow_handoff.client.request import Request
-from airflow_handoff.hitl.presentation.markdown import as_text
+from airflow_handoff.hitl.presentation.markdown import render_text
 
-MAX_LIMIT = 200
-INSTALL = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."
+MAX_PAGE_SIZE = 200
+INSTALL_HINT = "The MCP server requires the mcp package. Run `pip install 'mcp>=2.0' httpx rich`."
 
 
-def build(client: HandoffClient, *, allow_answer: bool) -> Any:
+def build_server(client: HandoffClient, *, allow_answer: bool) -> Any:
     """Build the server with its tools.
 
     :param allow_answer: Whether to include the ``answer_request`` tool.
@@ -37,7 +37,7 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
         from mcp.server.mcpserver.exceptions import ToolError
         from mcp.types import ToolAnnotations
     except ImportError:
-        raise InvalidUse(INSTALL) from None
+        raise InvalidUse(INSTALL_HINT) from None
     server = MCPServer(
         "handoff",
         instructions="Human-in-the-loop requests from Apache Airflow Dag runs.",
@@ -64,13 +64,13 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
         has a ``next_cursor``. Pass it as ``cursor`` to continue.
         """
         with convert_client_errors():
-            return _page(client, mine, limit, cursor, dag_id=dag_id, run_id=run_id)
+            return _fetch_page(client, mine, limit, cursor, dag_id=dag_id, run_id=run_id)
 
     @server.tool(annotations=read_only)
     def show_request(request: str, try_number: int | None = None) -> dict[str, Any]:
         """Show a request's question, form and answer. Use a request name from pending_requests."""
         with convert_client_errors():
-            return _entry(client.show(request, try_number), client.base_url)
+            return _dump_request_with_text(client.show(request, try_number), client.base_url)
 
     if allow_answer:
 
@@ -95,33 +95,38 @@ def build(client: HandoffClient, *, allow_answer: bool) -> Any:
     return server
 
 
-def _entry(request: Request, base_url: str) -> dict[str, Any]:
+def _dump_request_with_text(request: Request, base_url: str) -> dict[str, Any]:
     """Add the body as users read it, because its Markdown source has escape characters."""
-    return {**entry(request, base_url), "body_text": as_text(request.body, None)}
+    return {**dump_request(request, base_url), "body_text": render_text(request.body, None)}
 
 
-def _page(client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any) -> list[dict[str, Any]]:
+def _fetch_page(
+    client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any
+) -> list[dict[str, Any]]:
     """Return the requests after *cursor*, which is a sort key and so stays valid as requests are answered."""
-    if not 1 <= limit <= MAX_LIMIT:
-        raise InvalidUse(f"limit must be between 1 and {MAX_LIMIT}, got {limit}.")
+    if not 1 <= limit <= MAX_PAGE_SIZE:
+        raise InvalidUse(f"limit must be between 1 and {MAX_PAGE_SIZE}, got {limit}.")
     try:
-        requests, next_cursor = client.run(calls.oldest({**scope, "mine": mine, "cursor": cursor}, limit))
+        requests, next_cursor = client.run(
+            calls.fetch_oldest_requests({**scope, "mine": mine, "cursor": cursor}, limit)
+        )
     except RequestNotFound:
-        requests, next_cursor = _page_of_all(client, mine, limit, cursor, **scope)
+        requests, next_cursor = _paginate_locally(client, mine, limit, cursor, **scope)
     if next_cursor and not requests:  # All of them were answered while the page was loading.
-        return _page(client, mine, limit, next_cursor, **scope)
-    entries = [_entry(request, client.base_url) for request in requests]
+        return _fetch_page(client, mine, limit, next_cursor, **scope)
+    entries = [_dump_request_with_text(request, client.base_url) for request in requests]
     if next_cursor:
         entries[-1]["next_cursor"] = next_cursor
     return entries
 
 
-def _page_of_all(
+def _paginate_locally(
     client: HandoffClient, mine: bool, limit: int, cursor: str, **scope: Any
 ) -> tuple[list[Request], str | None]:
     """Load the whole list, because the plugin is missing or too old to return it in order."""
     requests = {
-        f"{times.parsed(request.asked_at)} {request.ref}": request for request in client.pending(**scope)
+        f"{times.parse_timestamp(request.asked_at)} {request.ref}": request
+        for request in client.pending(**scope)
     }
     if mine and any(request.mine is None for request in requests.values()):
         raise InvalidUse("The mine filter requires Handoff on the API server.")
@@ -140,13 +145,13 @@ Examples:
 @click.option("--allow-answer", is_flag=True, help="Let the agent answer requests. Read-only by default.")
 @click.option("--list-tools", is_flag=True, help="Print the tools as JSON and exit.")
 @click.option("--json", "as_json", is_flag=True, help="Has no effect; the output is always JSON.")
-@server_options
+@add_server_options
 def mcp(*, allow_answer: bool, list_tools: bool, as_json: bool, **server: Any) -> None:
     """Serve pending, show and answer as MCP tools over standard input and output."""
     # Listing the tools does not contact the server.
-    connection = Connection("http://localhost", "") if list_tools else resolve(**server)
-    with client_of(connection) as client:
-        mcp_server = build(client, allow_answer=allow_answer)
+    connection = Connection("http://localhost", "") if list_tools else resolve_connection(**server)
+    with create_client(connection) as client:
+        mcp_server = build_server(client, allow_answer=allow_answer)
         if not list_tools:
             mcp_server.run("stdio")
             return

@@ -7,10 +7,10 @@ import time
 from typing import Any
 from urllib.parse import quote
 
-from airflow_handoff.client.calls import Call, Operation, ask
+from airflow_handoff.client.calls import Call, Operation, send_call
 
 
-def post(
+def send_callback(
     run_id: str,
     callback_key: str,
     *,
@@ -40,9 +40,11 @@ def post(
     if idempotency_key:
         headers["Idempotency-Key"] = idempotency_key
     if secret:
-        from airflow_handoff.hitl.delivery.callback import sign
+        from airflow_handoff.hitl.delivery.callback import sign_body
 
-        headers["Handoff-Signature"] = sign(secret, encoded_body, int(time.time()), idempotency_key or "")
+        headers["Handoff-Signature"] = sign_body(
+            secret, encoded_body, int(time.time()), idempotency_key or ""
+        )
     quoted_run_id = quote(run_id, safe="")
     quoted_key = quote(callback_key, safe="")
     dag_prefix = f"/dags/{quote(dag_id, safe='')}" if dag_id else ""
@@ -52,5 +54,5 @@ def post(
     if iteration is not None:
         params["iteration"] = iteration
     path = f"/handoff/v1{dag_prefix}/runs/{quoted_run_id}/callbacks/{quoted_key}"
-    result = yield from ask(Call("POST", path, params=params, content=encoded_body, headers=headers))
+    result = yield from send_call(Call("POST", path, params=params, content=encoded_body, headers=headers))
     return dict(result)

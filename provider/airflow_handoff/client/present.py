@@ -16,33 +16,33 @@ from airflow_handoff.client.request import Request
 from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS
 from airflow_handoff.hitl.fields import command_line
 from airflow_handoff.hitl.presentation import channels
-from airflow_handoff.hitl.presentation.markdown import as_text
+from airflow_handoff.hitl.presentation.markdown import render_text
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
 
 
-def table(requests: Sequence[Request], empty_message: str, header: bool = True) -> None:
+def print_requests(requests: Sequence[Request], empty_message: str, header: bool = True) -> None:
     """Print a table of requests with callbacks last, or *empty_message* if there are none."""
     if not requests:
         click.echo(empty_message)
         return
     headings = ("request", "subject", "options", "assignees", "created")
-    _print_table(headings, map(_cells, sorted(requests, key=is_callback)), header)
+    _print_table(headings, map(_format_request_cells, sorted(requests, key=is_callback)), header)
     for request in requests:
-        warn(request)
+        print_warnings(request)
 
 
-def warn(request: Request) -> None:
+def print_warnings(request: Request) -> None:
     """Print a request's warnings to stderr."""
     for warning in request.warnings:
-        click.echo(_on_one_line(f"{request.ref}: {warning}"), err=True)
+        click.echo(_sanitize_line(f"{request.ref}: {warning}"), err=True)
 
 
-def line(request: Request) -> None:
+def print_request_line(request: Request) -> None:
     """Print one request on one line."""
-    click.echo("  ".join(_cells(request)))
-    warn(request)
+    click.echo("  ".join(_format_request_cells(request)))
+    print_warnings(request)
 
 
 def is_callback(request: Request) -> bool:
@@ -54,32 +54,32 @@ def _format_assignees(request: Request) -> str:
     return ", ".join(str(user.get("name") or user.get("id")) for user in request.assigned_users) or "anyone"
 
 
-def _cells(request: Request) -> tuple[str, ...]:
+def _format_request_cells(request: Request) -> tuple[str, ...]:
     assignees = "external callback" if is_callback(request) else _format_assignees(request)
     cells = (
         str(request.ref),
         request.subject,
         " | ".join(request.options),
         assignees,
-        times.ago(request.asked_at),
+        times.format_relative_time(request.asked_at),
     )
-    return tuple(map(_on_one_line, cells))
+    return tuple(map(_sanitize_line, cells))
 
 
-def _on_one_line(text: str) -> str:
-    return plain(text).replace("\n", " ")
+def _sanitize_line(text: str) -> str:
+    return replace_control_characters(text).replace("\n", " ")
 
 
-def plain(text: str) -> str:
+def replace_control_characters(text: str) -> str:
     """Replace control characters, because request content is untrusted."""
     return "".join(char if char.isprintable() or char == "\n" else " " for char in text)
 
 
-def detail(request: Request, url: str) -> None:
+def print_request_details(request: Request, url: str) -> None:
     """Print the details of a request."""
     status = (request.progress or {}).get("sentence")
     # The body ends with the status, for the Airflow UI.
-    body = as_text(request.body, None).removesuffix(status or "").rstrip()
+    body = render_text(request.body, None).removesuffix(status or "").rstrip()
     options = " | ".join(request.options)
     if request.multiple:
         options += " (several allowed)"
@@ -92,21 +92,21 @@ def detail(request: Request, url: str) -> None:
         ("options", options),
         ("defaults", " | ".join(request.defaults or ()) or None),
         ("assigned", _format_assignees(request)),
-        ("created", times.local(request.asked_at)),
+        ("created", times.format_time_with_age(request.asked_at)),
         ("status", status),
-        *(("vote", vote) for vote in _votes(request)),
-        ("you", _capital(request.voted)),
-        ("level", _level(request)),
-        ("due", times.local((request.handoff or {}).get("expires_at")) or None),
+        *(("vote", vote) for vote in _describe_votes(request)),
+        ("you", _capitalize_first(request.voted)),
+        ("level", _describe_escalation_level(request)),
+        ("due", times.format_time_with_age((request.handoff or {}).get("expires_at")) or None),
         ("page", request.page(url)),
-        ("note", _unchecked(request)),
+        ("note", _describe_unverified_assignees(request)),
         *(("warning", warning) for warning in request.warnings),
     ]
     if request.response_received:
-        rows += _answer(request)
+        rows += _build_answer_rows(request)
     for name, value in rows:
         if value is not None:
-            first_line, *other_lines = plain(str(value)).split("\n")
+            first_line, *other_lines = replace_control_characters(str(value)).split("\n")
             click.echo(f"{name + ':':<10}{first_line}")
             for text in other_lines:
                 click.echo(f"{'':<10}{text}".rstrip())
@@ -114,7 +114,7 @@ def detail(request: Request, url: str) -> None:
         _print_fields(request)
 
 
-def _answer(request: Request) -> list[tuple[str, object]]:
+def _build_answer_rows(request: Request) -> list[tuple[str, object]]:
     respondent = request.responded_by or {}
     inputs = {
         name: value for name, value in request.params_input.items() if value or name not in PATCH_FIELDS
@@ -122,8 +122,8 @@ def _answer(request: Request) -> list[tuple[str, object]]:
     return [
         ("answered", " | ".join(request.chosen_options or ())),
         ("by", respondent.get("name") or respondent.get("id") or "default (timed out)"),
-        ("at", times.local(request.responded_at)),
-        *(("input", f"{name} = {command_line.shown(value)}") for name, value in inputs.items()),
+        ("at", times.format_time_with_age(request.responded_at)),
+        *(("input", f"{name} = {command_line.format_value(value)}") for name, value in inputs.items()),
     ]
 
 
@@ -135,10 +135,10 @@ def _print_fields(request: Request) -> None:
         value = field.get("value")
         summary = f"  --set {name}=<{command_line.describe_input(field.get('schema'), value)}>"
         if value not in (None, ""):
-            summary += f"  default {command_line.shown(value)}"
+            summary += f"  default {command_line.format_value(value)}"
         if field.get("description"):
             summary += f"  {field['description']}"
-        click.echo(_on_one_line(summary).rstrip())
+        click.echo(_sanitize_line(summary).rstrip())
     if table:
         _print_table_options(request, table["editable"])
 
@@ -154,61 +154,61 @@ def _print_table_options(request: Request, editable: Sequence[str]) -> None:
     if options:
         click.echo("To correct rows, add to handoff approve:")
     for option in options:
-        click.echo(_on_one_line(f"  {option}"))
+        click.echo(_sanitize_line(f"  {option}"))
 
 
-def _votes(request: Request) -> Iterable[str]:
+def _describe_votes(request: Request) -> Iterable[str]:
     for vote in (request.handoff or {}).get("votes") or ():
         voter = vote.get("by")
         if vote.get("for_whom"):
             voter = f"{voter} for {vote['for_whom']}"
         options = " | ".join(vote.get("options") or ())
-        text = f"{voter}: {options}, {times.local(vote.get('at'))}"
+        text = f"{voter}: {options}, {times.format_time_with_age(vote.get('at'))}"
         if vote.get("comment"):
             text += f", {vote['comment']}"
         yield text
 
 
-def _capital(text: str | None) -> str | None:
+def _capitalize_first(text: str | None) -> str | None:
     if not text:
         return None
     return text[0].upper() + text[1:]
 
 
-def _level(request: Request) -> str | None:
+def _describe_escalation_level(request: Request) -> str | None:
     progress = request.progress or {}
     if not progress.get("levels"):
         return None
     return f"{progress.get('level')} of {progress['levels']}"
 
 
-def _unchecked(request: Request) -> str | None:
+def _describe_unverified_assignees(request: Request) -> str | None:
     plugin_details = request.handoff
     if not plugin_details or not request.assigned_users or plugin_details.get("assigned_checked", True):
         return None
     return "Assignees were not verified because the auth manager cannot list users."
 
 
-def audit(pages: Iterable[Sequence[Mapping[str, Any]]], full: bool = False) -> None:
+def print_audit_table(pages: Iterable[Sequence[Mapping[str, Any]]], full: bool = False) -> None:
     """Print a table of answers, page by page. With *full*, they include other decisions and their effects."""
     headings = ("time", "user", "request", "answer", "comment", "channel", "try")
     extra_columns = ("decision", "counted", "outcome") if full else ()
     for page_index, page in enumerate(pages):
         _print_table(
             (*headings, *extra_columns),
-            (_audit_cells(entry, extra_columns) for entry in page),
+            (_format_audit_cells(entry, extra_columns) for entry in page),
             header=page_index == 0,
         )
 
 
-def _audit_cells(entry: Mapping[str, Any], extra_columns: Sequence[str]) -> list[str]:
-    entry = {**entry, "channel": channels.label(entry.get("channel") or "")}
+def _format_audit_cells(entry: Mapping[str, Any], extra_columns: Sequence[str]) -> list[str]:
+    entry = {**entry, "channel": channels.describe_channel(entry.get("channel") or "")}
     entry["counted"] = {True: "yes", False: "no"}.get(entry.get("counted", ""))
     respondent = entry.get("who")
     if entry.get("for_whom"):
         respondent = f"{respondent} for {entry['for_whom']}"
     cells = (
-        times.clock(entry.get("when")),
+        times.format_local_time(entry.get("when")),
         respondent,
         entry.get("request"),
         " | ".join(entry.get("chosen_options") or ()),
@@ -220,7 +220,7 @@ def _audit_cells(entry: Mapping[str, Any], extra_columns: Sequence[str]) -> list
 def _format_cell(value: object) -> str:
     if value is None:
         return ""
-    return _on_one_line(str(value))
+    return _sanitize_line(str(value))
 
 
 def _print_table(headings: Sequence[str], rows: Iterable[Sequence[str]], header: bool = True) -> None:

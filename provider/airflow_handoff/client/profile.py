@@ -39,7 +39,7 @@ class Connection:
     token_command: str | None = None
     source: tuple[Path, str] | None = field(default=None, compare=False)
 
-    def refresh(self) -> str | None:
+    def refresh_token(self) -> str | None:
         """Return a token from the profile's command, or the one that the latest login saved."""
         if self.source is None:
             return None
@@ -80,7 +80,7 @@ def run_token_command(command: str) -> str:
     return output.strip()
 
 
-def profiles_path(environ: Mapping[str, str] = os.environ) -> Path:
+def get_profiles_path(environ: Mapping[str, str] = os.environ) -> Path:
     """Return the profile file: ``HANDOFF_PROFILES``, or a file in the user's configuration directory."""
     if configured_path := environ.get(FILE_VARIABLE):
         return Path(configured_path)
@@ -105,12 +105,12 @@ def read_profiles(path: Path) -> dict[str, dict[str, str]]:
         document = read_yaml(path) or {}
     except OSError as error:
         raise InvalidUse(f"{path} cannot be read: {error.strerror}") from None
-    if not isinstance(document, dict) or not all(map(_is_entry, document.values())):
+    if not isinstance(document, dict) or not all(map(_is_valid_profile, document.values())):
         raise InvalidUse(f"{path}: expected a mapping of profile names to `url` and `token` strings.")
     return document
 
 
-def _is_entry(value: object) -> bool:
+def _is_valid_profile(value: object) -> bool:
     names = ("url", "token", "token_command")
     return isinstance(value, dict) and all(isinstance(value.get(name, ""), str) for name in names)
 
@@ -135,7 +135,7 @@ def write_profile(path: Path, name: str, connection: Connection) -> None:
         raise InvalidUse(f"{path} cannot be written: {error.strerror}") from None
 
 
-def resolve(
+def resolve_connection(
     url: str | None = None,
     token: str | None = None,
     profile: str | None = None,
@@ -153,7 +153,7 @@ def resolve(
         token = token or environ.get(TOKEN_VARIABLE)
     if url and token:
         return Connection(url.rstrip("/"), token)
-    path = profiles_path(environ)
+    path = get_profiles_path(environ)
     profiles = read_profiles(path)
     if profile_name and profile_name not in profiles:
         available = ", ".join(sorted(map(str, profiles))) or "none"
@@ -174,7 +174,7 @@ def resolve(
     return Connection(url.rstrip("/"), token, source=source)
 
 
-def login_target(
+def resolve_login_target(
     url: str | None = None, profile: str | None = None, *, environ: Mapping[str, str] = os.environ
 ) -> tuple[str, str]:
     """Return the server URL and profile name for a login, with the same precedence as other commands.
@@ -184,7 +184,7 @@ def login_target(
     profile_name = profile or environ.get(PROFILE_VARIABLE) or "default"
     if not profile:
         url = url or environ.get(URL_VARIABLE)
-    url = url or read_profiles(profiles_path(environ)).get(profile_name, {}).get("url")
+    url = url or read_profiles(get_profiles_path(environ)).get(profile_name, {}).get("url")
     if not url:
         raise InvalidUse(f"Profile {profile_name!r} has no server URL. Pass --url.")
     return url, profile_name

@@ -15,7 +15,7 @@ import httpx
 
 from airflow_handoff.exceptions import EnvironmentUnfit
 
-_SECRETS = ("SLACK_APP_TOKEN", "SLACK_SIGNING_SECRET")
+_SECRET_VARIABLES = ("SLACK_APP_TOKEN", "SLACK_SIGNING_SECRET")
 
 
 class Relay:
@@ -27,7 +27,7 @@ class Relay:
         self.http = http
         self.signer = SignatureVerifier(secret)
 
-    def forward(self, payload: object) -> object:
+    def forward_payload(self, payload: object) -> object:
         """Post one payload and return the acknowledgement's content.
 
         :raises click.ClickException: If the API server is unreachable or returns an error.
@@ -52,7 +52,7 @@ class Relay:
         acknowledgement = {"envelope_id": request.envelope_id}
         if request.type == "interactive":
             try:
-                content = self.forward(request.payload)
+                content = self.forward_payload(request.payload)
             except click.ClickException as error:
                 error.show()
                 return
@@ -73,7 +73,7 @@ def slack_relay(url: str, slack_url: str) -> None:
     stopped. Set SLACK_APP_TOKEN to the app-level token, and SLACK_SIGNING_SECRET to the value of the API
     server's [handoff] slack_signing_secret.
     """
-    if missing_variables := [name for name in _SECRETS if not os.environ.get(name)]:
+    if missing_variables := [name for name in _SECRET_VARIABLES if not os.environ.get(name)]:
         raise click.UsageError(f"Set {' and '.join(missing_variables)} in the environment.")
     try:
         from slack_sdk import WebClient
@@ -81,11 +81,11 @@ def slack_relay(url: str, slack_url: str) -> None:
         from slack_sdk.socket_mode import SocketModeClient
     except ImportError:
         raise EnvironmentUnfit("The Slack SDK is required. Run `pip install slack-sdk`.") from None
-    token, secret = (os.environ[name] for name in _SECRETS)
+    token, secret = (os.environ[name] for name in _SECRET_VARIABLES)
     with httpx.Client(base_url=url, timeout=30) as http:
         relay = Relay(http, secret)
         stop_requested = threading.Event()
-        relay.forward({})  # Fail now if the URL or the secret is wrong.
+        relay.forward_payload({})  # Fail now if the URL or the secret is wrong.
         socket = SocketModeClient(token, web_client=WebClient(base_url=slack_url))
         socket.socket_mode_request_listeners.append(relay)
         for signal_number in (signal.SIGINT, signal.SIGTERM):

@@ -7,7 +7,7 @@ import pkgutil
 from typing import Any
 
 
-def _run(arguments: argparse.Namespace) -> Any:
+def _run_handoff_cli(arguments: argparse.Namespace) -> Any:
     return pkgutil.resolve_name("airflow_handoff.cli:run_in_airflow")(arguments)
 
 
@@ -29,7 +29,7 @@ def airflow_commands() -> list[Any]:
         ActionCommand(
             name="handoff",
             help="Manage human-in-the-loop requests and non-Python tasks",
-            func=_run,
+            func=_run_handoff_cli,
             args=(remaining_arguments,),
         )
     ]

@@ -13,14 +13,14 @@ if TYPE_CHECKING:
     from airflow.sdk.types import RuntimeTaskInstanceProtocol
 
 
-def send(message: Any) -> Any:
+def send_to_supervisor(message: Any) -> Any:
     """Send *message* to the supervisor and return the reply. The channel exists only while a task runs."""
     from airflow.sdk.execution_time import task_runner
 
     return task_runner.SUPERVISOR_COMMS.send(message)
 
 
-def status_of(error: Exception) -> int | None:
+def extract_http_status(error: Exception) -> int | None:
     """Return the HTTP status with which a request of the task was refused, if that is what *error* means."""
     detail = getattr(getattr(error, "error", None), "detail", None)
     if not isinstance(detail, Mapping):
@@ -33,7 +33,7 @@ def status_of(error: Exception) -> int | None:
     return int(match[1]) if match else None
 
 
-def is_running(context: Mapping[str, Any]) -> bool:
+def is_task_running(context: Mapping[str, Any]) -> bool:
     """Return whether *context* comes from a task runner, as opposed to a unit test."""
     from airflow.sdk.execution_time.task_runner import RuntimeTaskInstance
 
@@ -42,7 +42,7 @@ def is_running(context: Mapping[str, Any]) -> bool:
 
 def update_context_task(context: Any, task: Any) -> None:
     """Put the running copy of a task in its context. Before Airflow 3.1.3, that has the parsed original."""
-    if is_running(context) and context["ti"].task is task:
+    if is_task_running(context) and context["ti"].task is task:
         context["task"] = task
 
 
@@ -63,7 +63,7 @@ def upsert_hitl_detail(
     """
     from airflow.sdk.execution_time.comms import CreateHITLDetailPayload
 
-    return send(
+    return send_to_supervisor(
         CreateHITLDetailPayload.model_validate(
             {
                 "ti_id": ti_id,
@@ -101,7 +101,7 @@ def count_instances(
     return count
 
 
-def pull_of_all_indexes(
+def pull_from_all_indexes(
     ti: RuntimeTaskInstanceProtocol, key: str, task_id: str | None = None, index: int | None = None
 ) -> list[dict[str, Any]]:
     """Return the dictionaries that all mapped instances of a task pushed under *key*.
@@ -129,7 +129,7 @@ def push_result(ti: RuntimeTaskInstanceProtocol, result: object, log: Any) -> No
         task_runner._push_xcom_if_needed(result, ti, log)  # type: ignore[arg-type]
 
 
-def keeps_xcoms_elsewhere() -> bool:
+def has_custom_xcom_backend() -> bool:
     """Return whether an XCom backend might store values that the API server cannot read."""
     from airflow.sdk.bases.xcom import BaseXCom
     from airflow.sdk.execution_time.xcom import XCom
@@ -144,58 +144,58 @@ def has_triggering_user() -> bool:
     return "triggering_user_name" in DagRun.model_fields
 
 
-def push_plainly(ti: RuntimeTaskInstanceProtocol, key: str, value: object) -> None:
+def push_to_database(ti: RuntimeTaskInstanceProtocol, key: str, value: object) -> None:
     """Push a JSON value to the database, bypassing any XCom backend."""
     from airflow.sdk.execution_time.xcom import XCom
 
-    XCom._set_xcom_in_db(key=key, value=value, **_own(ti))
+    XCom._set_xcom_in_db(key=key, value=value, **_build_instance_key(ti))
 
 
-def pull_plainly(ti: RuntimeTaskInstanceProtocol, key: str) -> Any:
+def pull_from_database(ti: RuntimeTaskInstanceProtocol, key: str) -> Any:
     """Pull one of this task's XComs from the database, bypassing any XCom backend."""
     from airflow.sdk.execution_time.xcom import XCom
 
-    return XCom._get_xcom_db_ref(key=key, **_own(ti)).value
+    return XCom._get_xcom_db_ref(key=key, **_build_instance_key(ti)).value
 
 
-def as_pulled(value: object) -> Any:
+def round_trip_xcom(value: object) -> Any:
     """Return *value* after an XCom round trip, which can change its type."""
     from airflow.sdk.bases.xcom import BaseXCom
 
-    return BaseXCom.deserialize_value(SimpleNamespace(value=encoded(value)))
+    return BaseXCom.deserialize_value(SimpleNamespace(value=serialize_xcom(value)))
 
 
-def encoded(value: object) -> Any:
+def serialize_xcom(value: object) -> Any:
     """Serialize *value* as Airflow does for an XCom."""
     from airflow.sdk.bases.xcom import BaseXCom
 
     return json.loads(json.dumps(BaseXCom.serialize_value(value)))
 
 
-def iteration(ti: Any) -> int | None:
+def get_iteration(ti: Any) -> int | None:
     """Return the iteration of the loop that a running task is in; Airflow before 3.4 has no loops."""
     loop = getattr(ti, "loop", None)
     return None if loop is None else int(loop.index)
 
 
-def common_iteration(ti: Any, task: Any) -> int | None:
+def get_shared_iteration(ti: Any, task: Any) -> int | None:
     """Return the iteration of a running task if *task* is in the same loop."""
-    index = iteration(ti)
-    if index is None or _loop_of(ti.task) != _loop_of(task):
+    index = get_iteration(ti)
+    if index is None or _find_loop_id(ti.task) != _find_loop_id(task):
         return None
     return index
 
 
-def _loop_of(task: Any) -> str | None:
+def _find_loop_id(task: Any) -> str | None:
     group = task.task_group
     while group is not None and not hasattr(group, "max_iterations"):
         group = group.parent_group
     return None if group is None else str(group.group_id)
 
 
-def region(ti: Any) -> dict[str, str]:
+def build_region_params(ti: Any) -> dict[str, str]:
     """Return the URL parameters that identify a task's loop iteration in the Airflow UI, if any."""
-    if iteration(ti) is None:
+    if get_iteration(ti) is None:
         return {}
     return {"region_id": str(ti.region_id), "region_index": str(ti.region_index)}
 
@@ -205,7 +205,7 @@ def get_map_index(ti: RuntimeTaskInstanceProtocol) -> int:
     return -1 if ti.map_index is None else int(ti.map_index)
 
 
-def _own(ti: RuntimeTaskInstanceProtocol) -> dict[str, Any]:
+def _build_instance_key(ti: RuntimeTaskInstanceProtocol) -> dict[str, Any]:
     return {"dag_id": ti.dag_id, "task_id": ti.task_id, "run_id": ti.run_id, "map_index": get_map_index(ti)}
 
 

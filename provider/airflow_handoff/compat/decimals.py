@@ -12,7 +12,7 @@ from decimal import Decimal
 from typing import Any
 
 
-class _Digits:
+class _ExactDecimal:
     """Serializes as a ``Decimal`` whose data is a string. Airflow selects the class by its name."""
 
     __module__ = "decimal"
@@ -32,26 +32,26 @@ class _Digits:
         """Pickle the decimal, for custom XCom backends."""
         return self.number.__reduce__()
 
-    def __deepcopy__(self, _memo: object) -> _Digits:
+    def __deepcopy__(self, _memo: object) -> _ExactDecimal:
         """Survive ``dataclasses.asdict``, which would otherwise use :meth:`__reduce__`."""
         return self
 
 
 # Airflow's ``qualname`` reads ``__name__``.
-_Digits.__name__ = "Decimal"
+_ExactDecimal.__name__ = "Decimal"
 
 
-def preserved(value: Any) -> Any:
+def preserve_digits(value: Any) -> Any:
     """Prepare a value for an XCom. Pydantic models already keep their digits."""
     if isinstance(value, Decimal):
-        loses_digits = value.is_finite() and not _survives(value)
-        return _Digits(value) if loses_digits else value
+        loses_digits = value.is_finite() and not _survives_serialization(value)
+        return _ExactDecimal(value) if loses_digits else value
     if isinstance(value, dict):
-        items = {key: preserved(item) for key, item in value.items()}
+        items = {key: preserve_digits(item) for key, item in value.items()}
         is_changed = any(items[key] is not value[key] for key in items)
         return items if is_changed else value
     if isinstance(value, list | tuple | set | frozenset):
-        new_items = [preserved(item) for item in value]
+        new_items = [preserve_digits(item) for item in value]
         if all(new is old for new, old in zip(new_items, value, strict=True)):
             return value
         builtin_class = next(cls for cls in (list, tuple, set, frozenset) if isinstance(value, cls))
@@ -59,11 +59,11 @@ def preserved(value: Any) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         value = copy.copy(value)
         for field in dataclasses.fields(value):
-            object.__setattr__(value, field.name, preserved(getattr(value, field.name)))
+            object.__setattr__(value, field.name, preserve_digits(getattr(value, field.name)))
     return value
 
 
-def _survives(number: Decimal) -> bool:
+def _survives_serialization(number: Decimal) -> bool:
     is_whole = int(number.as_tuple().exponent) >= 0
     if is_whole:
         return number.adjusted() < 18  # Larger integers do not fit in the task SDK's messages.

@@ -7,7 +7,7 @@ import importlib
 from typing import Any
 
 #: The only name of ``DataFrame`` that Airflow 3.1 and 3.2 know. pandas 3 has renamed the class.
-_FRAME = "pandas.core.frame.DataFrame"
+_FRAME_CLASS_PATH = "pandas.core.frame.DataFrame"
 
 
 class _StandIn:
@@ -37,17 +37,17 @@ class _StandIn:
 
 
 @functools.lru_cache(maxsize=256)
-def _class_named(module: str, name: str, version: int) -> type[_StandIn]:
+def _create_stand_in_class(module: str, name: str, version: int) -> type[_StandIn]:
     return type(name, (_StandIn,), {"__module__": module, "__qualname__": name, "__version__": version})
 
 
-def stand_in(original: object, data: object, version: int) -> Any:
+def create_stand_in(original: object, data: object, version: int) -> Any:
     """Return an object that Airflow stores as the class of *original*, with this *data*."""
     cls = type(original)
-    return _class_named(cls.__module__, cls.__qualname__, version)(original, data)
+    return _create_stand_in_class(cls.__module__, cls.__qualname__, version)(original, data)
 
 
-def for_frame(frame: Any) -> Any:
+def make_frame_serializable(frame: Any) -> Any:
     """Return a DataFrame, or a stand-in for it if this Airflow does not recognize its class."""
     try:
         serializer = importlib.import_module("airflow.sdk.serde.serializers.pandas")
@@ -57,5 +57,5 @@ def for_frame(frame: Any) -> Any:
     if f"{cls.__module__}.{cls.__qualname__}" in serializer.serializers:
         return frame
     data, _, version, _ = serializer.serialize(frame)
-    module, _, name = _FRAME.rpartition(".")
-    return _class_named(module, name, version)(frame, data)
+    module, _, name = _FRAME_CLASS_PATH.rpartition(".")
+    return _create_stand_in_class(module, name, version)(frame, data)

@@ -7,15 +7,15 @@ _CONTAINER_PER_TASK = ("KubernetesExecutor", "AwsEcsExecutor", "AwsBatchExecutor
 
 def uses_edge() -> bool:
     """Return whether EdgeExecutor is configured."""
-    return "EdgeExecutor" in _configured()
+    return "EdgeExecutor" in _read_executor_setting()
 
 
 def starts_containers() -> bool:
     """Return whether a configured executor starts a container for each task process."""
-    return any(name in _configured() for name in _CONTAINER_PER_TASK)
+    return any(name in _read_executor_setting() for name in _CONTAINER_PER_TASK)
 
 
-def _configured() -> str:
+def _read_executor_setting() -> str:
     """Return the names or class paths of all executors. Loading them would import their providers."""
     from airflow.configuration import conf
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from airflow.sdk import DAG
 
 
-def own_params(
+def select_task_params(
     params: Mapping[str, Any] | None, dag: DAG | None, task_param_names: Collection[str]
 ) -> dict[str, Param]:
     """Return the params of the task itself, without those that Airflow has merged in from the Dag.
@@ -36,16 +36,18 @@ def own_params(
     return {
         name: param
         for name, param in entries.items()
-        if name in task_param_names or name not in inherited or not _same(param, inherited.get_param(name))
+        if name in task_param_names
+        or name not in inherited
+        or not _are_params_equal(param, inherited.get_param(name))
     }
 
 
-def _same(param: Param, other: Param) -> bool:
+def _are_params_equal(param: Param, other: Param) -> bool:
     same_default = param.value == other.value or not (has_default(param) or has_default(other))
     return same_default and (param.schema, param.description) == (other.schema, other.description)
 
 
-def inherited_names(dag: DAG | None) -> tuple[str, ...]:
+def list_inherited_params(dag: DAG | None) -> tuple[str, ...]:
     """Return the Dag's params if the standard operators add them to their form, as on Airflow 3.1."""
     if dag is None or hasattr(ParamsDict, "filter_params_by_source"):
         return ()

@@ -9,7 +9,7 @@ from typing import Any
 from airflow_handoff.compat.masking import Masker
 
 
-def link_keys() -> str:
+def read_link_keys() -> str:
     """Return ``[handoff] secret_key`` from any source, including commands and secrets backends, or ""."""
     from airflow.configuration import conf
 
@@ -30,7 +30,7 @@ def _load_provider_options() -> None:
         load(ProvidersManager())  # type: ignore[no-untyped-call]
 
 
-def api_secret() -> str:
+def read_api_secret() -> str:
     """Return ``[api] secret_key``, which all API servers in a deployment share."""
     from airflow.configuration import conf
 
@@ -44,20 +44,20 @@ def build_task_masker(not_secret: Collection[str] = ()) -> Masker:
     return Masker(redact, not_secret)
 
 
-def redacted(value: Any, not_secret: Collection[str] = ()) -> Any:
+def redact_in_task(value: Any, not_secret: Collection[str] = ()) -> Any:
     """Return *value* with secrets masked. *not_secret* has the names that only sound sensitive."""
     return build_task_masker(not_secret).mask_value(value)
 
 
-def mask(text: str) -> None:
+def mask_in_logs(text: str) -> None:
     """Mask *text* in the logs of this process."""
     from airflow.sdk.log import mask_secret
 
     mask_secret(text)
 
 
-def redacted_on_server(value: Any, not_secret: Collection[str] = ()) -> Any:
-    """Like :func:`redacted`, with the API server's masker, which is separate from the task SDK's."""
+def redact_on_server(value: Any, not_secret: Collection[str] = ()) -> Any:
+    """Like :func:`redact_in_task`, with the API server's masker, which is separate from the task SDK's."""
     from airflow._shared.secrets_masker import redact
 
     return Masker(redact, not_secret).mask_value(value)

@@ -30,22 +30,22 @@ BOOLEANS = {"true": True, "t": True, "1": True, "false": False, "f": False, "0":
 
 
 @functools.cache
-def default(name: str) -> str:
+def get_default(name: str) -> str:
     """Return the default of an option as the provider's metadata declares it."""
     return str(get_provider_info()["config"]["handoff"]["options"][name]["default"])
 
 
-def number(name: str) -> float:
+def get_number(name: str) -> float:
     """Read a number in :data:`BOUNDS`, falling back to the default if it is invalid."""
-    value = optional_number(name)
-    return float(default(name)) if value is None else value
+    value = get_optional_number(name)
+    return float(get_default(name)) if value is None else value
 
 
-def optional_number(name: str) -> float | None:
+def get_optional_number(name: str) -> float | None:
     """Read a number in :data:`BOUNDS`, or return ``None`` if it is empty or invalid."""
     lowest, highest = BOUNDS[name]
-    text = _read(name)
-    if not text and not default(name):
+    text = _read_option(name)
+    if not text and not get_default(name):
         return None
     try:
         value = float(text)
@@ -53,32 +53,32 @@ def optional_number(name: str) -> float | None:
         value = math.nan
     if lowest <= value <= highest:
         return value
-    _complain(name, text, f"a number from {lowest:g} to {highest:g}")
+    _log_invalid_value(name, text, f"a number from {lowest:g} to {highest:g}")
     return None
 
 
-def switch(name: str) -> bool:
+def get_boolean(name: str) -> bool:
     """Read a boolean, falling back to the default if it is invalid."""
-    text = _read(name)
-    if name in GUARDS and not switch("guards"):
+    text = _read_option(name)
+    if name in GUARDS and not get_boolean("guards"):
         return False
     if name == "guard_mark_success" and text.strip().lower() not in BOOLEANS:
-        return switch("guard_airflow_api")
+        return get_boolean("guard_airflow_api")
     value = BOOLEANS.get(text.strip().lower())
     if value is not None:
         return value
-    _complain(name, text, "True or False")
-    return BOOLEANS[default(name).lower()]
+    _log_invalid_value(name, text, "True or False")
+    return BOOLEANS[get_default(name).lower()]
 
 
-def _read(name: str) -> str:
+def _read_option(name: str) -> str:
     from airflow.configuration import conf
 
     # A worker that has not loaded provider metadata knows no default.
-    return str(conf.get("handoff", name, fallback=default(name)))
+    return str(conf.get("handoff", name, fallback=get_default(name)))
 
 
 @functools.lru_cache(maxsize=64)
-def _complain(name: str, text: str, expected: str) -> None:
-    replacement = default(name) or "the default"
+def _log_invalid_value(name: str, text: str, expected: str) -> None:
+    replacement = get_default(name) or "the default"
     log.error("[handoff] %s = %s is not %s: %s is used instead", name, text, expected, replacement)

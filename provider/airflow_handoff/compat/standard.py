@@ -43,8 +43,8 @@ __all__ = [
     "HITLTimeoutError",
     "HITLTriggerEventError",
     "SkipMixin",
+    "load_request_input",
     "register_virtual_subclasses",
-    "request_input",
 ]
 
 _MODULE = "airflow.providers.standard.operators.hitl"
@@ -52,7 +52,7 @@ _MODULE = "airflow.providers.standard.operators.hitl"
 REPLACEMENTS: dict[str, type] = {}
 
 
-def request_input() -> Any:
+def load_request_input() -> Any:
     """Return the standard provider's ``request_input`` function.
 
     :raises AttributeError: If the installed version does not have it.

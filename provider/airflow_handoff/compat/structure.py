@@ -18,9 +18,9 @@ __all__ = [
     "OperatorPartial",
     "ParamsDict",
     "RuntimeTaskInstanceProtocol",
-    "checked_partial",
-    "checking_mapped",
-    "expand_inputs",
+    "add_mapped_task_check",
+    "add_partial_validation",
+    "list_expand_inputs",
 ]
 
 #: Validates the mapped arguments, and returns a second check to run when the Dag is complete.
@@ -34,20 +34,20 @@ class CheckedPartial(OperatorPartial):
 
     def expand(self, **mapped_kwargs: Any) -> MappedOperator:
         """Map over lists; see Airflow's ``expand``."""
-        check_in_dag = self._validate(mapped_kwargs, strict=True)
-        return _when_dag_is_complete(super().expand(**mapped_kwargs), check_in_dag)
+        check_in_dag = self._validate_mapped_arguments(mapped_kwargs, strict=True)
+        return _check_when_dag_is_complete(super().expand(**mapped_kwargs), check_in_dag)
 
     def expand_kwargs(self, kwargs: Any, *, strict: bool = True) -> MappedOperator:
         """Map over dictionaries of arguments; see Airflow's ``expand_kwargs``."""
-        check_in_dag = self._validate(kwargs, strict)
-        return _when_dag_is_complete(super().expand_kwargs(kwargs, strict=strict), check_in_dag)
+        check_in_dag = self._validate_mapped_arguments(kwargs, strict)
+        return _check_when_dag_is_complete(super().expand_kwargs(kwargs, strict=strict), check_in_dag)
 
-    def _validate(self, mapped: Any, strict: bool) -> Callable[[MappedOperator], None]:
+    def _validate_mapped_arguments(self, mapped: Any, strict: bool) -> Callable[[MappedOperator], None]:
         self._expand_called = True  # Suppress the "never mapped" warning even if validation raises.
         return self.validator(mapped, strict)
 
 
-def checked_partial(partial: OperatorPartial, validator: Validator) -> CheckedPartial:
+def add_partial_validation(partial: OperatorPartial, validator: Validator) -> CheckedPartial:
     """Add validation to a partial operator."""
     partial._expand_called = True
     checked = CheckedPartial(
@@ -57,7 +57,9 @@ def checked_partial(partial: OperatorPartial, validator: Validator) -> CheckedPa
     return checked
 
 
-def _when_dag_is_complete(task: MappedOperator, check: Callable[[MappedOperator], None]) -> MappedOperator:
+def _check_when_dag_is_complete(
+    task: MappedOperator, check: Callable[[MappedOperator], None]
+) -> MappedOperator:
     """Call *check* with a mapped task when its Dag is complete.
 
     Airflow resolves the template files of every task at that point. A mapped task's class belongs to Airflow,
@@ -73,7 +75,7 @@ def _when_dag_is_complete(task: MappedOperator, check: Callable[[MappedOperator]
     return task
 
 
-def expand_inputs(node: Any) -> list[Any]:
+def list_expand_inputs(node: Any) -> list[Any]:
     """Return the lists and ``XComArg`` objects that a mapped task or task group expands over, in order."""
     if isinstance(node, MappedOperator):
         value = node._get_specified_expand_input().value
@@ -84,12 +86,12 @@ def expand_inputs(node: Any) -> list[Any]:
     return [value]
 
 
-def checking_mapped(decorator: Any, check: Callable[[MappedOperator], None]) -> Any:
+def add_mapped_task_check(decorator: Any, check: Callable[[MappedOperator], None]) -> Any:
     """Call *check* with each task that a decorator maps, when its Dag is complete."""
 
     def _expand(self: Any, *args: Any, **kwargs: Any) -> Any:
         result = base._expand(self, *args, **kwargs)
-        _when_dag_is_complete(result.operator, check)
+        _check_when_dag_is_complete(result.operator, check)
         return result
 
     # A subclass survives partial() and override(), which copy the decorator.

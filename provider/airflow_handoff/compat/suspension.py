@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 #: The method name under which Airflow resumes a task only to fail it.
 FAIL_METHOD = "__fail__"
 #: Seconds for a process to exit, upload its log and be reported to the scheduler.
-_NOTICED = 3
-_UNUSABLE = "event payload could not be serialized"
+_EXIT_REPORT_SECONDS = 3
+_UNSERIALIZABLE_EVENT_ERROR = "event payload could not be serialized"
 
 
 def suspend_task(
@@ -50,7 +50,7 @@ def suspend_task(
     operator.defer(trigger=trigger(), method_name=method_name, kwargs=kwargs)
 
 
-class _Named:
+class _SerializedTrigger:
     """A serialized trigger whose class is not imported."""
 
     def __init__(self, classpath: str, kwargs: Mapping[str, Any]) -> None:
@@ -61,7 +61,7 @@ class _Named:
         return self._serialized
 
 
-def wait_for(
+def defer_to_trigger(
     classpath: str, kwargs: Mapping[str, Any], *, method_name: str, timeout: timedelta | None
 ) -> NoReturn:
     """Defer to a trigger without importing it.
@@ -73,11 +73,11 @@ def wait_for(
     """
     from airflow_handoff.compat.errors import TaskDeferred
 
-    trigger: Any = _Named(classpath, kwargs)
+    trigger: Any = _SerializedTrigger(classpath, kwargs)
     raise TaskDeferred(trigger=trigger, method_name=method_name, kwargs={}, timeout=timeout)
 
 
-def resume_delay(*, rescheduled: bool = False) -> timedelta:
+def get_resume_delay(*, rescheduled: bool = False) -> timedelta:
     """Return the minimum time between suspending and resuming a task (``[handoff] settle_seconds``).
 
     Before Airflow 3.4, the scheduler fails a task that is queued again before its previous process is
@@ -88,54 +88,56 @@ def resume_delay(*, rescheduled: bool = False) -> timedelta:
     """
     from airflow.configuration import conf
 
-    seconds = settings.number("settle_seconds")
-    if seconds == float(settings.default("settle_seconds")):
+    seconds = settings.get_number("settle_seconds")
+    if seconds == float(settings.get_default("settle_seconds")):
         if HAS_EARLY_RESUME and not rescheduled:
             return timedelta(0)
-        seconds = max(seconds, conf.getint("workers", "min_heartbeat_interval", fallback=5) + _NOTICED)
+        seconds = max(
+            seconds, conf.getint("workers", "min_heartbeat_interval", fallback=5) + _EXIT_REPORT_SECONDS
+        )
     return timedelta(seconds=seconds)
 
 
-def timer_delay() -> timedelta:
+def get_timer_delay() -> timedelta:
     """Return the minimum time between suspending a task and its next timer.
 
     An answer waits until an Edge worker has reported the exit of the process, but a timer cannot.
     """
-    return resume_delay(rescheduled=uses_edge())
+    return get_resume_delay(rescheduled=uses_edge())
 
 
-def notifier_timeout() -> float:
+def get_notifier_timeout() -> float:
     """Return how many seconds one notifier may take: ``[handoff] notifier_timeout``."""
-    return settings.number("notifier_timeout")
+    return settings.get_number("notifier_timeout")
 
 
-def unusable_answer(next_method: str, next_kwargs: Mapping[str, Any] | None) -> str | None:
+def find_delivery_error(next_method: str, next_kwargs: Mapping[str, Any] | None) -> str | None:
     """Return the error if Airflow stored an answer but could not pass it to the task, or else ``None``.
 
     Airflow resumes such a task with ``__fail__`` and without its kwargs.
     """
     error = (next_kwargs or {}).get("error")
-    if next_method == FAIL_METHOD and isinstance(error, str) and _UNUSABLE in error:
+    if next_method == FAIL_METHOD and isinstance(error, str) and _UNSERIALIZABLE_EVENT_ERROR in error:
         return error
     return None
 
 
-class TookTooLong(BaseException):
+class TimeLimitExceeded(BaseException):
     """A timeout. It is not an ``Exception``, so that retry loops do not catch it."""
 
 
 @contextmanager
-def at_most(seconds: float) -> Iterator[None]:
+def limit_duration(seconds: float) -> Iterator[None]:
     """Limit the duration of a block. This works only in the main thread, where tasks run.
 
-    :raises TookTooLong: If the block exceeds the limit.
+    :raises TimeLimitExceeded: If the block exceeds the limit.
     """
     if not hasattr(signal, "setitimer") or threading.current_thread() is not threading.main_thread():
         yield
         return
 
     def raise_timeout(signal_number: int, frame: object) -> NoReturn:
-        raise TookTooLong
+        raise TimeLimitExceeded
 
     previous_handler = signal.signal(signal.SIGALRM, raise_timeout)
     signal.setitimer(signal.ITIMER_REAL, seconds)
@@ -147,7 +149,7 @@ def at_most(seconds: float) -> Iterator[None]:
 
 
 @contextmanager
-def execution_timeout_paused() -> Iterator[None]:
+def pause_execution_timeout() -> Iterator[None]:
     """Pause the ``execution_timeout`` timer for the duration of a block.
 
     The task runner uses the process's real-time interval timer on every version.

@@ -19,7 +19,7 @@ __all__ = [
 ]
 
 #: The prefix of a Dag file's module name, which contains a hash of the file's path.
-_OF_A_PATH = re.compile(r"\Aunusual_prefix_[0-9a-f]{40}_")
+_DAG_MODULE_PREFIX = re.compile(r"\Aunusual_prefix_[0-9a-f]{40}_")
 
 
 def allow_deserialization(cls: type) -> None:
@@ -36,14 +36,14 @@ def allow_deserialization(cls: type) -> None:
         from airflow.serialization import serde  # type: ignore[no-redef,attr-defined]
     # Version 0.1 stored the name with the hash.
     serde._extra_allowed.add(f"{cls.__module__}.{cls.__qualname__}")
-    alias, replacement_count = _OF_A_PATH.subn("handoff_dag_file_", cls.__module__)
-    if replacement_count and cls.__module__ in sys.modules and not _is_taken(alias, cls.__module__):
+    alias, replacement_count = _DAG_MODULE_PREFIX.subn("handoff_dag_file_", cls.__module__)
+    if replacement_count and cls.__module__ in sys.modules and not _is_alias_taken(alias, cls.__module__):
         sys.modules[alias] = sys.modules[cls.__module__]
         cls.__module__ = alias
         serde._extra_allowed.add(f"{alias}.{cls.__qualname__}")
 
 
-def _is_taken(alias: str, module_name: str) -> bool:
+def _is_alias_taken(alias: str, module_name: str) -> bool:
     """Return whether *alias* stands for another Dag file that still exists."""
     owner = sys.modules.get(alias)
     if owner is None or owner.__name__ == module_name:

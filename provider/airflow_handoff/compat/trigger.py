@@ -43,7 +43,7 @@ async def read_answer(ti_id: UUID) -> StoredAnswer | None:
     """
     from airflow.sdk.execution_time.comms import GetHITLDetailResponse
 
-    return _stored(await _ask(GetHITLDetailResponse(ti_id=ti_id)))
+    return _parse_answer(await _send_request(GetHITLDetailResponse(ti_id=ti_id)))
 
 
 async def record_default(
@@ -57,10 +57,10 @@ async def record_default(
     from airflow.sdk.execution_time.comms import UpdateHITLDetail
 
     message = UpdateHITLDetail(ti_id=ti_id, chosen_options=list(options), params_input=params_input)
-    return _stored(await _ask(message))
+    return _parse_answer(await _send_request(message))
 
 
-async def _ask(message: Any) -> Any:
+async def _send_request(message: Any) -> Any:
     from airflow.sdk.exceptions import AirflowRuntimeError
     from airflow.sdk.execution_time import task_runner
 
@@ -82,7 +82,7 @@ async def _ask(message: Any) -> Any:
         raise
 
 
-def _stored(response: Any) -> StoredAnswer | None:
+def _parse_answer(response: Any) -> StoredAnswer | None:
     if not getattr(response, "response_received", False):
         return None
     user = None

@@ -13,7 +13,7 @@ LATEST_TESTED = (3, 4)
 
 
 @functools.cache  # Each lookup reads package metadata from disk.
-def _installed_release() -> tuple[int, ...]:
+def _read_installed_release() -> tuple[int, ...]:
     for distribution in ("apache-airflow-core", "apache-airflow"):
         try:
             return tuple(map(int, re.findall(r"\d+", importlib.metadata.version(distribution))[:3]))
@@ -22,9 +22,9 @@ def _installed_release() -> tuple[int, ...]:
     return ()
 
 
-def installed_airflow() -> tuple[int, int] | None:
+def get_airflow_version() -> tuple[int, int] | None:
     """Return ``(major, minor)`` of the installed ``apache-airflow-core``, or ``None`` if there is none."""
-    release = _installed_release()
+    release = _read_installed_release()
     return (release[0], release[1]) if release else None
 
 
@@ -34,7 +34,7 @@ def require_airflow(feature: str) -> None:
     :param feature: The module or command that needs it, for the error message.
     :raises EnvironmentUnfit: If Airflow is missing or too old.
     """
-    version = installed_airflow()
+    version = get_airflow_version()
     if version is None:
         raise EnvironmentUnfit(
             f"{feature} needs Apache Airflow 3.1 or later and none is installed: "
@@ -47,16 +47,16 @@ def require_airflow(feature: str) -> None:
         )
 
 
-_VERSION = installed_airflow() or (0, 0)
+_VERSION = get_airflow_version() or (0, 0)
 
 #: Every feature that Handoff uses should exist in this Airflow version.
 IS_LATEST_OR_NEWER = _VERSION >= LATEST_TESTED
 #: This Airflow version is newer than any that Handoff was tested with.
 IS_UNTESTED = _VERSION > LATEST_TESTED
 #: HITL params include their schemas, not only their values (3.1.3 and later).
-HAS_PARAM_SCHEMAS = _installed_release() >= (3, 1, 3)
+HAS_PARAM_SCHEMAS = _read_installed_release() >= (3, 1, 3)
 #: Reading a HITL request also requires access to its task instance (3.4.1 and later).
-HITL_READ_NEEDS_TASK_ACCESS = _installed_release() >= (3, 4, 1)
+HITL_READ_NEEDS_TASK_ACCESS = _read_installed_release() >= (3, 4, 1)
 #: Airflow suspends a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).
 HAS_AWAITING_INPUT = _VERSION >= (3, 3)
 #: The scheduler reads the skip decision of a task in a mapped task group by map index (not 3.2 and 3.3).
@@ -101,7 +101,7 @@ HAS_NATIVE_DAGS = _VERSION >= (3, 4)
 HAS_DISPLAY_NAMES = _VERSION >= (3, 4)
 
 
-def installed_versions(names: tuple[str, ...]) -> dict[str, str]:
+def get_installed_versions(names: tuple[str, ...]) -> dict[str, str]:
     """Return the version of each named distribution that is installed."""
     from importlib.metadata import distributions
 

@@ -15,7 +15,7 @@ from airflow_handoff.bundles.readers import (
 from airflow_handoff.exceptions import BundleError
 
 
-def described(path: Path) -> dict[str, Any]:
+def read_bundle_summary(path: Path) -> dict[str, Any]:
     """
     Return the metadata of a bundle in any supported format.
 

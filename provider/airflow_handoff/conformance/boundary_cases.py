@@ -233,7 +233,7 @@ def _build_instance_cases() -> Cases:
 
 
 def _build_native_dag_cases() -> Cases:
-    common_fields = {"spec": "language-sdks/native-dags.md#parsing-protocol", "since": "2026-10-30"}
+    common_fields = {"spec": "reference/native-dags.md#parsing-protocol", "since": "2026-10-30"}
     for name, limit in {"zero": 0, "large": 256}.items():
         case = {
             "why": "A param has the value from the run's conf. Its default does not replace 0.",

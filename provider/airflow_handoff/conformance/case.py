@@ -10,23 +10,23 @@ from typing import Any, Literal
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from airflow_handoff.capabilities.dimensions import TIERS, DimensionList, known_dimensions
+from airflow_handoff.capabilities.dimensions import TIERS, DimensionList, load_known_dimensions
 from airflow_handoff.conformance.boundary_cases import build_boundary_cases
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.textfile import load_yaml
 
 #: The directory of the cases, with one file each: ``<area>/<name>.yaml``.
-CASES = Path(__file__).with_name("cases")
+CASES_DIR = Path(__file__).with_name("cases")
 #: The default timeout of a case in seconds, including the program's startup.
-DEFAULT_LIMIT = 20.0
+DEFAULT_TIMEOUT_SECONDS = 20.0
 
 
-class _Strict(BaseModel):
+class _StrictModel(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
-class Holdings(_Strict):
+class Holdings(_StrictModel):
     """The supervisor's data when the task starts.
 
     :param xcoms: by task ID and key. ``task_id[2]`` is an instance of a mapped task.
@@ -42,7 +42,7 @@ class Holdings(_Strict):
     asset_events: dict[str, list[dict[str, Any]]] = {}
 
 
-class Misbehaviour(_Strict):
+class Misbehaviour(_StrictModel):
     """A fault or delay that the supervisor injects when it receives a request.
 
     :param on: the type of the request, or ``StartupDetails`` for the first frame.
@@ -68,7 +68,7 @@ class Misbehaviour(_Strict):
     body: dict[str, Any] = {}
 
 
-class Expected(_Strict):
+class Expected(_StrictModel):
     """The expected result. A map matches if the listed keys match; other keys are ignored.
 
     :param messages: messages that must occur in this order, possibly with others in between.
@@ -100,7 +100,7 @@ class Expected(_Strict):
     count: dict[str, int] = {}
 
 
-class Resume(_Strict):
+class Resume(_StrictModel):
     """How a suspended task is resumed in a new process.
 
     :param event: the trigger's payload or the user's answer.
@@ -113,7 +113,7 @@ class Resume(_Strict):
     method: str | None = None
 
 
-class Case(_Strict):
+class Case(_StrictModel):
     """One conformance case.
 
     :param name: ``area/name``, from the path of its file.
@@ -151,7 +151,7 @@ class Case(_Strict):
     expect: Expected = Expected()
     resume: Resume | None = None
     then: Expected = Expected()
-    limit: float = DEFAULT_LIMIT
+    limit: float = DEFAULT_TIMEOUT_SECONDS
 
     @property
     def area(self) -> str:
@@ -164,13 +164,13 @@ class Case(_Strict):
         definition = dict(build_boundary_cases()).get(self.name)
         if definition is not None:
             return yaml.safe_dump(definition, allow_unicode=True, sort_keys=False, default_flow_style=None)
-        return (CASES / f"{self.name}.yaml").read_text(encoding="utf-8")
+        return (CASES_DIR / f"{self.name}.yaml").read_text(encoding="utf-8")
 
-    def in_format(self, dimensions: DimensionList) -> Case:
+    def convert_to_format(self, dimensions: DimensionList) -> Case:
         """Return a copy that names its dimension as a manifest format does."""
         return self.model_copy(update={"proves": dimensions.by_any_name[self.proves].name})
 
-    def with_timeout_factor(self, factor: float) -> Case:
+    def scale_timeouts(self, factor: float) -> Case:
         """Return a copy with all timeouts multiplied by ``factor``."""
 
         def scale_exit_timeout(expected: Expected) -> Expected:
@@ -195,18 +195,18 @@ def parse_case(name: str, data: object) -> Case:
     """
     if not isinstance(data, Mapping):
         raise ConformanceError(f"{name}: expected a map, got {type(data).__name__}")
-    dimension = known_dimensions().by_name.get(str(data.get("proves")))
+    dimension = load_known_dimensions().by_name.get(str(data.get("proves")))
     if dimension is None:
         raise ConformanceError(f"{name}: `proves`: unknown dimension {data.get('proves')!r}")
     try:
-        return Case.model_validate({"tier": dimension.tier, **_expanded(data), "name": name})
+        return Case.model_validate({"tier": dimension.tier, **_expand_abbreviations(data), "name": name})
     except ValidationError as error:
         problem = error.errors()[0]
         location = ".".join(map(str, problem["loc"]))
         raise ConformanceError(f"{name}: `{location}`: {problem['msg']}") from None
 
 
-def _expanded(value: Any) -> Any:
+def _expand_abbreviations(value: Any) -> Any:
     """Expand ``$repeat: [text, times]``, ``$range`` and ``$nest``, which abbreviate large values."""
     if isinstance(value, dict):
         if set(value) == {"$repeat"}:
@@ -219,25 +219,25 @@ def _expanded(value: Any) -> Any:
             for _ in range(value["$nest"]):
                 nested = [nested]
             return nested
-        return {key: _expanded(item) for key, item in value.items()}
+        return {key: _expand_abbreviations(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_expanded(item) for item in value]
+        return [_expand_abbreviations(item) for item in value]
     return value
 
 
 @lru_cache(maxsize=4)
-def load_cases(folder: Path = CASES) -> tuple[Case, ...]:
+def load_cases(folder: Path = CASES_DIR) -> tuple[Case, ...]:
     """Return all cases, sorted by name.
 
     :raises ConformanceError: if a file is not a valid case.
     """
-    definitions = dict(build_boundary_cases()) if folder == CASES else {}
+    definitions = dict(build_boundary_cases()) if folder == CASES_DIR else {}
     for path in folder.glob("*/*.yaml"):
         definitions[f"{path.parent.name}/{path.stem}"] = load_yaml(path.read_text(encoding="utf-8"))
     return tuple(parse_case(name, definitions[name]) for name in sorted(definitions))
 
 
-def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
+def select_cases(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
     """Filter cases by area, dimension, tier or name. An empty filter selects all cases.
 
     :raises ConformanceError: if a filter matches nothing.
@@ -247,25 +247,25 @@ def choose(cases: Iterable[Case], only: Iterable[str]) -> tuple[Case, ...]:
     if not only:
         return cases
     for selector in only:
-        if not any(_is(case, selector) for case in cases):
+        if not any(_matches_selector(case, selector) for case in cases):
             areas = ", ".join(sorted({case.area for case in cases}))
             raise ConformanceError(f"Unknown case, area or dimension {selector!r}. The areas are: {areas}")
-    return tuple(case for case in cases if any(_is(case, selector) for selector in only))
+    return tuple(case for case in cases if any(_matches_selector(case, selector) for selector in only))
 
 
 @lru_cache(maxsize=1)
-def _newest_names() -> dict[str, str]:
-    return {name: dimension.name for name, dimension in known_dimensions().newest.by_any_name.items()}
+def _map_to_newest_names() -> dict[str, str]:
+    return {name: dimension.name for name, dimension in load_known_dimensions().newest.by_any_name.items()}
 
 
-def _is(case: Case, selector: str) -> bool:
-    names = known_dimensions().by_any_name[case.proves].names
-    names += (_newest_names()[case.proves],)
+def _matches_selector(case: Case, selector: str) -> bool:
+    names = load_known_dimensions().by_any_name[case.proves].names
+    names += (_map_to_newest_names()[case.proves],)
     entries = (name.partition(".")[0] for name in names)  # Without the mode.
     return selector in (case.name, case.area, case.tier, *names, *entries)
 
 
-def needed_tasks(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tuple[str, ...]]]:
+def group_tasks_by_tier(cases: Iterable[Case], schema: str) -> dict[str, dict[str, tuple[str, ...]]]:
     """Return the dimensions that each task proves, grouped by the strictest tier that needs the task.
 
     :param schema: a task that needs a later schema is grouped under that schema instead of a tier.

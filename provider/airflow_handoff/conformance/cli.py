@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from airflow_handoff.conformance.runner import CaseResult
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
-_EXISTING = click.Path(path_type=Path, dir_okay=False, exists=True)
+_EXISTING_FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 
 
 @click.group("conformance")
@@ -32,11 +32,11 @@ def conformance() -> None:
 
 @conformance.command("run", context_settings={"ignore_unknown_options": True})
 @click.option("--only", multiple=True, metavar="AREA|DIMENSION|TIER|CASE", help="Select cases. Repeatable.")
-@click.option("--manifest", type=_EXISTING, help="Compare the results with this capabilities.yaml.")
-@click.option("--bundle", type=_EXISTING, help="The target's bundle, required by cases that inspect it.")
+@click.option("--manifest", type=_EXISTING_FILE, help="Compare the results with this capabilities.yaml.")
+@click.option("--bundle", type=_EXISTING_FILE, help="The target's bundle, required by cases that inspect it.")
 @click.option(
     "--known",
-    type=_EXISTING,
+    type=_EXISTING_FILE,
     help="List of known failures. Defaults to known_failing.txt next to the manifest.",
 )
 @click.option("--schema", help="Supervisor schema version. Defaults to the version in the manifest.")
@@ -107,22 +107,22 @@ def run(
     if write_evidence and manifest is None:
         raise click.UsageError("--write-evidence requires --manifest.")
     progress = _Progress(enabled=not quiet and not as_json)
-    report = session.conform(
-        command, manifest=manifest, only=only, known=known, bundle=bundle, env=pairs(env, "--env"),
-        pass_env=pass_env, schema=schema, jobs=jobs, timeout_factor=timeout_factor, done=progress.done,
+    report = session.run_conformance_suite(
+        command, manifest=manifest, only=only, known_failures_file=known, bundle=bundle, env=parse_assignments(env, "--env"),
+        pass_env=pass_env, schema=schema, jobs=jobs, timeout_factor=timeout_factor, on_result=progress.count_result,
     )  # fmt: skip
     progress.finish()
-    for path, render_report in ((junit, reports.to_junit), (html_file, reports.to_html)):
+    for path, render_report in ((junit, reports.render_junit), (html_file, reports.render_html)):
         if path is not None:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(render_report(report), encoding="utf-8")
     if as_json:
-        click.echo(reports.to_json(report), nl=False)
+        click.echo(reports.render_json(report), nl=False)
     else:
         if not quiet:
-            for line in reports.red_lines(report):
+            for line in reports.format_failures(report):
                 click.echo(line)
-        click.echo("\n".join(reports.summary_lines(report)))
+        click.echo("\n".join(reports.format_summary(report)))
     if write_evidence and manifest is not None:
         evidence_path = session.write_evidence(report, manifest)
         click.echo(f"Evidence written to {evidence_path}.", err=as_json)
@@ -140,10 +140,10 @@ def list_(only: tuple[str, ...], as_json: bool) -> None:
       handoff conformance list
       handoff conformance list --only variable-read-write --json
     """
-    from airflow_handoff.capabilities.dimensions import known_dimensions
-    from airflow_handoff.conformance.case import choose, load_cases
+    from airflow_handoff.capabilities.dimensions import load_known_dimensions
+    from airflow_handoff.conformance.case import load_cases, select_cases
 
-    cases = choose(load_cases(), only)
+    cases = select_cases(load_cases(), only)
     if as_json:
         summaries = [
             {
@@ -155,10 +155,10 @@ def list_(only: tuple[str, ...], as_json: bool) -> None:
         click.echo(json.dumps({"cases": summaries}, indent=2, ensure_ascii=False))
         return
     width = max(len(case.name) for case in cases)
-    newest = known_dimensions().newest
+    newest = load_known_dimensions().newest
     for case in cases:
         sign = "-" if case.negative else " "
-        click.echo(f"{case.name:{width}}  {sign} {case.tier:6}  {case.in_format(newest).proves}")
+        click.echo(f"{case.name:{width}}  {sign} {case.tier:6}  {case.convert_to_format(newest).proves}")
     click.echo(f"{len(cases)} cases")
 
 
@@ -172,11 +172,11 @@ def explain(case: str, as_json: bool) -> None:
     Example:
       handoff conformance explain xcom/text
     """
-    from airflow_handoff.capabilities.dimensions import known_dimensions
-    from airflow_handoff.conformance.case import choose, load_cases
+    from airflow_handoff.capabilities.dimensions import load_known_dimensions
+    from airflow_handoff.conformance.case import load_cases, select_cases
     from airflow_handoff.conformance.target import TASKS
 
-    matches = choose(load_cases(), (case,))
+    matches = select_cases(load_cases(), (case,))
     if len(matches) != 1:
         names = ", ".join(match.name for match in matches)
         raise click.UsageError(f"{case!r} matches several cases. Specify one of: {names}")
@@ -189,7 +189,7 @@ def explain(case: str, as_json: bool) -> None:
             )
         )
         return
-    proves = selected_case.in_format(known_dimensions().newest).proves
+    proves = selected_case.convert_to_format(load_known_dimensions().newest).proves
     heading = f"{selected_case.name} tests {proves} ({selected_case.tier})."
     click.echo(f"{heading} Documentation: {selected_case.spec}\n")
     if task_description:
@@ -202,12 +202,14 @@ def explain(case: str, as_json: bool) -> None:
 def tasks(as_json: bool) -> None:
     """List the tasks that a target must implement for each tier."""
     from airflow_handoff.capabilities.dimensions import TIERS
-    from airflow_handoff.conformance.case import load_cases, needed_tasks
-    from airflow_handoff.conformance.session import SCHEMA
+    from airflow_handoff.conformance.case import group_tasks_by_tier, load_cases
+    from airflow_handoff.conformance.session import DEFAULT_SCHEMA
     from airflow_handoff.conformance.target import TASKS
 
     tiers = {
-        name: tier for tier, task_names in needed_tasks(load_cases(), SCHEMA).items() for name in task_names
+        name: tier
+        for tier, task_names in group_tasks_by_tier(load_cases(), DEFAULT_SCHEMA).items()
+        for name in task_names
     }
     if as_json:
         document = {"dag": "conformance", "tasks": TASKS, "tiers": {name: tiers[name] for name in TASKS}}
@@ -220,7 +222,7 @@ def tasks(as_json: bool) -> None:
         click.echo(f"{name}  ({tier})\n    {' '.join(text.split())}")
 
 
-def pairs(assignments: tuple[str, ...], option: str) -> dict[str, str]:
+def parse_assignments(assignments: tuple[str, ...], option: str) -> dict[str, str]:
     """
     Parse the NAME=VALUE pairs of a repeatable option.
 
@@ -241,19 +243,19 @@ class _Progress:
     def __init__(self, *, enabled: bool) -> None:
         self.enabled = enabled
         self.count = 0
-        self.live = sys.stderr.isatty()
+        self.is_terminal = sys.stderr.isatty()
 
-    def done(self, result: CaseResult) -> None:
+    def count_result(self, result: CaseResult) -> None:
         """Count one case."""
         self.count += 1
         if not self.enabled:
             return
-        if self.live:
+        if self.is_terminal:
             click.echo(f"\r{self.count} cases, {result.case.name:40}", err=True, nl=False)
         elif self.count % 25 == 0:
             click.echo(f"{self.count} cases done", err=True)
 
     def finish(self) -> None:
         """Clear the progress line."""
-        if self.enabled and self.live:
+        if self.enabled and self.is_terminal:
             click.echo("\r" + " " * 60 + "\r", err=True, nl=False)

@@ -8,71 +8,78 @@ from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from airflow_handoff.conformance.case import Expected
-from airflow_handoff.conformance.match import describe_change, mismatch, missing_from, short
-from airflow_handoff.conformance.record import Record
+from airflow_handoff.conformance.match import (
+    abbreviate_value,
+    describe_change,
+    describe_mismatch,
+    find_first_unmet,
+)
+from airflow_handoff.conformance.record import RunRecord
 from airflow_handoff.wire.requests import TERMINAL
 
-_TERMINAL = frozenset(message.__name__ for message in TERMINAL)
+_TERMINAL_TYPES = frozenset(message.__name__ for message in TERMINAL)
 _STREAMS = ("logs", "stdout", "stderr")
 #: Allows for timestamps that are rounded to seconds, and for small adjustments of the clock.
 _CLOCK_TOLERANCE = timedelta(seconds=5)
 
 
-def problems(expected: Expected, record: Record) -> list[str]:
+def list_unmet_expectations(expected: Expected, record: RunRecord) -> list[str]:
     """Return one line for each unmet expectation, most informative first."""
-    return list(_problems(expected, record))
+    return list(_check_expectations(expected, record))
 
 
-def _problems(expected: Expected, record: Record) -> Iterator[str]:
-    if record.startup_failed:
-        yield record.startup_failed
-    yield from record.broken
-    yield from _messages(expected, record)
-    yield from _end(expected, record)
+def _check_expectations(expected: Expected, record: RunRecord) -> Iterator[str]:
+    if record.startup_failure:
+        yield record.startup_failure
+    yield from record.violations
+    yield from _check_messages(expected, record)
+    yield from _check_terminal_message(expected, record)
     for stream in _STREAMS:
-        yield from _logs(expected, record, stream)
+        yield from _check_logs(expected, record, stream)
     if expected.logs_preserve:
         yield from _check_logged_text(expected.logs_preserve, record)
     for key, value in expected.holdings.items():
-        difference = mismatch(value, record.holdings.get(key), key)
+        difference = describe_mismatch(value, record.holdings.get(key), key)
         if difference:
             yield f"after the run, {difference}"
-    yield from _exit(expected, record)
+    yield from _check_exit(expected, record)
 
 
-def _messages(expected: Expected, record: Record) -> Iterator[str]:
+def _check_messages(expected: Expected, record: RunRecord) -> Iterator[str]:
     requests = record.requests
-    first_unmet = missing_from(expected.messages, requests)
+    first_unmet = find_first_unmet(expected.messages, requests)
     if first_unmet:
         index, reason = first_unmet
-        yield f"message {index + 1}, {short(expected.messages[index])}, was not received: {reason}"
+        yield f"message {index + 1}, {abbreviate_value(expected.messages[index])}, was not received: {reason}"
     for pattern in expected.never:
-        forbidden_message = next((body for body in requests if mismatch(pattern, body) is None), None)
+        forbidden_message = next(
+            (body for body in requests if describe_mismatch(pattern, body) is None), None
+        )
         if forbidden_message:
-            yield f"expected no message like {short(pattern)}, got {short(forbidden_message)}"
+            yield f"expected no message like {abbreviate_value(pattern)}, got {abbreviate_value(forbidden_message)}"
     counts = Counter(body.get("type") for body in requests if isinstance(body, dict))
     for name, expected_count in expected.count.items():
         if counts[name] != expected_count:
             yield f"expected {expected_count} {name} messages, got {counts[name]}"
 
 
-def _end(expected: Expected, record: Record) -> Iterator[str]:
+def _check_terminal_message(expected: Expected, record: RunRecord) -> Iterator[str]:
     if expected.end == "any":
         return
     terminal_messages = [
-        body for body in record.requests if isinstance(body, dict) and body.get("type") in _TERMINAL
+        body for body in record.requests if isinstance(body, dict) and body.get("type") in _TERMINAL_TYPES
     ]
     if expected.end == "none":
         if terminal_messages:
-            yield f"expected no terminal message, got {short(terminal_messages[-1])}"
+            yield f"expected no terminal message, got {abbreviate_value(terminal_messages[-1])}"
     elif not terminal_messages:
-        yield f"the task sent no terminal message; expected {short(expected.end)}"
+        yield f"the task sent no terminal message; expected {abbreviate_value(expected.end)}"
     else:
-        difference = mismatch(expected.end, terminal_messages[-1])
+        difference = describe_mismatch(expected.end, terminal_messages[-1])
         if difference:
             yield f"wrong terminal message: {difference}"
         else:
-            yield from _check_end_times(expected, terminal_messages[-1], record.created)
+            yield from _check_end_times(expected, terminal_messages[-1], record.created_at)
 
 
 def _check_end_times(expected: Expected, message: dict[str, Any], launched_at: datetime) -> Iterator[str]:
@@ -84,9 +91,9 @@ def _check_end_times(expected: Expected, message: dict[str, Any], launched_at: d
             yield f"wrong terminal message: {field}: expected a time from {earliest} to {latest}, got {value}"
 
 
-def _check_logged_text(text: str, record: Record) -> Iterator[str]:
+def _check_logged_text(text: str, record: RunRecord) -> Iterator[str]:
     first_word = text.split()[0]
-    pending_values: list[Any] = record.logs("logs")
+    pending_values: list[Any] = record.list_log_records("logs")
     while pending_values:
         value = pending_values.pop()
         if isinstance(value, dict):
@@ -98,28 +105,30 @@ def _check_logged_text(text: str, record: Record) -> Iterator[str]:
             return
 
 
-def _logs(expected: Expected, record: Record, stream: str) -> Iterator[str]:
+def _check_logs(expected: Expected, record: RunRecord, stream: str) -> Iterator[str]:
     expected_records = [entry for entry in expected.logs if entry.get("stream", "logs") == stream]
-    log_records = record.logs(stream)
-    first_unmet = missing_from(expected_records, log_records)
+    log_records = record.list_log_records(stream)
+    first_unmet = find_first_unmet(expected_records, log_records)
     if first_unmet:
         index, reason = first_unmet
-        if stream == "logs" and record.dropped:
-            yield f"Airflow would drop a log line: {record.dropped}"
-        yield f"the record {short(expected_records[index])} was not received on {stream}: {reason}"
+        if stream == "logs" and record.dropped_line_reason:
+            yield f"Airflow would drop a log line: {record.dropped_line_reason}"
+        yield f"the record {abbreviate_value(expected_records[index])} was not received on {stream}: {reason}"
     for pattern in expected.never_logs:
-        forbidden_record = next((entry for entry in log_records if mismatch(pattern, entry) is None), None)
+        forbidden_record = next(
+            (entry for entry in log_records if describe_mismatch(pattern, entry) is None), None
+        )
         if forbidden_record:
-            yield f"expected no record like {short(pattern)}, got {short(forbidden_record['event'])}"
+            yield f"expected no record like {abbreviate_value(pattern)}, got {abbreviate_value(forbidden_record['event'])}"
 
 
-def _exit(expected: Expected, record: Record) -> Iterator[str]:
+def _check_exit(expected: Expected, record: RunRecord) -> Iterator[str]:
     exit_code = record.exit_code
-    if record.startup_failed:
+    if record.startup_failure:
         return
-    if expected.exit == "zero" and exit_code != 0 and not record.stopped:
+    if expected.exit == "zero" and exit_code != 0 and not record.was_terminated:
         yield f"expected exit code 0, got {exit_code}"
-    if expected.exit == "nonzero" and exit_code == 0 and not record.stopped:
+    if expected.exit == "nonzero" and exit_code == 0 and not record.was_terminated:
         yield "expected a non-zero exit code, got 0"
     if record.settled_at is None or record.exited_at is None:
         return

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from airflow_handoff.conformance.match import short
+from airflow_handoff.conformance.match import abbreviate_value
 from airflow_handoff.wire.messages import REQUESTS
 
 #: The requests that can only concern the sender's own task and map index.
@@ -30,7 +30,7 @@ def check_identity(requests: Iterable[Any], task_instance: Mapping[str, Any]) ->
                 name = f"{request['type']}.{field}"
                 problems[name] = (
                     f"{name} must equal ti.{source} of the startup details: "
-                    f"sent {short(task_instance[source])}, got {short(request.get(field))}"
+                    f"sent {abbreviate_value(task_instance[source])}, got {abbreviate_value(request.get(field))}"
                 )
     return list(problems.values())
 

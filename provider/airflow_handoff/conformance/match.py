@@ -11,12 +11,12 @@ from typing import Any
 
 import msgspec
 
-_LONGEST = 200
+_MAX_VALUE_CHARS = 200
 #: Tolerance for ``$moment``. It is smaller than any difference between time zones.
-NOW = timedelta(minutes=14)
+TIMESTAMP_TOLERANCE = timedelta(minutes=14)
 
 
-def mismatch(expected: Any, actual: Any, path: str = "") -> str | None:
+def describe_mismatch(expected: Any, actual: Any, path: str = "") -> str | None:
     """
     Describe the first difference between ``actual`` and ``expected``, or return ``None``.
 
@@ -30,17 +30,17 @@ def mismatch(expected: Any, actual: Any, path: str = "") -> str | None:
     if isinstance(expected, Mapping) and "$sent" in expected:
         return describe_change(expected["$sent"], actual, path or "value")
     if isinstance(expected, list) and isinstance(actual, (list, tuple)):
-        return _list_mismatch(expected, actual, path)
+        return _describe_list_mismatch(expected, actual, path)
     if not isinstance(expected, Mapping):
         needs_same_type = isinstance(expected, int) or isinstance(actual, bool)
         is_match = expected == actual and (type(actual) is type(expected) or not needs_same_type)
     elif len(expected) == 1 and (name := next(iter(expected))).startswith("$"):
         is_match = _MATCHERS[name](expected[name], actual)
     else:
-        return _map_mismatch(expected, actual, path)
+        return _describe_map_mismatch(expected, actual, path)
     if is_match:
         return None
-    return f"{path or 'value'}: expected {short(expected)}, got {short(actual)}"
+    return f"{path or 'value'}: expected {abbreviate_value(expected)}, got {abbreviate_value(actual)}"
 
 
 def describe_change(sent: object, received: object, path: str) -> str | None:
@@ -53,7 +53,7 @@ def describe_change(sent: object, received: object, path: str) -> str | None:
             describe_change(item, received[index], f"{path}[{index}]") for index, item in enumerate(sent)
         )
         return next(filter(None, changes), None)
-    if not isinstance(sent, (dict, list)) and mismatch(sent, received) is None:
+    if not isinstance(sent, (dict, list)) and describe_mismatch(sent, received) is None:
         return None
     if isinstance(sent, str) and isinstance(received, str):
         prefix_length = len(commonprefix([sent, received]))  # noqa: RUF071  # These are not paths.
@@ -62,36 +62,36 @@ def describe_change(sent: object, received: object, path: str) -> str | None:
         location = f"{path}, after {prefix_length} characters"
         if not (sent_tail[:1] + received_tail[:1]).isascii():  # They may look alike.
             return f"{location}: sent {sent_tail[:10]!a}, got {received_tail[:10]!a}"
-        if prefix_length > _LONGEST // 2:  # The difference would be cut off.
-            return f"{location}: sent {short(sent_tail)}, got {short(received_tail)}"
-    return f"{path}: sent {short(sent)}, got {short(received)}"
+        if prefix_length > _MAX_VALUE_CHARS // 2:  # The difference would be cut off.
+            return f"{location}: sent {abbreviate_value(sent_tail)}, got {abbreviate_value(received_tail)}"
+    return f"{path}: sent {abbreviate_value(sent)}, got {abbreviate_value(received)}"
 
 
-def _map_mismatch(expected: Mapping[str, Any], actual: Any, path: str) -> str | None:
+def _describe_map_mismatch(expected: Mapping[str, Any], actual: Any, path: str) -> str | None:
     if not isinstance(actual, Mapping):
-        return f"{path or 'value'}: expected a map, got {short(actual)}"
+        return f"{path or 'value'}: expected a map, got {abbreviate_value(actual)}"
     for key, value in expected.items():
         if isinstance(value, Mapping) and "$absent" in value and actual.get(key) is None:
             continue
         key_path = f"{path}.{key}" if path else str(key)
-        if problem := mismatch(value, actual.get(key), key_path):
+        if problem := describe_mismatch(value, actual.get(key), key_path):
             return problem
     return None
 
 
-def _list_mismatch(expected: Sequence[Any], actual: Sequence[Any], path: str) -> str | None:
+def _describe_list_mismatch(expected: Sequence[Any], actual: Sequence[Any], path: str) -> str | None:
     if len(expected) != len(actual):
-        return f"{path or 'value'}: expected {len(expected)} items, got {len(actual)}: {short(actual)}"
+        return f"{path or 'value'}: expected {len(expected)} items, got {len(actual)}: {abbreviate_value(actual)}"
     for index, (expected_item, item) in enumerate(zip(expected, actual, strict=True)):
-        if problem := mismatch(expected_item, item, f"{path}[{index}]"):
+        if problem := describe_mismatch(expected_item, item, f"{path}[{index}]"):
             return problem
     return None
 
 
-def missing_from(
+def find_first_unmet(
     expected: Sequence[Any],
     actual: Sequence[Any],
-    describe_difference: Callable[[Any, Any], str | None] = mismatch,
+    describe_difference: Callable[[Any, Any], str | None] = describe_mismatch,
 ) -> tuple[int, str] | None:
     """
     Match expectations in order, and return the index and closest mismatch of the first unmet one.
@@ -123,15 +123,15 @@ def _choose_closest_mismatch(reasons: Sequence[str]) -> str:
     return "nothing similar was received"
 
 
-def short(value: object) -> str:
+def abbreviate_value(value: object) -> str:
     """Format a value as one line of JSON, truncated if it is long."""
     text = json.dumps(value, ensure_ascii=False, default=str).replace('{"$any": 1}', "(anything)")
-    if len(text) <= _LONGEST:
+    if len(text) <= _MAX_VALUE_CHARS:
         return text
-    return f"{text[:_LONGEST]}... ({len(text)} characters)"
+    return f"{text[:_MAX_VALUE_CHARS]}... ({len(text)} characters)"
 
 
-def _seconds(value: object) -> float | None:
+def _parse_seconds(value: object) -> float | None:
     if isinstance(value, bool):
         return None
     if isinstance(value, (int, float)):
@@ -145,7 +145,7 @@ def _seconds(value: object) -> float | None:
 def _is_recent(value: object) -> bool:
     if not isinstance(value, datetime) or value.tzinfo is None:
         return False
-    return abs(datetime.now(timezone.utc) - value) < NOW
+    return abs(datetime.now(timezone.utc) - value) < TIMESTAMP_TOLERANCE
 
 
 _MATCHERS: Mapping[str, Callable[[Any, Any], bool]] = {
@@ -153,10 +153,12 @@ _MATCHERS: Mapping[str, Callable[[Any, Any], bool]] = {
     "$absent": lambda _, actual: actual is None,
     "$matches": lambda pattern, actual: isinstance(actual, str) and re.search(pattern, actual) is not None,
     "$contains": lambda text, actual: isinstance(actual, str) and text in actual,
-    "$either": lambda patterns, actual: any(mismatch(pattern, actual) is None for pattern in patterns),
+    "$either": lambda patterns, actual: any(
+        describe_mismatch(pattern, actual) is None for pattern in patterns
+    ),
     "$keys": lambda keys, actual: isinstance(actual, dict) and all(key in actual for key in keys),
     "$in": lambda choices, actual: actual in choices,
-    "$seconds": lambda seconds, actual: _seconds(actual) == seconds,
+    "$seconds": lambda seconds, actual: _parse_seconds(actual) == seconds,
     "$moment": lambda _, actual: _is_recent(actual),
     "$has": lambda items, actual: isinstance(actual, list) and all(item in actual for item in items),
     "$lacks": lambda items, actual: isinstance(actual, list) and not any(item in actual for item in items),

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
 
-from airflow_handoff.conformance.artifact import described
+from airflow_handoff.conformance.artifact import read_bundle_summary
 from airflow_handoff.conformance.case import Case, load_cases
 from airflow_handoff.conformance.runner import CaseResult, Target, run_case
 from airflow_handoff.conformance.target import TASKS
@@ -28,25 +28,25 @@ class OptionalFeatures:
 
     def __init__(self, target: Target, required: Sequence[Case], timeout_factor: float) -> None:
         self._target = target
-        self._required = {case.name for case in required}
+        self._required_names = {case.name for case in required}
         self._timeout_factor = timeout_factor
 
-    def excuse(self, result: CaseResult) -> CaseResult:
+    def excuse_optional_failure(self, result: CaseResult) -> CaseResult:
         """Return the result as ``absent`` if it failed only because of a missing optional feature."""
         if result.outcome != "failed":
             return result
-        reason = self._reason(result)
+        reason = self._describe_missing_feature(result)
         if reason is None:
             return result
         return replace(result, outcome="absent", problems=(reason,), lacks_task=False)
 
-    def _reason(self, result: CaseResult) -> str | None:
+    def _describe_missing_feature(self, result: CaseResult) -> str | None:
         case = result.case
         lacks_task = result.lacks_task or self._is_missing_from_bundle(case.task)
         task_reason = f"the target does not have the optional task {case.task!r}"
         if case.optional and lacks_task:
             return task_reason
-        if case.name in self._required:
+        if case.name in self._required_names:
             return None
         if case.area == _NATIVE_AREA:
             return None if self._defines_dags else _NATIVE_REASON
@@ -62,7 +62,7 @@ class OptionalFeatures:
         if not self._target.bundle:
             return []
         try:
-            return list(described(self._target.bundle)["tasks"])
+            return list(read_bundle_summary(self._target.bundle)["tasks"])
         except BundleError:  # The cases that inspect the bundle report this error.
             return []
 
@@ -74,6 +74,6 @@ class OptionalFeatures:
     def _defines_dags(self) -> bool:
         """Whether the target answers a parse request with a Dag or an import error."""
         probe = next(case for case in load_cases() if case.name == _NATIVE_PROBE)
-        result = run_case(probe.with_timeout_factor(self._timeout_factor), self._target)
+        result = run_case(probe.scale_timeouts(self._timeout_factor), self._target)
         requests = [body for record in result.records for body in record.requests if isinstance(body, dict)]
         return any(body.get("serialized_dags") or body.get("import_errors") for body in requests)

@@ -9,18 +9,18 @@ from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff.wire.logs import LogRecord
-from airflow_handoff.wire.readable import plain
+from airflow_handoff.wire.readable import to_json_value
 
 #: The number of characters of a message body to show in a trace.
-SHOWN = 300
+MAX_BODY_CHARS = 300
 #: The maximum size of a record and the fixed overhead of an entry, in bytes.
-MOST = 64 * 1024 * 1024
-ENTRY = 1000
+MAX_RECORD_BYTES = 64 * 1024 * 1024
+ENTRY_OVERHEAD_BYTES = 1000
 #: The bytes that start a list or map in JSON and MessagePack, and the memory used by an empty one.
-CONTAINERS = b"[{" + bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)])
-CONTAINER = 64
+CONTAINER_MARKERS = b"[{" + bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)])
+EMPTY_CONTAINER_BYTES = 64
 #: The number of entries retained for reports after a case is evaluated.
-REPORTED = 500
+MAX_REPORTED_ENTRIES = 500
 
 
 @dataclass(frozen=True)
@@ -28,35 +28,35 @@ class Entry:
     """
     A recorded event.
 
-    :param at: Seconds since the launch.
+    :param elapsed_seconds: Seconds since the launch.
     :param source: ``task``, ``supervisor``, ``logs``, ``stdout``, ``stderr`` or ``kit`` (the test suite).
     :param text: A one-line description.
     :param content: The content of a frame or the fields of a log record.
     """
 
-    at: float
+    elapsed_seconds: float
     source: str
     text: str
     content: Any = None
 
 
 @dataclass
-class Record:
+class RunRecord:
     """
     Everything that a process sent and received, up to a size limit.
 
     :param entries: The events, in the order observed.
     :param requests: The request bodies, in order, as Airflow would parse them.
-    :param dropped: The reason for the first log line that Airflow would drop.
+    :param dropped_line_reason: The reason for the first log line that Airflow would drop.
     :param exit_code: The exit code, negative for a signal or ``None`` if unknown.
     :param exited_at: The exit time, in seconds since the launch.
     :param settled_at: When the terminal message was acknowledged or the signal was sent.
     :param logs_ended_at: When the log channel closed.
-    :param broken: The protocol violations, in order.
-    :param stopped: Whether the suite terminated the process, which makes the exit code meaningless.
-    :param startup_failed: The reason that the program never connected.
+    :param violations: The protocol violations, in order.
+    :param was_terminated: Whether the suite terminated the process, which makes the exit code meaningless.
+    :param startup_failure: The reason that the program never connected.
     :param report: The body of the accepted terminal message, if any.
-    :param created: A time just before the launch.
+    :param created_at: A time just before the launch.
     """
 
     entries: list[Entry] = field(default_factory=list)
@@ -64,22 +64,22 @@ class Record:
     exited_at: float | None = None
     settled_at: float | None = None
     logs_ended_at: float | None = None
-    broken: list[str] = field(default_factory=list)
-    stopped: bool = False
-    startup_failed: str | None = None
+    violations: list[str] = field(default_factory=list)
+    was_terminated: bool = False
+    startup_failure: str | None = None
     report: dict[str, Any] | None = None
     holdings: dict[str, Any] = field(default_factory=dict)
     requests: list[Any] = field(default_factory=list)
-    dropped: str | None = None
-    size: int = 0
-    created: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    dropped_line_reason: str | None = None
+    size_bytes: int = 0
+    created_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether the size limit has been reached."""
-        return self.size > MOST
+        return self.size_bytes > MAX_RECORD_BYTES
 
-    def add(
+    def add_entry(
         self, elapsed_seconds: float, source: str, text: str, content: Any = None, size: int = 0
     ) -> Entry:
         """
@@ -88,54 +88,54 @@ class Record:
         :param size: The size of the content, in bytes.
         """
         entry = Entry(elapsed_seconds, source, text, content)
-        if not self.full:
+        if not self.is_full:
             self.entries.append(entry)
-            self.size += ENTRY + len(text) + size
+            self.size_bytes += ENTRY_OVERHEAD_BYTES + len(text) + size
         return entry
 
-    def shorten(self) -> None:
+    def discard_details(self) -> None:
         """Discard the data that reports do not need."""
-        self.entries = [replace(entry, content=None) for entry in self.entries[:REPORTED]]
+        self.entries = [replace(entry, content=None) for entry in self.entries[:MAX_REPORTED_ENTRIES]]
         self.requests = []
         self.holdings = {}
 
-    def logs(self, stream: str) -> list[dict[str, Any]]:
+    def list_log_records(self, stream: str) -> list[dict[str, Any]]:
         """Return the records of ``logs``, ``stdout`` or ``stderr``."""
         return [entry.content for entry in self.entries if entry.source == stream and entry.content]
 
-    def lines(self) -> Iterator[str]:
+    def format_trace(self) -> Iterator[str]:
         """Yield the readable trace."""
         for entry in self.entries:
-            yield f"{entry.at * 1000:8.1f} ms  {entry.source:>10}  {entry.text}"
+            yield f"{entry.elapsed_seconds * 1000:8.1f} ms  {entry.source:>10}  {entry.text}"
 
 
-def decoded_size(data: bytes | bytearray) -> int:
+def estimate_decoded_size(data: bytes | bytearray) -> int:
     """Estimate the memory that JSON or MessagePack data uses after decoding, in bytes."""
-    container_count = len(data) - len(data.translate(None, CONTAINERS))
-    return len(data) + CONTAINER * container_count
+    container_count = len(data) - len(data.translate(None, CONTAINER_MARKERS))
+    return len(data) + EMPTY_CONTAINER_BYTES * container_count
 
 
-def frame_text(content: Any, *, third: str = "error") -> str:
+def format_frame(content: Any, *, third_label: str = "error") -> str:
     """
     Format the ID, type and fields of a frame on one line.
 
-    :param third: The label for the third element: ``error`` for replies or ``carrier`` for requests.
+    :param third_label: The label for the third element: ``error`` for replies or ``carrier`` for requests.
     """
     if not isinstance(content, list) or len(content) < 2:
-        return _shown(content)
+        return _format_json_prefix(content)
     request_id, body, *extras = content
     if isinstance(body, Mapping):
         name = body.get("type", "(no type)")
         if name == "StartupDetails":
             body = _reorder_startup(body)
         fields = {key: value for key, value in body.items() if key != "type"}
-        summary = f"{name} {_shown(fields)}"
+        summary = f"{name} {_format_json_prefix(fields)}"
     elif body is None:
         summary = "(empty)"
     else:
-        summary = _shown(body)
+        summary = _format_json_prefix(body)
     if extras and extras[0]:
-        summary += f"  {third} {_shown(extras[0])}"
+        summary += f"  {third_label} {_format_json_prefix(extras[0])}"
     return f"#{request_id} {summary}"
 
 
@@ -158,7 +158,7 @@ def _reorder_startup(details: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def log_fields(record: LogRecord, stream: str) -> dict[str, Any]:
+def dump_log_record(record: LogRecord, stream: str) -> dict[str, Any]:
     """Return a log record as the map that cases compare."""
     return {
         **record.fields,
@@ -170,44 +170,44 @@ def log_fields(record: LogRecord, stream: str) -> dict[str, Any]:
     }
 
 
-def revived(value: Any) -> Any:
+def from_json_value(value: Any) -> Any:
     """Restore the timestamps and binary data that ``to_json_value`` converted."""
     if isinstance(value, Mapping):
         if set(value) == {"$ts"}:
             return datetime.fromisoformat(value["$ts"])
         if set(value) == {"$bin"}:
             return bytes.fromhex(value["$bin"])
-        return {key: revived(item) for key, item in value.items()}
+        return {key: from_json_value(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [revived(item) for item in value]
+        return [from_json_value(item) for item in value]
     return value
 
 
-def to_json(value: object) -> str:
+def format_as_json(value: object) -> str:
     """Format frame content as one line of JSON."""
-    return json.dumps(plain(value), ensure_ascii=False, default=str)
+    return json.dumps(to_json_value(value), ensure_ascii=False, default=str)
 
 
-def _shown(value: object) -> str:
+def _format_json_prefix(value: object) -> str:
     """Format the start of a value as JSON, without encoding the rest."""
     text = ""
     try:
         for part in _encoder.iterencode(value):
-            text += part[: SHOWN + 1]
-            if len(text) > SHOWN:
+            text += part[: MAX_BODY_CHARS + 1]
+            if len(text) > MAX_BODY_CHARS:
                 break
     except TypeError:  # A key is not a string.
-        text = to_json(value)
-    if len(text) <= SHOWN:
+        text = format_as_json(value)
+    if len(text) <= MAX_BODY_CHARS:
         return text
-    return f"{text[:SHOWN]}..."
+    return f"{text[:MAX_BODY_CHARS]}..."
 
 
-def _encodable(value: object) -> object:
-    json_value = plain(value)
+def _make_encodable(value: object) -> object:
+    json_value = to_json_value(value)
     if json_value is value:  # It has no JSON form.
         return str(value)
     return json_value
 
 
-_encoder = json.JSONEncoder(ensure_ascii=False, default=_encodable)
+_encoder = json.JSONEncoder(ensure_ascii=False, default=_make_encodable)

@@ -12,15 +12,15 @@ from xml.etree import ElementTree
 
 from airflow_handoff.capabilities.dimensions import TIERS
 from airflow_handoff.conformance.target import TASKS
-from airflow_handoff.conformance.verdict import RED, CaseVerdict, Report, Verdict
+from airflow_handoff.conformance.verdict import FAILING_VERDICTS, CaseVerdict, Report, Verdict
 
 #: Lines of a trace that the text report shows.
-TRACE_LINES = 40
+MAX_TRACE_LINES = 40
 #: Characters that are not allowed in XML 1.0.
-_NO_XML = re.compile(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+_INVALID_XML_CHARACTERS = re.compile(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
-def case_lines(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
+def format_case(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[str]:
     """
     Yield the verdict and reasons for a case as text.
 
@@ -31,36 +31,36 @@ def case_lines(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[str
     yield f"{case_verdict.verdict.value.upper()}  {case.name}  {details}"
     for reason in case_verdict.reasons:
         yield from (f"    {line}" for line in reason.splitlines())
-    if case_verdict.verdict not in RED or not trace or case_verdict.verdict is Verdict.STALE:
+    if case_verdict.verdict not in FAILING_VERDICTS or not trace or case_verdict.verdict is Verdict.STALE:
         return
     yield f"    why: {' '.join(case.why.split())}"
     yield f"    more: handoff conformance explain {case.name}"
     for process_index, record in enumerate(case_verdict.result.records):
-        lines = list(record.lines())
+        lines = list(record.format_trace())
         if not lines:  # The case only inspects the bundle.
             continue
         label = "trace, second process" if process_index else "trace"
         yield f"    {label}:"
-        for line in lines[:TRACE_LINES]:
+        for line in lines[:MAX_TRACE_LINES]:
             yield f"      {line}"
-        if len(lines) > TRACE_LINES:
-            yield f"      ... {len(lines) - TRACE_LINES} more"
+        if len(lines) > MAX_TRACE_LINES:
+            yield f"      ... {len(lines) - MAX_TRACE_LINES} more"
 
 
-def red_lines(report: Report) -> Iterator[str]:
+def format_failures(report: Report) -> Iterator[str]:
     """Yield the failures grouped by cause, most frequent first, and then the missing tasks."""
     missing_task_counts: Counter[str] = Counter()
     failures_by_cause: dict[tuple[Verdict, str], list[CaseVerdict]] = {}
     for case_verdict in report.verdicts:
         if case_verdict.result.lacks_task and case_verdict.verdict is Verdict.FAIL:
             missing_task_counts[case_verdict.result.case.task] += 1
-        elif case_verdict.verdict in RED or case_verdict.verdict is Verdict.KNOWN:
+        elif case_verdict.verdict in FAILING_VERDICTS or case_verdict.verdict is Verdict.KNOWN:
             # Drop the prefix that identifies the message or value.
             cause = "".join(case_verdict.reasons[:1]).rpartition(": ")[2]
             failures_by_cause.setdefault((case_verdict.verdict, cause), []).append(case_verdict)
     for failures in sorted(failures_by_cause.values(), key=len, reverse=True):
-        simplest = min(failures, key=_length)
-        yield from case_lines(simplest)
+        simplest = min(failures, key=_rank_by_simplicity)
+        yield from format_case(simplest)
         other_names = [
             case_verdict.result.case.name for case_verdict in failures if case_verdict is not simplest
         ]
@@ -74,14 +74,14 @@ def _format_case_count(count: int) -> str:
     return "1 case" if count == 1 else f"{count} cases"
 
 
-def _length(case_verdict: CaseVerdict) -> tuple[bool, int]:
+def _rank_by_simplicity(case_verdict: CaseVerdict) -> tuple[bool, int]:
     """Sort the simplest cases first, starting with the handshake that all others depend on."""
     result = case_verdict.result
     entry_count = sum(len(record.entries) for record in result.records)
     return result.case.area != "handshake", entry_count
 
 
-def summary_lines(report: Report) -> Iterator[str]:
+def format_summary(report: Report) -> Iterator[str]:
     """Yield the results per tier, the unproven claims and the overall result."""
     columns = [
         verdict.value for verdict in Verdict if any(counts[verdict.value] for counts in report.tiers.values())
@@ -93,9 +93,9 @@ def summary_lines(report: Report) -> Iterator[str]:
             str(report.tiers[tier][name]).rjust(width) for name, width in zip(columns, widths, strict=True)
         )
         yield f"{tier:8}" + "  ".join(cells)
-    yield from _not_applicable_lines(report)
+    yield from _explain_inapplicable_cases(report)
     for name in report.unproven:
-        yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.why_unproven(name)}"
+        yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.explain_unproven(name)}"
     name = " ".join(part for part in (report.sdk, report.sdk_version) if part)
     conclusion = (
         f"{name} (schema {report.schema}): {_format_case_count(len(report.verdicts))} in "
@@ -116,25 +116,25 @@ def _describe_outcome(report: Report) -> str:
     passed_count = _count_verdicts(report, {Verdict.PASS})
     if report.exit_code == 0:
         return f"{passed_count} passed"
-    return f"{passed_count} passed, {len(report.red)} failed"
+    return f"{passed_count} passed, {len(report.failures)} failed"
 
 
 def _count_verdicts(report: Report, verdicts: set[Verdict]) -> int:
     return sum(case_verdict.verdict in verdicts for case_verdict in report.verdicts)
 
 
-def _not_applicable_lines(report: Report) -> Iterator[str]:
+def _explain_inapplicable_cases(report: Report) -> Iterator[str]:
     """Explain why MUST cases did not apply, so that they are not mistaken for passes."""
     reasons = Counter(
         "; ".join(case_verdict.reasons)
         for case_verdict in report.verdicts
-        if case_verdict.verdict is Verdict.SILENT and case_verdict.result.case.tier == "MUST"
+        if case_verdict.verdict is Verdict.NOT_APPLICABLE and case_verdict.result.case.tier == "MUST"
     )
     for reason, count in reasons.items():
         yield f"not applicable ({count} MUST): {reason}"
 
 
-def to_data(report: Report, *, traces: bool = False) -> dict[str, Any]:
+def dump_report(report: Report, *, traces: bool = False) -> dict[str, Any]:
     """
     Return the report as a dictionary.
 
@@ -166,20 +166,20 @@ def _dump_case(case_verdict: CaseVerdict, *, with_trace: bool) -> dict[str, obje
         "reasons": list(case_verdict.reasons),
         "seconds": round(case_verdict.result.seconds, 3),
     }
-    if with_trace and case_verdict.verdict in RED:
-        fields["trace"] = _trace(case_verdict)
+    if with_trace and case_verdict.verdict in FAILING_VERDICTS:
+        fields["trace"] = _format_traces(case_verdict)
     return fields
 
 
-def to_json(report: Report) -> str:
+def render_json(report: Report) -> str:
     """Return the report as JSON text."""
-    return json.dumps(to_data(report, traces=True), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(dump_report(report, traces=True), indent=2, ensure_ascii=False) + "\n"
 
 
-def to_junit(report: Report) -> str:
+def render_junit(report: Report) -> str:
     """Return the report as JUnit XML."""
     failing = {Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN}
-    skipped = {Verdict.SILENT, Verdict.UNCLAIMED, Verdict.KNOWN}
+    skipped = {Verdict.NOT_APPLICABLE, Verdict.UNCLAIMED, Verdict.KNOWN}
     suite = ElementTree.Element("testsuite", {
         "name": f"conformance of {report.sdk}",
         "tests": str(len(report.verdicts) + len(report.unproven)),
@@ -201,7 +201,7 @@ def to_junit(report: Report) -> str:
             child = ElementTree.SubElement(
                 element, tag, {"type": case_verdict.verdict.value, "message": message}
             )
-            child.text = "\n".join(case_lines(case_verdict))
+            child.text = "\n".join(format_case(case_verdict))
         elif case_verdict.verdict in skipped:
             ElementTree.SubElement(
                 element, "skipped", {"message": f"{case_verdict.verdict.value}: {message}"}
@@ -211,16 +211,16 @@ def to_junit(report: Report) -> str:
         ElementTree.SubElement(element, "failure", {"type": "unproven", "message": "claimed but not tested"})
     ElementTree.indent(suite)
     text = ElementTree.tostring(suite, encoding="unicode", xml_declaration=True)
-    return _NO_XML.sub(lambda match: f"\\u{ord(match[0]):04x}", text) + "\n"
+    return _INVALID_XML_CHARACTERS.sub(lambda match: f"\\u{ord(match[0]):04x}", text) + "\n"
 
 
-def to_html(report: Report) -> str:
+def render_html(report: Report) -> str:
     """Return the report as a self-contained HTML page."""
     rows = []
     for case_verdict in report.verdicts:
         case = case_verdict.result.case
-        details = html.escape("\n".join(case_lines(case_verdict)))
-        if case_verdict.verdict in RED:
+        details = html.escape("\n".join(format_case(case_verdict)))
+        if case_verdict.verdict in FAILING_VERDICTS:
             css_class = "red"
         elif case_verdict.verdict is Verdict.PASS:
             css_class = "ok"
@@ -232,7 +232,7 @@ def to_html(report: Report) -> str:
             f"<td>{html.escape(case.proves)}</td><td>{case.tier}</td>"
             f"<td>{case_verdict.result.seconds:.2f} s</td></tr>"
         )
-    summary = html.escape("\n".join(summary_lines(report)))
+    summary = html.escape("\n".join(format_summary(report)))
     title = html.escape(f"Conformance of {report.sdk} {report.sdk_version}")
     return (
         f'<!doctype html>\n<html lang="en"><head><meta charset="utf-8"><title>{title}</title><style>{_STYLE}'
@@ -252,5 +252,5 @@ _STYLE = (
 )
 
 
-def _trace(case_verdict: CaseVerdict) -> list[str]:
-    return [line for record in case_verdict.result.records for line in record.lines()]
+def _format_traces(case_verdict: CaseVerdict) -> list[str]:
+    return [line for record in case_verdict.result.records for line in record.format_trace()]

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from airflow_handoff.conformance.cli import pairs
+from airflow_handoff.conformance.cli import parse_assignments
 from airflow_handoff.output import json_option
 
 if TYPE_CHECKING:
@@ -91,89 +91,92 @@ def run(
 
     if (task is None) == (replay is None):
         raise click.UsageError("Specify either --task DAG.TASK or --replay TRACE.")
-    target = make_target(command, env=pairs(env, "--env"), pass_env=pass_env)
-    on_entry = _silent if as_json else _show
+    target = make_target(command, env=parse_assignments(env, "--env"), pass_env=pass_env)
+    on_entry = _ignore_entry if as_json else _print_entry
     if replay is not None:
-        result = trial.replay(target, replay, limit=limit, watch=on_entry)
+        result = trial.replay_trace(target, replay, timeout_seconds=limit, on_entry=on_entry)
     else:
         holdings = Holdings(
-            xcoms=_xcoms(xcom),
-            variables=pairs(variable, "--variable"),
+            xcoms=_parse_xcoms(xcom),
+            variables=parse_assignments(variable, "--variable"),
             connections={
-                name: {"conn_type": "generic", **_json(value, "--connection")}
-                for name, value in pairs(connection, "--connection").items()
+                name: {"conn_type": "generic", **_parse_json_object(value, "--connection")}
+                for name, value in parse_assignments(connection, "--connection").items()
             },
             assets=list(asset),
         )
-        overrides = {key: _json_or_text(value, "--start") for key, value in pairs(start, "--start").items()}
+        overrides = {
+            key: _parse_json_or_text(value, "--start")
+            for key, value in parse_assignments(start, "--start").items()
+        }
         for key in overrides:
-            if typo := trial.misspelt(key):
+            if typo := trial.describe_field_typo(key):
                 raise click.UsageError(f"--start: {typo}")
         if conf is not None:
-            overrides["conf"] = _json(conf, "--conf")
-        result = trial.try_task(
-            target, task or "", has=holdings, changes=overrides, limit=limit, watch=on_entry
+            overrides["conf"] = _parse_json_object(conf, "--conf")
+        result = trial.run_single_task(
+            target, task or "", holdings=holdings, changes=overrides, timeout_seconds=limit, on_entry=on_entry
         )
     if trace is not None:
         trial.write_trace(result.record, trace)
     if as_json:
-        click.echo(json.dumps(_data(result), indent=2, ensure_ascii=False, default=str))
+        click.echo(json.dumps(_dump_result(result), indent=2, ensure_ascii=False, default=str))
     else:
         _print_result(result)
-        if result.removed:
-            click.echo(f"Error: {trial.why_removed(target, task or 'the recorded task')}", err=True)
-    raise SystemExit(0 if result.sound else 1)
+        if result.is_task_missing:
+            click.echo(f"Error: {trial.explain_missing_task(target, task or 'the recorded task')}", err=True)
+    raise SystemExit(0 if result.is_valid else 1)
 
 
-def _xcoms(assignments: tuple[str, ...]) -> dict[str, dict[str, Any]]:
+def _parse_xcoms(assignments: tuple[str, ...]) -> dict[str, dict[str, Any]]:
     xcoms: dict[str, dict[str, Any]] = {}
-    for name, value in pairs(assignments, "--xcom").items():
+    for name, value in parse_assignments(assignments, "--xcom").items():
         parts = name.split(".")
         # The ID of a task in a group contains dots, so provide the value under every reading.
         for split_index in range(1, len(parts) + 1):
             task_id = ".".join(parts[:split_index])
             key = ".".join(parts[split_index:]) or "return_value"
-            xcoms.setdefault(task_id, {})[key] = _json_or_text(value, "--xcom")
+            xcoms.setdefault(task_id, {})[key] = _parse_json_or_text(value, "--xcom")
     return xcoms
 
 
 def _print_result(result: Trial) -> None:
-    for problem in (*result.record.broken, *result.differences):
+    for problem in (*result.record.violations, *result.differences):
         click.echo(f"ERROR  {problem}")
     for key, value in (result.record.holdings.get("xcoms") or {}).items():
         click.echo(f"XCom {key}: {json.dumps(value, ensure_ascii=False)}")
-    click.echo(f"The task ended: {result.ended}.")
+    click.echo(f"The task ended: {result.outcome}.")
 
 
-def _data(result: Trial) -> dict[str, Any]:
-    from airflow_handoff.wire.readable import plain
+def _dump_result(result: Trial) -> dict[str, Any]:
+    from airflow_handoff.wire.readable import to_json_value
 
     return {
-        "ended": result.ended,
-        "report": plain(result.record.report),
+        "ended": result.outcome,
+        "report": to_json_value(result.record.report),
         "exit_code": result.record.exit_code,
-        "wrong": [*result.record.broken, *result.differences],
-        "holdings": plain(result.record.holdings),
-        "trace": list(result.record.lines()),
+        "wrong": [*result.record.violations, *result.differences],
+        "holdings": to_json_value(result.record.holdings),
+        "trace": list(result.record.format_trace()),
     }
 
 
-def _show(entry: Entry) -> None:
-    click.echo(f"{entry.at * 1000:8.1f} ms  {entry.source:>10}  {entry.text}")
+def _print_entry(entry: Entry) -> None:
+    click.echo(f"{entry.elapsed_seconds * 1000:8.1f} ms  {entry.source:>10}  {entry.text}")
 
 
-def _silent(entry: Entry) -> None:
+def _ignore_entry(entry: Entry) -> None:
     pass
 
 
-def _json(text: str, option: str) -> dict[str, Any]:
-    value = _json_or_text(text, option)
+def _parse_json_object(text: str, option: str) -> dict[str, Any]:
+    value = _parse_json_or_text(text, option)
     if not isinstance(value, dict):
         raise click.UsageError(f"{option} expects a JSON object, got {text!r}.")
     return value
 
 
-def _json_or_text(text: str, option: str) -> object:
+def _parse_json_or_text(text: str, option: str) -> object:
     """Parse JSON, falling back to a plain string unless the text starts like JSON."""
     try:
         return json.loads(text)

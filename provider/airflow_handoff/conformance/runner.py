@@ -18,23 +18,23 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Literal
 
-from airflow_handoff.conformance.artifact import described
+from airflow_handoff.conformance.artifact import read_bundle_summary
 from airflow_handoff.conformance.case import Case, Resume
-from airflow_handoff.conformance.expectations import problems
+from airflow_handoff.conformance.expectations import list_unmet_expectations
 from airflow_handoff.conformance.identity import check_identity
-from airflow_handoff.conformance.record import Record
-from airflow_handoff.conformance.startup import PARSE_REQUEST, startup_details
-from airflow_handoff.conformance.stores import MOMENT, Stores
+from airflow_handoff.conformance.record import RunRecord
+from airflow_handoff.conformance.startup import PARSE_REQUEST, build_startup_details
+from airflow_handoff.conformance.stores import FIXED_TIMESTAMP, Stores
 from airflow_handoff.conformance.supervisor import FakeSupervisor
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import BundleError, ConformanceError
-from airflow_handoff.process.environment import allowed_environment
+from airflow_handoff.process.environment import build_allowed_environment
 
 #: Programs run in this time zone, which exposes local times that are sent as UTC.
-ZONE = "Asia/Kathmandu"
+TIME_ZONE = "Asia/Kathmandu"
 Outcome = Literal["passed", "failed", "absent", "out of schema", "fault"]
 #: The message that a target sends if it does not implement the task.
-_REMOVED = {"type": "TaskState", "state": "removed"}
+_REMOVED_MESSAGE = {"type": "TaskState", "state": "removed"}
 
 
 @dataclass(frozen=True)
@@ -70,7 +70,7 @@ class CaseResult:
     case: Case
     outcome: Outcome
     problems: tuple[str, ...] = ()
-    records: tuple[Record, ...] = ()
+    records: tuple[RunRecord, ...] = ()
     seconds: float = 0.0
     lacks_task: bool = False
 
@@ -91,7 +91,7 @@ def make_target(
     """
     if not command:
         raise ConformanceError("Specify the command after `--`, for example `-- ./target`")
-    environment = allowed_environment(os.environ, pass_env=pass_env, env=env).values
+    environment = build_allowed_environment(os.environ, pass_env=pass_env, env=env).values
     working_directory = Path(directory) if directory else Path.cwd()
     program = shutil.which(command[0], path=environment.get("PATH")) or shutil.which(
         str(working_directory / command[0])
@@ -108,7 +108,7 @@ def run_cases(
     target: Target,
     *,
     jobs: int | None = None,
-    done: Callable[[CaseResult], None] = lambda _: None,
+    on_result: Callable[[CaseResult], None] = lambda _: None,
 ) -> list[CaseResult]:
     """
     Run cases in parallel and return the results in the original order.
@@ -116,7 +116,7 @@ def run_cases(
     If the program does not connect in the first case, that result is reused instead of starting it again.
 
     :param jobs: The number of parallel cases. Defaults to twice the CPU count, because cases mostly wait.
-    :param done: Called with each result as it becomes available, never concurrently.
+    :param on_result: Called with each result as it becomes available, never concurrently.
     :raises ConformanceError: If a case must move the bundle, but the command does not include it.
     """
     all_cases = list(cases)
@@ -131,13 +131,13 @@ def run_cases(
         else:
             result = run_case(case, target)
         with lock:
-            done(result)
+            on_result(result)
         for record in result.records:
-            record.shorten()
+            record.discard_details()
         return result
 
     # Start slow cases first to shorten the total run time.
-    slowest_first = sorted(all_cases, key=lambda case: -_cost(case))
+    slowest_first = sorted(all_cases, key=lambda case: -_estimate_seconds(case))
     results = {}
     basic_cases = [case for case in slowest_first if case.kind == "run" and case.since is None]
     if basic_cases:
@@ -145,14 +145,14 @@ def run_cases(
         slowest_first.remove(probe_case)
         probe_result = run_and_report(probe_case)
         results[probe_case.name] = probe_result
-        if any(record.startup_failed for record in probe_result.records):
+        if any(record.startup_failure for record in probe_result.records):
             startup_failure = probe_result
     with ThreadPoolExecutor(jobs or 2 * (os.cpu_count() or 1), "case") as pool:
         results.update((result.case.name, result) for result in pool.map(run_and_report, slowest_first))
     return [results[case.name] for case in all_cases]
 
 
-def _cost(case: Case) -> float:
+def _estimate_seconds(case: Case) -> float:
     seconds = sum(rule.seconds for rule in case.misbehave if rule.do == "slow")
     if case.resume is not None:
         seconds += 2.0
@@ -164,7 +164,7 @@ def run_case(case: Case, target: Target) -> CaseResult:
     started_at = time.monotonic()
 
     def build_result(
-        outcome: Outcome, messages: Iterable[str] = (), records: Iterable[Record] = ()
+        outcome: Outcome, messages: Iterable[str] = (), records: Iterable[RunRecord] = ()
     ) -> CaseResult:
         return CaseResult(case, outcome, tuple(messages), tuple(records), time.monotonic() - started_at)
 
@@ -177,10 +177,10 @@ def run_case(case: Case, target: Target) -> CaseResult:
             return build_result("absent", ["running a Dag requires Airflow: install the `airflow` extra"])
         if case.kind in ("desk", "bundle", "moved") and target.bundle is None:
             return build_result("absent", ["requires a bundle: pass --bundle FILE"])
-        record = _execute(case, target)
-        messages = problems(case.expect, record)
+        record = _execute_case(case, target)
+        messages = list_unmet_expectations(case.expect, record)
         records = [record]
-        if any(_is_removed(body) for body in record.requests):
+        if any(_is_removed_message(body) for body in record.requests):
             missing_task_message = f"the target does not have the task {case.task!r}"
             if case.optional:
                 return build_result("absent", [missing_task_message], records)
@@ -189,16 +189,18 @@ def run_case(case: Case, target: Target) -> CaseResult:
                 failure = build_result("failed", [f"{missing_task_message}: {advice}"])
                 return replace(failure, lacks_task=True)
         if case.resume is not None and not messages:
-            resumed_record = _resume(case, target, record)
+            resumed_record = _run_resumed_program(case, target, record)
             records.append(resumed_record)
-            messages = [f"after resuming: {problem}" for problem in problems(case.then, resumed_record)]
+            messages = [
+                f"after resuming: {problem}" for problem in list_unmet_expectations(case.then, resumed_record)
+            ]
         outcome: Outcome = "failed" if messages else "passed"
         return build_result(outcome, messages, records)
     except Exception:
         return build_result("fault", [traceback.format_exc()])
 
 
-def _execute(case: Case, target: Target) -> Record:
+def _execute_case(case: Case, target: Target) -> RunRecord:
     if target.bundle is not None:
         if case.kind == "bundle":
             return _inspect_bundle(target.bundle)
@@ -206,28 +208,28 @@ def _execute(case: Case, target: Target) -> Record:
             return _test_dag_locally(target.bundle, case.limit)
         if case.kind == "moved":
             with tempfile.TemporaryDirectory(prefix="handoff-moved-") as folder:
-                return _run(case, _moved(target, target.bundle, Path(folder)))
-    return _run(case, target)
+                return _run_program(case, _relocate_target(target, target.bundle, Path(folder)))
+    return _run_program(case, target)
 
 
-def _run(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> Record:
+def _run_program(case: Case, target: Target, start: Mapping[str, Any] | None = None) -> RunRecord:
     stores = Stores(case.has, case.task)
     changes = {**case.start, **(start or {})}
     details: dict[str, Any] = PARSE_REQUEST
     if case.kind != "dags":
-        details = startup_details(case.task, changes)
+        details = build_startup_details(case.task, changes)
     # No target task sends much more data than it receives.
     max_frame = 2**20 + len(f"{case.has} {case.start}".encode())
     supervisor = FakeSupervisor(details, stores, case.misbehave, max_frame=max_frame)
-    environment = {**target.environment, "TZ": ZONE, **case.env}
-    record = supervisor.run(list(target.command), environment, target.directory, case.limit)
+    environment = {**target.environment, "TZ": TIME_ZONE, **case.env}
+    record = supervisor.run_program(list(target.command), environment, target.directory, case.limit)
     record.holdings = stores.holdings
     if case.kind != "dags":
-        record.broken += check_identity(record.requests, details["ti"])
+        record.violations += check_identity(record.requests, details["ti"])
     return record
 
 
-def _resume(case: Case, target: Target, first_record: Record) -> Record:
+def _run_resumed_program(case: Case, target: Target, first_record: RunRecord) -> RunRecord:
     resume = case.resume or Resume()
     report = first_record.report or {}
     kwargs = dict(report.get("next_kwargs") or {})
@@ -236,24 +238,24 @@ def _resume(case: Case, target: Target, first_record: Record) -> Record:
         method = "__fail__"
         kwargs = {**kwargs, "error": resume.error}
     elif resume.event == "$moment":
-        kwargs["event"] = MOMENT.isoformat()
+        kwargs["event"] = FIXED_TIMESTAMP.isoformat()
     else:
         kwargs["event"] = resume.event
-    return _run(case, target, {"next_method": method, "next_kwargs": kwargs})
+    return _run_program(case, target, {"next_method": method, "next_kwargs": kwargs})
 
 
-def _inspect_bundle(bundle: Path) -> Record:
-    record = Record()
+def _inspect_bundle(bundle: Path) -> RunRecord:
+    record = RunRecord()
     try:
-        record.holdings = {"bundle": described(bundle)}
+        record.holdings = {"bundle": read_bundle_summary(bundle)}
     except BundleError as error:
-        record.broken.append(str(error))
+        record.violations.append(str(error))
     record.exit_code = 0
     return record
 
 
-def _test_dag_locally(bundle: Path, timeout_seconds: float) -> Record:
-    record = Record()
+def _test_dag_locally(bundle: Path, timeout_seconds: float) -> RunRecord:
+    record = RunRecord()
     command = ["test", str(bundle), "--dag-id", "conformance_dag", "--quiet", "--json"]
     program = "from airflow_handoff.cli import main; main()"
     try:
@@ -265,17 +267,17 @@ def _test_dag_locally(bundle: Path, timeout_seconds: float) -> Record:
             check=False,
         )
     except subprocess.TimeoutExpired:
-        record.broken.append(f"the Dag did not finish within {timeout_seconds:g} s")
+        record.violations.append(f"the Dag did not finish within {timeout_seconds:g} s")
         return record
     record.exit_code = process.returncode
     if process.stdout.startswith("{"):
         record.holdings = {"desk": json.loads(process.stdout)}
     else:
-        record.broken.append(process.stderr[-2000:])
+        record.violations.append(process.stderr[-2000:])
     return record
 
 
-def _moved(target: Target, bundle: Path, folder: Path) -> Target:
+def _relocate_target(target: Target, bundle: Path, folder: Path) -> Target:
     bundle_copy = folder / bundle.name
     shutil.copy2(bundle, bundle_copy)
     names = _find_bundle_in_command(target, bundle)
@@ -295,5 +297,5 @@ def _find_bundle_in_command(target: Target, bundle: Path) -> list[str]:
     return names
 
 
-def _is_removed(body: object) -> bool:
-    return isinstance(body, dict) and all(body.get(key) == value for key, value in _REMOVED.items())
+def _is_removed_message(body: object) -> bool:
+    return isinstance(body, dict) and all(body.get(key) == value for key, value in _REMOVED_MESSAGE.items())

@@ -9,27 +9,33 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 from airflow_handoff import __version__
-from airflow_handoff.capabilities.claims import current_version
+from airflow_handoff.capabilities.claims import find_current_version
 from airflow_handoff.capabilities.config import find_config
 from airflow_handoff.capabilities.dimensions import TIERS, DimensionList
 from airflow_handoff.capabilities.evidence import write_evidence_beside
-from airflow_handoff.capabilities.project import read_subject, sources_of
-from airflow_handoff.conformance.artifact import described
-from airflow_handoff.conformance.case import choose, load_cases
+from airflow_handoff.capabilities.project import read_subject, select_sdk_sources
+from airflow_handoff.conformance.artifact import read_bundle_summary
+from airflow_handoff.conformance.case import load_cases, select_cases
 from airflow_handoff.conformance.optional import OptionalFeatures
 from airflow_handoff.conformance.runner import CaseResult, Target, make_target, run_cases
-from airflow_handoff.conformance.verdict import KNOWN, Known, Report, build_report, read_known
+from airflow_handoff.conformance.verdict import (
+    KNOWN_FAILURES_FILE,
+    KnownFailure,
+    Report,
+    build_report,
+    read_known_failures,
+)
 from airflow_handoff.exceptions import BundleError, ConformanceError
 
 #: The schema version to use if no manifest specifies one.
-SCHEMA = "2026-06-16"
+DEFAULT_SCHEMA = "2026-06-16"
 #: The supervisor name recorded in evidence. It omits the development suffix so that evidence does not go
 #: stale with every commit.
-SUPERVISOR = f"airflow-provider-handoff {__version__.partition('.dev')[0]}"
+SUPERVISOR_NAME = f"airflow-provider-handoff {__version__.partition('.dev')[0]}"
 
 
 @dataclass(frozen=True)
-class Claimed:
+class ManifestSummary:
     """The parts of a capability manifest that the suite needs."""
 
     sdk: str
@@ -39,43 +45,46 @@ class Claimed:
     dimensions: DimensionList
 
 
-def read_manifest(path: Path) -> Claimed:
+def read_manifest(path: Path) -> ManifestSummary:
     """
     Read a manifest, using the build files configured in the nearest ``handoff.toml``.
 
     :raises CapabilitiesError: If the manifest cannot be read.
     """
-    (source,) = sources_of((path,), find_config(path.resolve().parent))
+    (source,) = select_sdk_sources((path,), find_config(path.resolve().parent))
     subject = read_subject(source)
     claims = {
-        dimension.name: bool(subject.supported(dimension.name))
+        dimension.name: bool(subject.is_supported(dimension.name))
         for dimension in subject.dimensions.dimensions
-        if not dimension.opt_in or subject.supported(dimension.name) is not None
+        if not dimension.opt_in or subject.is_supported(dimension.name) is not None
     }
-    version = current_version(subject.document.data, source.build_file) or ""
-    return Claimed(
-        subject.text("sdk") or path.stem,
+    version = find_current_version(subject.document.data, source.build_file) or ""
+    return ManifestSummary(
+        subject.get_string("sdk") or path.stem,
         version,
-        subject.text("supervisor_schema_version") or SCHEMA,
+        subject.get_string("supervisor_schema_version") or DEFAULT_SCHEMA,
         claims,
         subject.dimensions,
     )
 
 
-def find_known(manifest: Path | None) -> Path | None:
+def find_known_failures_file(manifest: Path | None) -> Path | None:
     """Find the list of known failures next to a manifest or in its ``conformance`` directory."""
     if manifest is None:
         return None
-    candidates = (manifest.parent / "conformance" / KNOWN, manifest.parent / KNOWN)
+    candidates = (
+        manifest.parent / "conformance" / KNOWN_FAILURES_FILE,
+        manifest.parent / KNOWN_FAILURES_FILE,
+    )
     return next((path for path in candidates if path.is_file()), None)
 
 
-def conform(
+def run_conformance_suite(
     command: Sequence[str],
     *,
     manifest: Path | None = None,
     only: Iterable[str] = (),
-    known: Path | None = None,
+    known_failures_file: Path | None = None,
     bundle: Path | None = None,
     env: Mapping[str, str] | None = None,
     pass_env: Iterable[str] = (),
@@ -83,7 +92,7 @@ def conform(
     schema: str | None = None,
     jobs: int | None = None,
     timeout_factor: float = 1.0,
-    done: Callable[[CaseResult], None] = lambda _: None,
+    on_result: Callable[[CaseResult], None] = lambda _: None,
 ) -> Report:
     """
     Run the cases against a target and compare the results with its manifest.
@@ -91,51 +100,54 @@ def conform(
     :param command: The target program and its arguments.
     :param manifest: The path of ``capabilities.yaml``. If omitted, no claims are checked.
     :param only: The areas, dimensions or cases to run. Defaults to all.
-    :param known: The list of known failures. Defaults to the one next to the manifest.
+    :param known_failures_file: The list of known failures. Defaults to the one next to the manifest.
     :param bundle: The bundle, for cases that inspect it.
     :param schema: Overrides the schema version in the manifest.
     :param timeout_factor: A multiplier for all timeouts.
-    :param done: Called with each result as it becomes available.
+    :param on_result: Called with each result as it becomes available.
     :raises ConformanceError: If a command, file or case selection is invalid.
     :raises CapabilitiesError: If the manifest cannot be read.
     """
     cases = load_cases()
     only = tuple(only)
-    selected_cases = choose(cases, only)
+    selected_cases = select_cases(cases, only)
     summary = read_manifest(manifest) if manifest else None
     if summary:  # The report and the evidence use the manifest's names.
-        selected_cases = tuple(case.in_format(summary.dimensions) for case in selected_cases)
-    known_failures: tuple[Known, ...] = ()
-    known_failures_path = known or find_known(manifest)
+        selected_cases = tuple(case.convert_to_format(summary.dimensions) for case in selected_cases)
+    known_failures: tuple[KnownFailure, ...] = ()
+    known_failures_path = known_failures_file or find_known_failures_file(manifest)
     if known_failures_path is not None:
         if not known_failures_path.is_file():
             raise ConformanceError(f"{known_failures_path}: list of known failures not found")
-        known_failures = read_known(known_failures_path, cases)
-    default_schema = summary.schema if summary else SCHEMA
+        known_failures = read_known_failures(known_failures_path, cases)
+    default_schema = summary.schema if summary else DEFAULT_SCHEMA
     schema_version = schema or default_schema
     target: Target = make_target(
         command, bundle=bundle, env=env, pass_env=pass_env, directory=directory, schema=schema_version
     )
     started_at = time.monotonic()
     results = run_cases(
-        [case.with_timeout_factor(timeout_factor) for case in selected_cases], target, jobs=jobs, done=done
+        [case.scale_timeouts(timeout_factor) for case in selected_cases],
+        target,
+        jobs=jobs,
+        on_result=on_result,
     )
     if summary:
         required_cases = selected_cases
         claims = summary.claims
         sdk = summary.sdk
-        sdk_version = summary.version or _packed_version(bundle)
+        sdk_version = summary.version or _read_bundled_sdk_version(bundle)
     else:
         name_selectors = [selector for selector in only if selector not in TIERS]
-        required_cases = choose(cases, name_selectors) if name_selectors else ()
+        required_cases = select_cases(cases, name_selectors) if name_selectors else ()
         claims = None
         sdk = "target"
         sdk_version = ""
     optional_features = OptionalFeatures(target, required_cases, timeout_factor)
     return build_report(
-        [optional_features.excuse(result) for result in results],
+        [optional_features.excuse_optional_failure(result) for result in results],
         claims=claims,
-        known=known_failures,
+        known_failures=known_failures,
         sdk=sdk,
         sdk_version=sdk_version,
         schema=schema_version,
@@ -144,12 +156,12 @@ def conform(
     )
 
 
-def _packed_version(bundle: Path | None) -> str:
+def _read_bundled_sdk_version(bundle: Path | None) -> str:
     """Return the SDK version from the bundle, for SDKs whose build files do not specify one."""
     if bundle is None:
         return ""
     try:
-        return described(bundle)["version"] or ""
+        return read_bundle_summary(bundle)["version"] or ""
     except BundleError:  # A conformance case reports this error.
         return ""
 
@@ -165,4 +177,4 @@ def write_evidence(report: Report, manifest: Path) -> Path:
     if report.exit_code == 3:
         raise ConformanceError("Cannot write evidence: the suite had an internal error")
     today = datetime.now(timezone.utc).date().isoformat()
-    return write_evidence_beside(manifest, report.evidence(SUPERVISOR, today))
+    return write_evidence_beside(manifest, report.build_evidence(SUPERVISOR_NAME, today))

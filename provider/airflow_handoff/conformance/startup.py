@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff.conformance.stores import MOMENT
+from airflow_handoff.conformance.stores import FIXED_TIMESTAMP
 
 #: The Dag that every target's tasks belong to.
-DAG = "conformance"
+DAG_ID = "conformance"
 TI_ID = "00000000-0000-0000-0000-000000000017"
 
 
@@ -19,8 +19,8 @@ PARSE_REQUEST = {
 }  # fmt: skip
 
 
-def startup_details(
-    task_id: str, changes: Mapping[str, Any] | None = None, *, dag_id: str = DAG
+def build_startup_details(
+    task_id: str, changes: Mapping[str, Any] | None = None, *, dag_id: str = DAG_ID
 ) -> dict[str, Any]:
     """
     Return the body of ``StartupDetails``.
@@ -34,8 +34,8 @@ def startup_details(
         "context_carrier": {}, "queue": "default",
     }  # fmt: skip
     dag_run: dict[str, Any] = {
-        "dag_id": dag_id, "run_id": ti["run_id"], "logical_date": MOMENT, "data_interval_start": MOMENT,
-        "data_interval_end": MOMENT, "run_after": MOMENT, "start_date": MOMENT, "end_date": None,
+        "dag_id": dag_id, "run_id": ti["run_id"], "logical_date": FIXED_TIMESTAMP, "data_interval_start": FIXED_TIMESTAMP,
+        "data_interval_end": FIXED_TIMESTAMP, "run_after": FIXED_TIMESTAMP, "start_date": FIXED_TIMESTAMP, "end_date": None,
         "clear_number": 0, "run_type": "manual", "state": "running", "conf": {},
         "triggering_user_name": "ada", "consumed_asset_events": [], "partition_key": None,
         "partition_date": None, "note": None, "team_name": None,
@@ -43,7 +43,7 @@ def startup_details(
     context: dict[str, Any] = {
         "dag_run": dag_run, "task_reschedule_count": 0, "max_tries": 0, "variables": None,
         "connections": None, "next_method": None, "next_kwargs": None, "xcom_keys_to_clear": None,
-        "should_retry": False, "start_date": MOMENT,
+        "should_retry": False, "start_date": FIXED_TIMESTAMP,
     }  # fmt: skip
     for key, value in (changes or {}).items():
         if key in ti:
@@ -55,5 +55,5 @@ def startup_details(
     dag_run.update(dag_id=ti["dag_id"], run_id=ti["run_id"])
     return {
         "ti": ti, "dag_rel_path": "conformance.py", "bundle_info": {"name": "dags-folder", "version": None},
-        "start_date": MOMENT, "ti_context": context, "sentry_integration": "", "type": "StartupDetails",
+        "start_date": FIXED_TIMESTAMP, "ti_context": context, "sentry_integration": "", "type": "StartupDetails",
     }  # fmt: skip

@@ -9,12 +9,12 @@ from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff.conformance.case import Holdings
-from airflow_handoff.wire.states import error_response
+from airflow_handoff.wire.states import build_error_body
 
 Body = dict[str, Any]
-_INSTANCE = re.compile(r"(.*)\[(\d+)\]$")
+_MAPPED_TASK_PATTERN = re.compile(r"(.*)\[(\d+)\]$")
 #: The fixed timestamp used in all simulated data.
-MOMENT = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
+FIXED_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
 
 
 class Stores:
@@ -44,13 +44,13 @@ class Stores:
         for task, values in holdings.xcoms.items():
             name = task
             map_index = -1
-            if match := _INSTANCE.match(task):
+            if match := _MAPPED_TASK_PATTERN.match(task):
                 name = match[1]
                 map_index = int(match[2])
             for key, value in values.items():
                 self._xcoms[name, map_index, key] = value
 
-    def answer(self, body: Mapping[str, Any]) -> Body | None:
+    def answer_request(self, body: Mapping[str, Any]) -> Body | None:
         """
         Return the reply body for a request.
 
@@ -76,7 +76,7 @@ class Stores:
     def _GetVariable(self, body: Mapping[str, Any]) -> Body:
         key = body["key"]
         if key not in self.variables:
-            return _missing("VARIABLE_NOT_FOUND", key=key)
+            return _build_not_found_error("VARIABLE_NOT_FOUND", key=key)
         return {"key": key, "value": self.variables[key], "type": "VariableResult"}
 
     def _GetVariableKeys(self, body: Mapping[str, Any]) -> Body:
@@ -99,7 +99,7 @@ class Stores:
     def _GetConnection(self, body: Mapping[str, Any]) -> Body:
         connection = self.connections.get(body["conn_id"])
         if connection is None:
-            return _missing("CONNECTION_NOT_FOUND", conn_id=body["conn_id"])
+            return _build_not_found_error("CONNECTION_NOT_FOUND", conn_id=body["conn_id"])
         empty_fields = dict.fromkeys(("host", "schema", "login", "password", "port", "extra"))
         return {"conn_id": body["conn_id"], **empty_fields, **connection, "type": "ConnectionResult"}
 
@@ -118,7 +118,7 @@ class Stores:
     def _DeleteXCom(self, body: Mapping[str, Any]) -> None:
         self._xcoms.pop(_build_xcom_key(body), None)
 
-    def _instances(self, body: Mapping[str, Any]) -> list[Any]:
+    def _list_mapped_xcoms(self, body: Mapping[str, Any]) -> list[Any]:
         values_by_index = {
             map_index: value
             for (task, map_index, key), value in self._xcoms.items()
@@ -127,23 +127,25 @@ class Stores:
         return [values_by_index[index] for index in sorted(values_by_index)]
 
     def _GetXComCount(self, body: Mapping[str, Any]) -> Body:
-        return {"len": len(self._instances(body)), "type": "XComCountResponse"}
+        return {"len": len(self._list_mapped_xcoms(body)), "type": "XComCountResponse"}
 
     def _GetXComSequenceItem(self, body: Mapping[str, Any]) -> Body:
         try:
-            return {"root": self._instances(body)[body["offset"]], "type": "XComSequenceIndexResult"}
+            return {"root": self._list_mapped_xcoms(body)[body["offset"]], "type": "XComSequenceIndexResult"}
         except IndexError:
-            return _missing("XCOM_NOT_FOUND", task_id=body["task_id"], key=body["key"], offset=body["offset"])
+            return _build_not_found_error(
+                "XCOM_NOT_FOUND", task_id=body["task_id"], key=body["key"], offset=body["offset"]
+            )
 
     def _GetXComSequenceSlice(self, body: Mapping[str, Any]) -> Body:
         requested_slice = slice(body.get("start"), body.get("stop"), body.get("step"))
-        return {"root": self._instances(body)[requested_slice], "type": "XComSequenceSliceResult"}
+        return {"root": self._list_mapped_xcoms(body)[requested_slice], "type": "XComSequenceSliceResult"}
 
     # -- state stores
 
     def _GetTaskStateStore(self, body: Mapping[str, Any]) -> Body:
         if body["key"] not in self.task_store:
-            return _missing("TASK_STORE_NOT_FOUND", key=body["key"])
+            return _build_not_found_error("TASK_STORE_NOT_FOUND", key=body["key"])
         return {"value": self.task_store[body["key"]], "type": "TaskStateStoreResult"}
 
     def _SetTaskStateStore(self, body: Mapping[str, Any]) -> Body:
@@ -158,24 +160,24 @@ class Stores:
         self.task_store.clear()
         return _OK
 
-    def _of_asset(self, body: Mapping[str, Any]) -> dict[str, Any]:
-        return self.asset_store.setdefault(body.get("name") or _name(body.get("uri") or ""), {})
+    def _get_asset_store(self, body: Mapping[str, Any]) -> dict[str, Any]:
+        return self.asset_store.setdefault(body.get("name") or _parse_asset_name(body.get("uri") or ""), {})
 
     def _GetAssetStateStoreByName(self, body: Mapping[str, Any]) -> Body:
-        if body["key"] not in self._of_asset(body):
-            return _missing("ASSET_STORE_NOT_FOUND", key=body["key"])
-        return {"value": self._of_asset(body)[body["key"]], "type": "AssetStateStoreResult"}
+        if body["key"] not in self._get_asset_store(body):
+            return _build_not_found_error("ASSET_STORE_NOT_FOUND", key=body["key"])
+        return {"value": self._get_asset_store(body)[body["key"]], "type": "AssetStateStoreResult"}
 
     def _SetAssetStateStoreByName(self, body: Mapping[str, Any]) -> Body:
-        self._of_asset(body)[body["key"]] = body["value"]
+        self._get_asset_store(body)[body["key"]] = body["value"]
         return _OK
 
     def _DeleteAssetStateStoreByName(self, body: Mapping[str, Any]) -> Body:
-        self._of_asset(body).pop(body["key"], None)
+        self._get_asset_store(body).pop(body["key"], None)
         return _OK
 
     def _ClearAssetStateStoreByName(self, body: Mapping[str, Any]) -> Body:
-        self._of_asset(body).clear()
+        self._get_asset_store(body).clear()
         return _OK
 
     _GetAssetStateStoreByUri = _GetAssetStateStoreByName
@@ -187,23 +189,23 @@ class Stores:
 
     def _GetAssetByName(self, body: Mapping[str, Any]) -> Body:
         if body["name"] not in self.assets:
-            return _missing("ASSET_NOT_FOUND", name=body["name"])
-        return {**_asset(body["name"]), "type": "AssetResult"}
+            return _build_not_found_error("ASSET_NOT_FOUND", name=body["name"])
+        return {**_build_asset(body["name"]), "type": "AssetResult"}
 
     def _GetAssetByUri(self, body: Mapping[str, Any]) -> Body:
-        if _name(body["uri"]) not in self.assets:
-            return _missing("ASSET_NOT_FOUND", uri=body["uri"])
-        return {**_asset(_name(body["uri"])), "type": "AssetResult"}
+        if _parse_asset_name(body["uri"]) not in self.assets:
+            return _build_not_found_error("ASSET_NOT_FOUND", uri=body["uri"])
+        return {**_build_asset(_parse_asset_name(body["uri"])), "type": "AssetResult"}
 
     def _GetAssetsByAlias(self, body: Mapping[str, Any]) -> Body:
         return {"assets": [], "type": "AssetsByAliasResult"}
 
     def _GetAssetEventByAsset(self, body: Mapping[str, Any]) -> Body:
         if not body.get("name") and not body.get("uri"):
-            return error_response("GetAssetEventByAsset requires `name` or `uri`", 400)
-        name = body.get("name") or _name(body["uri"])
+            return build_error_body("GetAssetEventByAsset requires `name` or `uri`", 400)
+        name = body.get("name") or _parse_asset_name(body["uri"])
         extras = self.asset_events.get(name, [])
-        events = [_event(number, name, extra) for number, extra in enumerate(extras, 1)]
+        events = [_build_asset_event(number, name, extra) for number, extra in enumerate(extras, 1)]
         if body.get("ascending") is False:
             events.reverse()
         return {"asset_events": events[: body.get("limit")], "type": "AssetEventsResult"}
@@ -241,7 +243,7 @@ class Stores:
         return {"task_instance": None, "type": "PreviousTIResult"}
 
     def _GetTaskRescheduleStartDate(self, body: Mapping[str, Any]) -> Body:
-        return {"start_date": MOMENT, "type": "TaskRescheduleStartDate"}
+        return {"start_date": FIXED_TIMESTAMP, "type": "TaskRescheduleStartDate"}
 
     def _TriggerDagRun(self, body: Mapping[str, Any]) -> Body:
         return _OK
@@ -263,15 +265,15 @@ def _build_xcom_key(body: Mapping[str, Any]) -> tuple[str, int, str]:
     return body["task_id"], map_index, body["key"]
 
 
-def _missing(error: str, **detail: Any) -> Body:
+def _build_not_found_error(error: str, **detail: Any) -> Body:
     return {"error": error, "detail": detail, "type": "ErrorResponse"}
 
 
-def _asset(name: str) -> Body:
+def _build_asset(name: str) -> Body:
     return {"name": name, "uri": f"kit://{name}", "group": "asset"}
 
 
-def _name(uri: str) -> str:
+def _parse_asset_name(uri: str) -> str:
     return uri.removeprefix("kit://")
 
 
@@ -285,12 +287,12 @@ _QUEUED_RUN: Body = {
 }
 
 
-def _event(number: int, name: str, extra: Body) -> Body:
+def _build_asset_event(number: int, name: str, extra: Body) -> Body:
     return {
         "id": number,
-        "timestamp": MOMENT,
+        "timestamp": FIXED_TIMESTAMP,
         "extra": extra,
-        "asset": _asset(name),
+        "asset": _build_asset(name),
         "created_dagruns": [_QUEUED_RUN],
         "source_task_id": None,
         "source_dag_id": None,

@@ -23,9 +23,9 @@ _LEVELS: Mapping[str, LevelName] = {
     "exception": "error", "critical": "critical",
 }  # fmt: skip
 #: Field names that collide with parameters of Airflow's logging functions.
-_FATAL = frozenset({"msg", "target", "self", "method_name", "positional_args"})
+_RESERVED_FIELDS = frozenset({"msg", "target", "self", "method_name", "positional_args"})
 #: Airflow's models interpret larger numbers as milliseconds and smaller ones as seconds.
-_SECONDS = 2e10
+_MAX_EPOCH_SECONDS = 2e10
 
 
 class DroppedLine(ValueError):
@@ -40,13 +40,13 @@ class DroppedLine(ValueError):
         self.fatal = fatal
 
 
-def taken_line(line: Line) -> LogRecord:
+def parse_log_line(line: Line) -> LogRecord:
     """
     Parse a line from the log channel.
 
     :raises DroppedLine: If Airflow would drop the line.
     """
-    if line.missing:
+    if line.truncated_bytes:
         raise DroppedLine(f"the line exceeds the test suite's limit of {len(line.data)} bytes")
     try:
         fields = msgspec.json.decode(line.data)
@@ -61,7 +61,7 @@ def taken_line(line: Line) -> LogRecord:
         level_names = ", ".join(_LEVELS)
         fatal = isinstance(level, (list, dict))
         raise DroppedLine(f"`level` must be one of {level_names}, got {level!r}", fatal=fatal)
-    reserved_names = _FATAL & fields.keys()
+    reserved_names = _RESERVED_FIELDS & fields.keys()
     if reserved_names:
         raise DroppedLine(
             f"the field name {min(reserved_names)!r} is reserved; put the message in `event`", fatal=True
@@ -93,7 +93,7 @@ class DagFileParsingResult(Request, frozen=True, kw_only=True):
     import_errors: dict[str, str] | None = None
 
 
-def parse_dags(body: Any) -> Request:
+def parse_dag_parsing_result(body: Any) -> Request:
     """
     Parse a message to the Dag processor.
 
@@ -106,7 +106,7 @@ def parse_dags(body: Any) -> Request:
         raise InvalidMessage(name, f"expected DagFileParsingResult: {error}", 422) from error
 
 
-def parse(body: Any) -> Request:
+def parse_task_request(body: Any) -> Request:
     """
     Parse a request, accepting numeric timestamps in seconds or milliseconds.
 
@@ -116,15 +116,15 @@ def parse(body: Any) -> Request:
         return parse_request(body)
     body_in_seconds = dict(body)
     for key, value in body.items():
-        if str(key).endswith("_date") and type(value) in (int, float) and abs(value) > _SECONDS:
+        if str(key).endswith("_date") and type(value) in (int, float) and abs(value) > _MAX_EPOCH_SECONDS:
             body_in_seconds[key] = value / 1000
     return parse_request(body_in_seconds)
 
 
-def taken_body(body: Any) -> Any:
+def coerce_request_body(body: Any) -> Any:
     """Coerce a request body as Airflow's models do, for example from "3" to 3."""
     try:
-        message = parse(body)
+        message = parse_task_request(body)
     except InvalidMessage:
         return body
     coerced_fields = msgspec.to_builtins(message, builtin_types=(datetime, timedelta))

@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from airflow_handoff.conformance.case import load_cases
-from airflow_handoff.conformance.report import case_lines
-from airflow_handoff.conformance.session import conform
-from airflow_handoff.conformance.verdict import RED, CaseVerdict, Report
+from airflow_handoff.conformance.report import format_case
+from airflow_handoff.conformance.session import run_conformance_suite
+from airflow_handoff.conformance.verdict import FAILING_VERDICTS, CaseVerdict, Report
 
 
 class ConformanceSuite:
@@ -38,31 +38,31 @@ class ConformanceSuite:
 
     def test_case(self, conformance_case: str) -> None:
         """The result of the case agrees with the manifest."""
-        result = self._verdict(conformance_case)
-        if result is not None and result.verdict in RED:
-            raise AssertionError("\n".join(case_lines(result)))
+        result = self._find_verdict(conformance_case)
+        if result is not None and result.verdict in FAILING_VERDICTS:
+            raise AssertionError("\n".join(format_case(result)))
 
     def test_every_claim_is_proven(self) -> None:
         """At least one case ran for every claimed capability."""
-        unproven = self._report().unproven
+        unproven = self._get_report().unproven
         if unproven:
             raise AssertionError(f"No case ran for these claimed capabilities: {', '.join(unproven)}")
 
-    def _verdict(self, name: str) -> CaseVerdict | None:
-        for case_verdict in self._report().verdicts:
+    def _find_verdict(self, name: str) -> CaseVerdict | None:
+        for case_verdict in self._get_report().verdicts:
             if case_verdict.result.case.name == name:
                 return case_verdict
         return None
 
-    def _report(self) -> Report:
+    def _get_report(self) -> Report:
         suite = type(self)
         if "_cached_report" not in vars(suite):
-            suite._cached_report = _run(suite)
+            suite._cached_report = _run_suite(suite)
         return suite._cached_report
 
 
-def _run(suite: type[ConformanceSuite]) -> Report:
-    return conform(
+def _run_suite(suite: type[ConformanceSuite]) -> Report:
+    return run_conformance_suite(
         suite.command,
         manifest=Path(suite.manifest) if suite.manifest else None,
         bundle=Path(suite.bundle) if suite.bundle else None,

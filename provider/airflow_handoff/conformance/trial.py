@@ -12,18 +12,18 @@ from typing import Any
 
 from airflow_handoff.bundles.metadata import parse_manifest
 from airflow_handoff.conformance.case import Holdings
-from airflow_handoff.conformance.record import Entry, Record, revived
+from airflow_handoff.conformance.record import Entry, RunRecord, from_json_value
 from airflow_handoff.conformance.runner import Target
-from airflow_handoff.conformance.startup import startup_details
+from airflow_handoff.conformance.startup import build_startup_details
 from airflow_handoff.conformance.stores import Stores
-from airflow_handoff.conformance.supervisor import Answers, FakeSupervisor
+from airflow_handoff.conformance.supervisor import FakeSupervisor, ReplySource
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.suggestions import closest
+from airflow_handoff.suggestions import find_closest_match
 from airflow_handoff.wire.frames import encode_frame
-from airflow_handoff.wire.readable import plain
+from airflow_handoff.wire.readable import to_json_value
 from airflow_handoff.wire.values import DagRun, TaskInstance, TIRunContext
 
-Watch = Callable[[Entry], None]
+EntryCallback = Callable[[Entry], None]
 #: Keys that are expected to differ between runs of the same program.
 _TIMESTAMP_KEYS = ("end_date", "reschedule_date")
 
@@ -37,32 +37,32 @@ class Trial:
     :param differences: For a replay, the requests that differed from the trace.
     """
 
-    record: Record
+    record: RunRecord
     differences: tuple[str, ...] = ()
 
     @property
-    def ended(self) -> str:
+    def outcome(self) -> str:
         """The state that the task reported, or why there is none."""
-        if self.record.startup_failed:
-            return self.record.startup_failed
+        if self.record.startup_failure:
+            return self.record.startup_failure
         if self.record.report is None:
             code = self.record.exit_code
             return f"the program exited with code {code} without reporting a result"
         return str(self.record.report["state"])
 
     @property
-    def sound(self) -> bool:
+    def is_valid(self) -> bool:
         """Whether the task exists, reported a state and sent only valid, expected messages."""
-        has_result = self.record.report is not None and not self.removed
-        return has_result and not self.record.broken and not self.differences
+        has_result = self.record.report is not None and not self.is_task_missing
+        return has_result and not self.record.violations and not self.differences
 
     @property
-    def removed(self) -> bool:
+    def is_task_missing(self) -> bool:
         """Whether the program does not implement the task."""
         return (self.record.report or {}).get("state") == "removed"
 
 
-def split_task(name: str) -> tuple[str, str]:
+def split_task_name(name: str) -> tuple[str, str]:
     """
     Split ``dag.task`` into a Dag ID and a task ID.
 
@@ -74,7 +74,7 @@ def split_task(name: str) -> tuple[str, str]:
     return dag_id, task_id
 
 
-def _declared_tasks(target: Target) -> dict[str, tuple[str, str]] | None:
+def _read_declared_tasks(target: Target) -> dict[str, tuple[str, str]] | None:
     """Map each ``DAG.TASK`` of a program to its IDs, if the program supports ``--airflow-metadata``."""
     try:
         manifest = subprocess.run(  # noqa: S603  # the user's own program
@@ -92,54 +92,58 @@ def _declared_tasks(target: Target) -> dict[str, tuple[str, str]] | None:
     return {f"{dag_id}.{name}": (dag_id, name) for dag_id, dag in dags.items() for name in dag.tasks}
 
 
-def why_removed(target: Target, task: str) -> str:
+def explain_missing_task(target: Target, task: str) -> str:
     """Build the error for a missing task, with suggestions if the program supports ``--airflow-metadata``."""
-    names = _declared_tasks(target)
+    names = _read_declared_tasks(target)
     if names is None:
         return f"the program does not have {task}"
-    similar_name = closest(task, names)
+    similar_name = find_closest_match(task, names)
     if similar_name:
         return f"the program does not have {task}; did you mean {similar_name}?"
     return f"the program does not have {task}; available tasks: {', '.join(names)}"
 
 
-def misspelt(key: str) -> str | None:
+def describe_field_typo(key: str) -> str | None:
     """
     Return an error if a key looks like a misspelled startup field.
 
     Other keys may be from newer schemas.
     """
     names = [name for part in (TaskInstance, TIRunContext, DagRun) for name in part.__struct_fields__]
-    similar_name = closest(key, names)
+    similar_name = find_closest_match(key, names)
     if similar_name and key not in names:
         return f"unknown field {key!r}; did you mean {similar_name!r}?"
     return None
 
 
-def try_task(
+def run_single_task(
     target: Target,
     task: str,
     *,
-    has: Holdings,
+    holdings: Holdings,
     changes: Mapping[str, Any] | None = None,
-    limit: float = 300.0,
-    watch: Watch = lambda _: None,
+    timeout_seconds: float = 300.0,
+    on_entry: EntryCallback = lambda _: None,
 ) -> Trial:
     """
     Run one task.
 
     :param task: The task as ``DAG.TASK``. Both IDs may contain dots.
-    :param has: The supervisor's initial data.
+    :param holdings: The supervisor's initial data.
     :param changes: Overrides for the startup details.
-    :param limit: The timeout in seconds.
-    :param watch: Called with each event as it occurs.
+    :param timeout_seconds: The timeout in seconds.
+    :param on_entry: Called with each event as it occurs.
     """
-    dag_id, task_id = split_task(task)
+    dag_id, task_id = split_task_name(task)
     if "." in task_id:  # Only the program knows which dot separates the IDs.
-        dag_id, task_id = (_declared_tasks(target) or {}).get(task, (dag_id, task_id))
-    stores = Stores(has, task_id)
-    supervisor = FakeSupervisor(startup_details(task_id, changes, dag_id=dag_id), stores, watch=watch)
-    record = supervisor.run(list(target.command), dict(target.environment), target.directory, limit)
+        dag_id, task_id = (_read_declared_tasks(target) or {}).get(task, (dag_id, task_id))
+    stores = Stores(holdings, task_id)
+    supervisor = FakeSupervisor(
+        build_startup_details(task_id, changes, dag_id=dag_id), stores, on_entry=on_entry
+    )
+    record = supervisor.run_program(
+        list(target.command), dict(target.environment), target.directory, timeout_seconds
+    )
     record.holdings = stores.holdings
     return Trial(record)
 
@@ -148,16 +152,16 @@ def try_task(
 _LINE_ENDS = re.compile("[\x85\N{LINE SEPARATOR}\N{PARAGRAPH SEPARATOR}]")
 
 
-def write_trace(record: Record, path: Path) -> None:
+def write_trace(record: RunRecord, path: Path) -> None:
     """Write a record as JSON Lines, including the hex-encoded bytes of each frame."""
     lines = []
     for entry in record.entries:
         is_frame = entry.source in ("task", "supervisor") and isinstance(entry.content, list)
-        data = {"at": round(entry.at, 6), "source": entry.source, "text": entry.text}
+        data = {"at": round(entry.elapsed_seconds, 6), "source": entry.source, "text": entry.text}
         if is_frame:
             data["hex"] = bytes(encode_frame(entry.content)).hex()
         if entry.content is not None:
-            data["content"] = plain(entry.content)
+            data["content"] = to_json_value(entry.content)
         line = json.dumps(data, ensure_ascii=False, default=str)
         lines.append(_LINE_ENDS.sub(lambda match: f"\\u{ord(match[0]):04x}", line))
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -165,44 +169,46 @@ def write_trace(record: Record, path: Path) -> None:
 
 
 @dataclass
-class _Recorded(Answers):
+class _RecordedReplies(ReplySource):
     """Replies to requests in the order recorded in a trace."""
 
     exchanges: list[tuple[Any, Any, Any]]
     differences: list[str] = field(default_factory=list)
     position: int = 0
 
-    def answer(self, body: Mapping[str, Any]) -> dict[str, Any] | None:
+    def answer_request(self, body: Mapping[str, Any]) -> dict[str, Any] | None:
         """Return the next recorded reply, and note if the request differs from the recorded one."""
         if self.position >= len(self.exchanges):
             self.differences.append(f"the trace has no request {self.position + 1}: {body.get('type')}")
             return None
         recorded_request, recorded_reply, error = self.exchanges[self.position]
         self.position += 1
-        if _comparable(recorded_request) != _comparable(body):
-            expected = json.dumps(plain(recorded_request), ensure_ascii=False)
-            actual = json.dumps(plain(dict(body)), ensure_ascii=False)
+        if _drop_volatile_fields(recorded_request) != _drop_volatile_fields(body):
+            expected = json.dumps(to_json_value(recorded_request), ensure_ascii=False)
+            actual = json.dumps(to_json_value(dict(body)), ensure_ascii=False)
             self.differences.append(f"request {self.position}: expected {expected}, got {actual}")
         reply: dict[str, Any] | None = recorded_reply if error is None else error
         return reply
 
 
-def _comparable(body: object) -> object:
+def _drop_volatile_fields(body: object) -> object:
     if not isinstance(body, Mapping):
         return body
     return {key: value for key, value in body.items() if key not in _TIMESTAMP_KEYS and value is not None}
 
 
-def replay(target: Target, trace: Path, *, limit: float = 300.0, watch: Watch = lambda _: None) -> Trial:
+def replay_trace(
+    target: Target, trace: Path, *, timeout_seconds: float = 300.0, on_entry: EntryCallback = lambda _: None
+) -> Trial:
     """
     Run the program with the startup details and replies from a trace.
 
     :raises ConformanceError: If the file is not a valid trace.
     """
     startup, exchanges = _read_trace(trace)
-    recorded_replies = _Recorded(exchanges)
-    record = FakeSupervisor(startup, recorded_replies, watch=watch).run(
-        list(target.command), dict(target.environment), target.directory, limit
+    recorded_replies = _RecordedReplies(exchanges)
+    record = FakeSupervisor(startup, recorded_replies, on_entry=on_entry).run_program(
+        list(target.command), dict(target.environment), target.directory, timeout_seconds
     )
     differences = list(recorded_replies.differences)
     if recorded_replies.position < len(exchanges):
@@ -219,7 +225,7 @@ def _read_trace(path: Path) -> tuple[dict[str, Any], list[tuple[Any, Any, Any]]]
     try:
         for line in path.read_text(encoding="utf-8").strip().split("\n"):
             entry = json.loads(line)
-            content = revived(entry.get("content"))
+            content = from_json_value(entry.get("content"))
             if entry["source"] == "task":
                 requests.append((content[0], content[1]))
             elif entry["source"] == "supervisor" and startup is None:

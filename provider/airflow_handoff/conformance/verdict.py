@@ -9,15 +9,15 @@ from enum import Enum
 from functools import cached_property
 from pathlib import Path
 
-from airflow_handoff.capabilities.dimensions import TIERS, known_dimensions
+from airflow_handoff.capabilities.dimensions import TIERS, load_known_dimensions
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 from airflow_handoff.conformance.case import Case
 from airflow_handoff.conformance.runner import CaseResult
 from airflow_handoff.exceptions import ConformanceError
-from airflow_handoff.textfile import read_written
+from airflow_handoff.textfile import read_user_text
 
 #: The file that lists known failures, in the directory of the target or the manifest.
-KNOWN = "known_failing.txt"
+KNOWN_FAILURES_FILE = "known_failing.txt"
 
 
 class Verdict(Enum):
@@ -30,14 +30,14 @@ class Verdict(Enum):
     FAULT = "fault of the kit"
     KNOWN = "known failure"
     UNCLAIMED = "not claimed"
-    SILENT = "not applicable"
+    NOT_APPLICABLE = "not applicable"
 
 
-RED = frozenset({Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN, Verdict.FAULT})
+FAILING_VERDICTS = frozenset({Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN, Verdict.FAULT})
 
 
 @dataclass(frozen=True)
-class Known:
+class KnownFailure:
     """An entry in the list of known failures.
 
     :param pattern: the name of a case, in which ``*`` is a wildcard.
@@ -47,23 +47,23 @@ class Known:
     pattern: str
     reason: str = ""
 
-    def fits(self, name: str) -> bool:
+    def matches_case(self, name: str) -> bool:
         """Return whether the pattern matches a case."""
         return fnmatch.fnmatchcase(name, self.pattern)
 
 
-def read_known(path: Path, cases: Sequence[Case]) -> tuple[Known, ...]:
+def read_known_failures(path: Path, cases: Sequence[Case]) -> tuple[KnownFailure, ...]:
     """Read a list of known failures: one case or pattern per line, with the reason after ``#``.
 
     :raises ConformanceError: if a line matches no case.
     """
     known_failures = []
-    for line_number, line in enumerate(read_written(path).splitlines(), 1):
+    for line_number, line in enumerate(read_user_text(path).splitlines(), 1):
         pattern, _, reason = line.partition("#")
         if not pattern.strip():
             continue
-        failure = Known(pattern.strip(), reason.strip())
-        if not any(failure.fits(case.name) for case in cases):
+        failure = KnownFailure(pattern.strip(), reason.strip())
+        if not any(failure.matches_case(case.name) for case in cases):
             raise ConformanceError(
                 f"{path}:{line_number}: no case matches {failure.pattern!r}; remove the line"
             )
@@ -113,7 +113,7 @@ class Report:
             name for name, is_claimed in self.claims.items() if is_claimed and name not in tested_dimensions
         )
 
-    def why_unproven(self, name: str) -> str:
+    def explain_unproven(self, name: str) -> str:
         """Explain why no case ran for a claimed dimension."""
         reasons: set[str] = set()
         for case_verdict in self.verdicts:
@@ -122,16 +122,18 @@ class Report:
         return "; ".join(sorted(reasons)) or "no case covers it, so leave it unclaimed in this manifest"
 
     @property
-    def red(self) -> tuple[CaseVerdict, ...]:
+    def failures(self) -> tuple[CaseVerdict, ...]:
         """The verdicts that fail the run."""
-        return tuple(case_verdict for case_verdict in self.verdicts if case_verdict.verdict in RED)
+        return tuple(
+            case_verdict for case_verdict in self.verdicts if case_verdict.verdict in FAILING_VERDICTS
+        )
 
     @property
     def exit_code(self) -> int:
         """0 for success, 1 if the target or its manifest is wrong, 3 for an error in the suite itself."""
         if any(case_verdict.verdict is Verdict.FAULT for case_verdict in self.verdicts):
             return 3
-        return 1 if self.red or self.unproven else 0
+        return 1 if self.failures or self.unproven else 0
 
     @cached_property
     def tiers(self) -> dict[str, dict[str, int]]:
@@ -144,9 +146,9 @@ class Report:
     @cached_property
     def dimensions(self) -> dict[str, Proof]:
         """The cases that passed and failed, by dimension."""
-        return proofs(case_verdict.result for case_verdict in self.verdicts)
+        return collect_proofs(case_verdict.result for case_verdict in self.verdicts)
 
-    def evidence(self, supervisor: str, date: str) -> Evidence:
+    def build_evidence(self, supervisor: str, date: str) -> Evidence:
         """Return the evidence that is stored next to the manifest.
 
         :param supervisor: the name and version of the supervisor.
@@ -155,7 +157,7 @@ class Report:
         return Evidence(self.sdk, self.sdk_version, self.schema, supervisor, self.dimensions, date)
 
 
-def proofs(results: Iterable[CaseResult]) -> dict[str, Proof]:
+def collect_proofs(results: Iterable[CaseResult]) -> dict[str, Proof]:
     """Return the cases that passed and failed, by dimension."""
     case_names: dict[str, tuple[list[str], list[str]]] = {}
     for result in results:
@@ -175,7 +177,7 @@ def build_report(
     results: Sequence[CaseResult],
     *,
     claims: Mapping[str, bool] | None = None,
-    known: Sequence[Known] = (),
+    known_failures: Sequence[KnownFailure] = (),
     sdk: str = "target",
     sdk_version: str = "",
     schema: str = "",
@@ -185,20 +187,20 @@ def build_report(
     """Compare the results with the claims.
 
     :param claims: whether each dimension is claimed. Without it, cases only pass or fail.
-    :param known: the known failures, each of which must still fail.
+    :param known_failures: the known failures, each of which must still fail.
     :param complete: whether all cases ran.
     """
     stale_claims: frozenset[str] = frozenset()
     if complete and claims is not None:
-        stale_claims = _stale(results, claims)
-    verdicts = tuple(_case_verdict(result, claims, known, stale_claims) for result in results)
+        stale_claims = _find_stale_claims(results, claims)
+    verdicts = tuple(_evaluate_case(result, claims, known_failures, stale_claims) for result in results)
     return Report(sdk, sdk_version, schema, claims, verdicts, complete, seconds)
 
 
-def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
+def _find_stale_claims(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozenset[str]:
     """Return what passes but is not claimed. A manifest does not have to mention opt-in dimensions."""
-    proofs_by_dimension = proofs(results)
-    dimensions = known_dimensions().by_any_name
+    proofs_by_dimension = collect_proofs(results)
+    dimensions = load_known_dimensions().by_any_name
     passing_dimensions = {
         result.case.proves for result in results if result.outcome == "passed" and not result.case.negative
     }
@@ -209,18 +211,20 @@ def _stale(results: Sequence[CaseResult], claims: Mapping[str, bool]) -> frozens
     )
 
 
-def _case_verdict(
+def _evaluate_case(
     result: CaseResult,
     claims: Mapping[str, bool] | None,
-    known_failures: Sequence[Known],
+    known_failures: Sequence[KnownFailure],
     stale_claims: frozenset[str],
 ) -> CaseVerdict:
-    known_failure = next((failure for failure in known_failures if failure.fits(result.case.name)), None)
+    known_failure = next(
+        (failure for failure in known_failures if failure.matches_case(result.case.name)), None
+    )
     name = result.case.proves
     if result.outcome == "fault":
         return CaseVerdict(result, Verdict.FAULT, result.problems)
     if result.outcome in ("absent", "out of schema"):
-        return CaseVerdict(result, Verdict.SILENT, result.problems)
+        return CaseVerdict(result, Verdict.NOT_APPLICABLE, result.problems)
     if known_failure is not None:
         if result.outcome == "failed":
             return CaseVerdict(result, Verdict.KNOWN, (known_failure.reason or "listed", *result.problems))
@@ -232,7 +236,7 @@ def _case_verdict(
             return CaseVerdict(result, Verdict.FAIL, result.problems)
         return CaseVerdict(result, Verdict.UNCLAIMED, result.problems)
     if name in stale_claims:
-        dimension = known_dimensions().by_any_name[name]
+        dimension = load_known_dimensions().by_any_name[name]
         reason = (
             f"`{name}` is not claimed, but all its cases pass: set `supported: true` in {dimension.section}"
         )

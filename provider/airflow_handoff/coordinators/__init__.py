@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from airflow_handoff.coordinators.base import PythonCoordinator as PythonCoordinator
     from airflow_handoff.coordinators.base import SubprocessCoordinator as SubprocessCoordinator
 
-_NAMES = (
+_COORDINATOR_NAMES = (
     "DirectCoordinator",
     "ExecutableCoordinator",
     "GoCoordinator",
@@ -33,21 +33,21 @@ _NAMES = (
 
 
 def __getattr__(name: str) -> Any:
-    if name not in _NAMES:
-        available = ", ".join(_NAMES)
+    if name not in _COORDINATOR_NAMES:
+        available = ", ".join(_COORDINATOR_NAMES)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}; available: {available}")
     from airflow_handoff._airflow.supervisor import import_errors, native
     from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
-    parses_dags = HAS_NATIVE_DAGS and (name in native.PARSERS or name == "GoCoordinator")
+    parses_dags = HAS_NATIVE_DAGS and (name in native.PARSER_CLASSPATHS or name == "GoCoordinator")
     module_name = f"{__name__}.base"
     if parses_dags:
         if native.needs_parser_fallback():
             native.install_parser_fallback()
-        import_errors.retain_on_refresh()
+        import_errors.retain_errors_on_refresh()
         module_name = "airflow_handoff._native.coordinators"
     return getattr(importlib.import_module(module_name), name)
 
 
 def __dir__() -> list[str]:
-    return [*globals(), *_NAMES]
+    return [*globals(), *_COORDINATOR_NAMES]

@@ -21,19 +21,19 @@ if TYPE_CHECKING:
     from airflow_handoff.coordinators.launch import Launch
 
 #: Older SDKs that cannot bind arguments, as "language" or "language version".
-BIND_NOTHING = frozenset({"go", "java", "typescript 0.1.0-beta1"})
+SDKS_WITHOUT_ARGUMENTS = frozenset({"go", "java", "typescript 0.1.0-beta1"})
 
 
 class InvalidArguments(HandoffError, ValueError):
     """Raised when arguments cannot be passed to a program."""
 
 
-def folded(name: str) -> str:
+def normalize_argument_name(name: str) -> str:
     """Normalize a name in the same way as SDKs that bind arguments by name."""
     return name.replace("_", "").lower()
 
 
-def check_names(names: Sequence[str]) -> None:
+def check_argument_names(names: Sequence[str]) -> None:
     """
     Check that a program can distinguish the argument names.
 
@@ -43,7 +43,7 @@ def check_names(names: Sequence[str]) -> None:
     for name in names:
         if not isinstance(name, str) or not name:
             raise InvalidArguments(f"An argument name must be a non-empty string, got {name!r}")
-        first_spelling = first_spellings.setdefault(folded(name), name)
+        first_spelling = first_spellings.setdefault(normalize_argument_name(name), name)
         if first_spelling != name:
             raise InvalidArguments(
                 f"The arguments {first_spelling!r} and {name!r} collide because programs ignore case and "
@@ -57,8 +57,8 @@ def bind_arguments(arguments: Mapping[str, object]) -> list[dict[str, Any]]:
 
     :raises InvalidArguments: If a value cannot be sent.
     """
-    check_names(list(arguments))
-    return [_binding(name, value) for name, value in arguments.items()]
+    check_argument_names(list(arguments))
+    return [_build_binding(name, value) for name, value in arguments.items()]
 
 
 def check_accepts_arguments(runtime: object, names: Collection[str], launch: Launch | None = None) -> None:
@@ -74,7 +74,7 @@ def check_accepts_arguments(runtime: object, names: Collection[str], launch: Lau
     sdk = launch.sdk if launch else ""
     language = sdk.partition(" ")[0]
     is_supported = getattr(runtime, "takes_arguments", True)
-    if sdk in BIND_NOTHING or language in BIND_NOTHING:
+    if sdk in SDKS_WITHOUT_ARGUMENTS or language in SDKS_WITHOUT_ARGUMENTS:
         is_supported = False
     if launch and (launch.effective_schema(SCHEMA_WITH_ARGUMENTS) or "") >= SCHEMA_WITH_ARGUMENTS:
         is_supported = True
@@ -88,15 +88,15 @@ def check_accepts_arguments(runtime: object, names: Collection[str], launch: Lau
         )
 
 
-def _binding(name: str, value: object) -> dict[str, Any]:
-    json_value, string_format = _plain(value, name)
+def _build_binding(name: str, value: object) -> dict[str, Any]:
+    json_value, string_format = _encode_with_format(value, name)
     binding: dict[str, Any] = {"name": name, "kind": "literal", "value": json_value}
     if string_format is not None:
         binding["value_schema"] = {"type": "string", "format": string_format}
     return binding
 
 
-def _plain(value: object, argument_path: str) -> tuple[object, str | None]:
+def _encode_with_format(value: object, argument_path: str) -> tuple[object, str | None]:
     """Return the value as JSON, and its JSON Schema format if it was converted to a string."""
     if value is None or isinstance(value, (bool, str)):
         return value, None
@@ -104,25 +104,29 @@ def _plain(value: object, argument_path: str) -> tuple[object, str | None]:
         return int(value), None
     if isinstance(value, float):
         if not math.isfinite(value):
-            raise _not_finite(argument_path, value)
+            raise _build_not_finite_error(argument_path, value)
         return float(value), None
-    string_and_format = _text(value, argument_path)
+    string_and_format = _encode_as_string(value, argument_path)
     if string_and_format is not None:
         return string_and_format
     if isinstance(value, Mapping):
         for key in value:
             if not isinstance(key, str):
                 raise InvalidArguments(f"Argument {argument_path} must have string keys, got the key {key!r}")
-        return {key: _plain(item, f"{argument_path}.{key}")[0] for key, item in value.items()}, None
+        return {
+            key: _encode_with_format(item, f"{argument_path}.{key}")[0] for key, item in value.items()
+        }, None
     if isinstance(value, Sequence) and not isinstance(value, (bytes, bytearray)):  # Includes lazy XComs.
-        return [_plain(item, f"{argument_path}[{index}]")[0] for index, item in enumerate(value)], None
+        return [
+            _encode_with_format(item, f"{argument_path}[{index}]")[0] for index, item in enumerate(value)
+        ], None
     raise InvalidArguments(
         f"Argument {argument_path} has type {type(value).__name__}, which is not JSON serializable. Use "
         "strings, numbers, lists or mappings."
     )
 
 
-def _text(value: object, argument_path: str) -> tuple[str, str] | None:
+def _encode_as_string(value: object, argument_path: str) -> tuple[str, str] | None:
     if isinstance(value, _datetime.datetime):
         if value.tzinfo is None:
             raise InvalidArguments(f"Argument {argument_path} is a datetime without a time zone. Add one.")
@@ -137,12 +141,12 @@ def _text(value: object, argument_path: str) -> tuple[str, str] | None:
         return str(value), "uuid"
     if isinstance(value, decimal.Decimal):
         if not value.is_finite():
-            raise _not_finite(argument_path, value)
+            raise _build_not_finite_error(argument_path, value)
         return str(value), "decimal"
     return None
 
 
-def _not_finite(argument_path: str, value: object) -> InvalidArguments:
+def _build_not_finite_error(argument_path: str, value: object) -> InvalidArguments:
     return InvalidArguments(
         f"Argument {argument_path} is {value}, which is not valid in JSON. Use None or a string."
     )

@@ -18,12 +18,12 @@ from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
     BaseCoordinator,
     NoCoordinators,
-    host_environment,
-    known_schema_versions,
-    logging_environment,
-    newest_schema_version,
+    build_logging_environment,
+    get_host_environment,
+    list_known_schema_versions,
+    read_newest_schema_version,
 )
-from airflow_handoff._airflow.supervisor.native import is_native
+from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff.coordinators.arguments import check_accepts_arguments
 from airflow_handoff.coordinators.languages import (
     Executables,
@@ -31,19 +31,19 @@ from airflow_handoff.coordinators.languages import (
     Language,
     NodeBundles,
     PythonPrograms,
-    several,
+    coerce_to_tuple,
 )
 from airflow_handoff.coordinators.launch import (
     SCHEMA_POLICIES,
     Launch,
-    Prepared,
+    PreparedLaunch,
     RunSettings,
     SchemaPolicy,
-    apply_policy,
+    apply_schema_policy,
 )
-from airflow_handoff.process import allowed_environment
-from airflow_handoff.suggestions import did_you_mean
-from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME, DEFAULT_MAX_LINE, Limits
+from airflow_handoff.process import build_allowed_environment
+from airflow_handoff.suggestions import format_suggestion
+from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME_BYTES, DEFAULT_MAX_LINE, Limits
 
 if TYPE_CHECKING:
     from airflow_handoff.coordinators.attempt import RunningTask
@@ -92,9 +92,9 @@ class Coordinator(BaseCoordinator):
             "sentry_integration": sentry_integration,
             "subprocess_logs_to_stdout": subprocess_logs_to_stdout,
         }
-        return self.ExecutionResult(*self._attempt(task, kwargs))
+        return self.ExecutionResult(*self._run_attempt(task, kwargs))
 
-    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         """Return an exit code and the final state."""
         raise NotImplementedError
 
@@ -110,7 +110,7 @@ class DirectCoordinator(Coordinator):
         """
         raise NotImplementedError(f"{type(self).__name__} must implement run_task()")
 
-    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_method
 
         return run_method(self.run_task, task, use_xcom_backend=self.use_xcom_backend)
@@ -158,7 +158,7 @@ class SubprocessCoordinator(Language, Coordinator):
         env: Mapping[str, str] | None = None,
         pass_env: Sequence[str] = (),
         logging_settings: Sequence[str] = (),
-        max_frame: int = DEFAULT_MAX_FRAME,
+        max_frame: int = DEFAULT_MAX_FRAME_BYTES,
         max_line: int = DEFAULT_MAX_LINE,
         takes_arguments: bool | None = None,
         strict_options: bool = False,
@@ -174,8 +174,8 @@ class SubprocessCoordinator(Language, Coordinator):
         self.schema_policy = schema_policy
         self.use_xcom_backend = use_xcom_backend
         self.env = env if isinstance(env, Mapping) else {}
-        self.pass_env = several(pass_env)
-        self.logging_settings = several(logging_settings)
+        self.pass_env = coerce_to_tuple(pass_env)
+        self.logging_settings = coerce_to_tuple(logging_settings)
         self.settings = RunSettings(
             startup_timeout=task_startup_timeout,
             execution_timeout=execution_timeout,
@@ -189,9 +189,9 @@ class SubprocessCoordinator(Language, Coordinator):
         # Collect errors instead of raising them, because Airflow keeps constructor errors out of the task
         # log.
         self.problems = (
-            *self._unknown_keywords(unknown),
-            *self._invalid_values(),
-            *self._invalid_strings(bundles_root, env),
+            *self._describe_unknown_keywords(unknown),
+            *self._describe_invalid_values(),
+            *self._describe_invalid_strings(bundles_root, env),
         )
         self._logged_withheld = threading.Event()
 
@@ -212,10 +212,10 @@ class SubprocessCoordinator(Language, Coordinator):
         if attrs_init.__code__.co_filename.startswith("<attrs generated"):
             cls.__init__ = initialize  # type: ignore[method-assign]
 
-    def _attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         from airflow_handoff.coordinators.attempt import run_program
 
-        def prepare_launch() -> Prepared:
+        def prepare_launch() -> PreparedLaunch:
             origin = {"bundle_info": task["bundle_info"], "dag_file": task["dag_rel_path"]}
             return self.prepare(task["what"], **origin, **extra_kwargs)
 
@@ -233,7 +233,7 @@ class SubprocessCoordinator(Language, Coordinator):
         """
         if "native_dag" in kwargs:
             path, root = kwargs["native_dag"]
-            return self._launch_dag_file(path, root, what)
+            return self._build_dag_file_launch(path, root, what)
         roots = kwargs.get("roots", ())
         if type(self)._build_execute_task_command is SubprocessCoordinator._build_execute_task_command:
             return self.find(what.dag_id, what.task_id, roots)
@@ -247,13 +247,13 @@ class SubprocessCoordinator(Language, Coordinator):
     def _build_execute_task_command(self, *, what: Any) -> tuple[list[str], str | None]:
         """Return the command and its schema version. Coordinators written for Airflow override this."""
         launch = self.find(what.dag_id, what.task_id, self._get_scan_roots())
-        return list(launch.command), launch.effective_schema(newest_schema_version())
+        return list(launch.command), launch.effective_schema(read_newest_schema_version())
 
     def _get_scan_roots(self) -> tuple[Path, ...]:
         """Return the directories that :meth:`_build_execute_task_command` should search."""
         return _SCAN_ROOTS.get() or self.roots
 
-    def prepare(self, what: Any, **kwargs: Any) -> Prepared:
+    def prepare(self, what: Any, **kwargs: Any) -> PreparedLaunch:
         """
         Determine the program, environment and schema version for a task.
 
@@ -263,45 +263,51 @@ class SubprocessCoordinator(Language, Coordinator):
         :raises HandoffError: If no program is found.
         """
         if self.problems:
-            return Prepared(failure=f"{type(self).__name__} cannot run tasks: {'; '.join(self.problems)}")
+            return PreparedLaunch(
+                failure=f"{type(self).__name__} cannot run tasks: {'; '.join(self.problems)}"
+            )
         with contextlib.ExitStack() as resources:
-            prepared = self._prepare(what, kwargs, resources)
+            prepared = self._prepare_launch(what, kwargs, resources)
             return msgspec.structs.replace(prepared, release=resources.pop_all().close)
 
-    def _prepare(self, ti: Any, kwargs: dict[str, Any], resources: contextlib.ExitStack) -> Prepared:
+    def _prepare_launch(
+        self, ti: Any, kwargs: dict[str, Any], resources: contextlib.ExitStack
+    ) -> PreparedLaunch:
         notes: list[tuple[int, str]] = []
         bundle_info = kwargs.pop("bundle_info", None)
         dag_file = kwargs.pop("dag_file", None)
-        is_native_dag = is_native(dag_file)  # the program that defines a Dag runs its tasks, too
+        is_native_dag = is_native_dag_file(dag_file)  # the program that defines a Dag runs its tasks, too
         if is_native_dag or self._needs_dag_bundle:
-            from airflow_handoff._airflow.supervisor.dagbundles import opened
+            from airflow_handoff._airflow.supervisor.dagbundles import open_dag_bundle
 
             if is_native_dag:
-                bundle = resources.enter_context(opened(bundle_info, None))
+                bundle = resources.enter_context(open_dag_bundle(bundle_info, None))
                 kwargs["roots"] = (bundle.path / dag_file,)
                 kwargs["native_dag"] = bundle.path / dag_file, bundle.path
             else:
-                bundle = resources.enter_context(opened(bundle_info, self.dag_bundle_name))
+                bundle = resources.enter_context(open_dag_bundle(bundle_info, self.dag_bundle_name))
                 kwargs["roots"] = (bundle.path,)
-            notes.append((_INFO, f"Searching for programs in {bundle.words}"))
+            notes.append((_INFO, f"Searching for programs in {bundle.description}"))
         arguments = kwargs.pop("arguments", ())
         launch = self.launch(ti, **kwargs)
         check_accepts_arguments(self, arguments, launch)
         notes += [(_WARNING, note) for note in launch.notes]
-        schema = launch.effective_schema(newest_schema_version())
-        version, policy_note = apply_policy(self.schema_policy, schema, known_schema_versions(schema))
-        notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
-        environment = allowed_environment(
-            host_environment(),
-            pass_env=self.pass_env,
-            env={**logging_environment(self.logging_settings), **launch.environment, **self.env},
+        schema = launch.effective_schema(read_newest_schema_version())
+        version, policy_note = apply_schema_policy(
+            self.schema_policy, schema, list_known_schema_versions(schema)
         )
-        if environment.withheld and not self._logged_withheld.is_set():
+        notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
+        environment = build_allowed_environment(
+            get_host_environment(),
+            pass_env=self.pass_env,
+            env={**build_logging_environment(self.logging_settings), **launch.environment, **self.env},
+        )
+        if environment.withheld_names and not self._logged_withheld.is_set():
             self._logged_withheld.set()
-            names = ", ".join(environment.withheld)
+            names = ", ".join(environment.withheld_names)
             text = f"Withheld from the program's environment (use pass_env to include them): {names}"
             notes.append((_INFO, text))
-        return Prepared(launch, version, environment.values, notes)
+        return PreparedLaunch(launch, version, environment.values, notes)
 
     @property
     def _needs_dag_bundle(self) -> bool:
@@ -311,7 +317,7 @@ class SubprocessCoordinator(Language, Coordinator):
 
     # -- validating the configuration
 
-    def _unknown_keywords(self, unknown_options: Mapping[str, Any]) -> list[str]:
+    def _describe_unknown_keywords(self, unknown_options: Mapping[str, Any]) -> list[str]:
         if not unknown_options:
             return []
         keywords = set()
@@ -322,14 +328,14 @@ class SubprocessCoordinator(Language, Coordinator):
                 if parameter.kind is inspect.Parameter.KEYWORD_ONLY:
                     keywords.add(name)
         return [
-            f"unknown keyword {name!r}{did_you_mean(name, sorted(keywords), or_list=True)}"
+            f"unknown keyword {name!r}{format_suggestion(name, sorted(keywords), list_choices=True)}"
             for name in unknown_options
         ]
 
-    def _invalid_values(self) -> list[str]:
+    def _describe_invalid_values(self) -> list[str]:
         problems = []
         if self.schema_policy not in SCHEMA_POLICIES:
-            hint = did_you_mean(self.schema_policy, SCHEMA_POLICIES, or_list=True)
+            hint = format_suggestion(self.schema_policy, SCHEMA_POLICIES, list_choices=True)
             problems.append(f"unknown schema_policy {self.schema_policy!r}{hint}")
         if not isinstance(self.use_xcom_backend, bool):
             problems.append(f"use_xcom_backend must be true or false, got {self.use_xcom_backend!r}")
@@ -347,13 +353,13 @@ class SubprocessCoordinator(Language, Coordinator):
                 problems.append(f"{name} must be a number of bytes, got {value!r}")
         return problems
 
-    def _invalid_strings(self, roots: object, env: object) -> list[str]:
+    def _describe_invalid_strings(self, roots: object, env: object) -> list[str]:
         string_options = [
             (name, getattr(self, name)) for name in (*self.texts, "pass_env", "logging_settings")
         ]
         problems = []
         for name, values in [(self.root_name, roots), *string_options]:
-            for value in several(values):
+            for value in coerce_to_tuple(values):
                 if not isinstance(value, (str, os.PathLike)):
                     problems.append(f"{name} expects strings, got {value!r}")
         if self.dag_bundle_name is not None and not isinstance(self.dag_bundle_name, str):

@@ -18,10 +18,10 @@ if TYPE_CHECKING:  # Imported lazily, because some runtimes do not use bundles.
     from airflow_handoff.bundles.metadata import Bundle
 
 #: The maximum number of invalid bundles to list in a task log.
-NAMED = 20
+MAX_LISTED_BUNDLES = 20
 
 
-def several(value: object) -> tuple[Any, ...]:
+def coerce_to_tuple(value: object) -> tuple[Any, ...]:
     """
     Normalize a single value or an iterable to a tuple.
 
@@ -56,7 +56,7 @@ class Language:
     takes_arguments = True
 
     def __init__(self, *, bundles_root: Any = ()) -> None:
-        self.roots = tuple(Path(os.path.expanduser(str(root))) for root in several(bundles_root))
+        self.roots = tuple(Path(os.path.expanduser(str(root))) for root in coerce_to_tuple(bundles_root))
 
     def read_bundle(self, path: Path) -> Bundle | None:
         """
@@ -102,7 +102,7 @@ class Language:
         """
         catalogue = self.index(roots).scan()
         bundle = catalogue.find(dag_id)
-        notes = list(skipped_bundles(catalogue))
+        notes = list(describe_skipped_bundles(catalogue))
         tasks = bundle.metadata.dags[dag_id].tasks
         if tasks and task_id not in tasks:
             notes.append(f"{bundle.path} declares {', '.join(tasks)} for this Dag, but not {task_id}")
@@ -116,7 +116,7 @@ class Language:
         reasons = [skipped.reason for skipped in (*catalogue.rejected, *catalogue.unreadable)]
         raise BundleError(str(path), "; ".join(reasons) or f"not a bundle for {type(self).__name__}")
 
-    def _launch_dag_file(self, path: Path, root: Path, ti: Any = None) -> Launch:
+    def _build_dag_file_launch(self, path: Path, root: Path, ti: Any = None) -> Launch:
         """Launch the file that defines a native Dag. Its manifest does not list Dags generated later."""
         bundle = self._read_dag_file(path)
         timeout = None
@@ -137,13 +137,13 @@ class Language:
         )
 
 
-def skipped_bundles(catalogue: Catalogue) -> Iterable[str]:
+def describe_skipped_bundles(catalogue: Catalogue) -> Iterable[str]:
     """Yield a log message for each invalid bundle or unreadable directory."""
-    for skipped in catalogue.rejected[:NAMED]:
+    for skipped in catalogue.rejected[:MAX_LISTED_BUNDLES]:
         yield f"Not used: {skipped}"
-    if len(catalogue.rejected) > NAMED:
-        yield f"Not used: {len(catalogue.rejected) - NAMED} more bundles"
-    for skipped in catalogue.unreadable[:NAMED]:
+    if len(catalogue.rejected) > MAX_LISTED_BUNDLES:
+        yield f"Not used: {len(catalogue.rejected) - MAX_LISTED_BUNDLES} more bundles"
+    for skipped in catalogue.unreadable[:MAX_LISTED_BUNDLES]:
         yield f"Not searched: {skipped}"
 
 
@@ -209,7 +209,7 @@ class Jars(Language):
         **options: Any,
     ) -> None:
         self.java_executable = java_executable
-        self.jvm_args = several(jvm_args)
+        self.jvm_args = coerce_to_tuple(jvm_args)
         self.main_class = main_class
         options.setdefault("bundles_root", jars_root)
         super().__init__(**options)
@@ -222,22 +222,22 @@ class Jars(Language):
 
     def command(self, bundle: Bundle) -> Sequence[str]:
         """Run one jar by itself."""
-        return self._run([bundle.path], self.main_class or bundle.metadata.main_class or "")
+        return self._build_java_command([bundle.path], self.main_class or bundle.metadata.main_class or "")
 
     def find(self, dag_id: str, task_id: str, roots: Sequence[Path] = ()) -> Launch:
         """Combine all JARs into one classpath, because JARs do not declare their Dags."""
-        from airflow_handoff.bundles.jar import assemble
+        from airflow_handoff.bundles.jar import assemble_java_program
 
         catalogue = self.index(roots).scan()
-        program = assemble(catalogue.bundles(), self.main_class, tuple(roots) or self.roots)
+        program = assemble_java_program(catalogue.bundles(), self.main_class, tuple(roots) or self.roots)
         return Launch(
-            command=self._run(program.classpath, program.main_class),
+            command=self._build_java_command(program.classpath, program.main_class),
             schema_version=program.schema_version,
             what=f"{program.main_class} with {len(program.classpath)} jars",
-            notes=list(skipped_bundles(catalogue)),
+            notes=list(describe_skipped_bundles(catalogue)),
         )
 
-    def _run(self, classpath: Sequence[Path], main_class: str) -> list[str]:
+    def _build_java_command(self, classpath: Sequence[Path], main_class: str) -> list[str]:
         classpath_argument = os.pathsep.join(map(str, classpath))
         return [self.java_executable, "-classpath", classpath_argument, *self.jvm_args, main_class]
 
@@ -263,7 +263,7 @@ class NodeBundles(Language):
         **options: Any,
     ) -> None:
         self.node_executable = node_executable
-        self.node_args = several(node_args)
+        self.node_args = coerce_to_tuple(node_args)
         super().__init__(bundles_root=bundles_root, **options)
 
     def read_bundle(self, path: Path) -> Bundle | None:
@@ -303,12 +303,12 @@ class PythonPrograms(Language):
     ) -> None:
         self.python_executable = python_executable
         self.module = module
-        self.python_args = several(python_args)
-        self._more_path: str | None = None
+        self.python_args = coerce_to_tuple(python_args)
+        self._extra_python_path: str | None = None
         if isinstance(env, Mapping):
             env = dict(env)
             if isinstance(env.get("PYTHONPATH"), str):
-                self._more_path = env.pop("PYTHONPATH")
+                self._extra_python_path = env.pop("PYTHONPATH")
         if env:
             options["env"] = env
         super().__init__(bundles_root=bundles_root, **options)
@@ -321,7 +321,7 @@ class PythonPrograms(Language):
 
     def command(self, bundle: Bundle) -> Sequence[str]:
         """Run the SDK on the bundle."""
-        return self._run(str(bundle.path))
+        return self._build_python_command(str(bundle.path))
 
     @property
     def finds_itself(self) -> bool:
@@ -334,25 +334,25 @@ class PythonPrograms(Language):
             raise CoordinatorMisconfigured("module and bundles_root are mutually exclusive")
         if self.module:
             launch = Launch(
-                command=self._run(self.module),
+                command=self._build_python_command(self.module),
                 schema_version=OLDEST_SCHEMA_VERSION,
                 newest_schema_version=SCHEMA_VERSION,
                 what=f"module {self.module}",
             )
         else:
             launch = super().find(dag_id, task_id, roots)
-        return self._with_sdk(launch)
+        return self._add_sdk_to_path(launch)
 
-    def _launch_dag_file(self, path: Path, root: Path, ti: Any = None) -> Launch:
+    def _build_dag_file_launch(self, path: Path, root: Path, ti: Any = None) -> Launch:
         if self.module:
             return self.find(ti.dag_id, ti.task_id)
-        return self._with_sdk(super()._launch_dag_file(path, root, ti))
+        return self._add_sdk_to_path(super()._build_dag_file_launch(path, root, ti))
 
-    def _with_sdk(self, launch: Launch) -> Launch:
+    def _add_sdk_to_path(self, launch: Launch) -> Launch:
         path = str(python_sdk_path())
-        if self._more_path:
-            path += os.pathsep + self._more_path
+        if self._extra_python_path:
+            path += os.pathsep + self._extra_python_path
         return replace(launch, environment={**launch.environment, "PYTHONPATH": path})
 
-    def _run(self, target: str) -> list[str]:
+    def _build_python_command(self, target: str) -> list[str]:
         return [self.python_executable, *self.python_args, "-m", "airflow_handoff_sdk.run", target]

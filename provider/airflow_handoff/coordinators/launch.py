@@ -12,7 +12,7 @@ from typing import Any, Literal, get_args
 import msgspec
 
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.suggestions import did_you_mean
+from airflow_handoff.suggestions import format_suggestion
 from airflow_handoff.wire.limits import Limits
 
 SchemaPolicy = Literal["strict", "newest-known", "unmigrated"]
@@ -90,11 +90,13 @@ def read_native_dags(
 def describe_missing_task(launch: Launch | None, task_id: str) -> str:
     """Return the error for a task that its program reported as ``removed``."""
     declared_tasks = launch.tasks if launch else ()
-    hint = did_you_mean(task_id, declared_tasks, or_list=True)
+    hint = format_suggestion(task_id, declared_tasks, list_choices=True)
     return f"The program does not implement the task {task_id!r}{hint or '.'}"
 
 
-def apply_policy(policy: str, schema: str | None, supported_schemas: Sequence[str]) -> tuple[str | None, str]:
+def apply_schema_policy(
+    policy: str, schema: str | None, supported_schemas: Sequence[str]
+) -> tuple[str | None, str]:
     """
     Choose the schema that messages are translated to.
 
@@ -146,7 +148,7 @@ class RunSettings(msgspec.Struct, frozen=True):
     use_xcom_backend: bool = True
 
 
-class Prepared(msgspec.Struct, frozen=True):
+class PreparedLaunch(msgspec.Struct, frozen=True):
     """
     The result of preparing a launch.
 
@@ -166,15 +168,15 @@ class Prepared(msgspec.Struct, frozen=True):
     release: Callable[[], None] = lambda: None
 
 
-def prepare_safely(prepare: Callable[[], Prepared]) -> Prepared:
+def prepare_safely(prepare: Callable[[], PreparedLaunch]) -> PreparedLaunch:
     """Prepare a launch, converting any exception into a task failure."""
     try:
         return prepare()
     except HandoffError as error:
-        return Prepared(failure=str(error))
+        return PreparedLaunch(failure=str(error))
     except Exception as error:
         trace = "".join(traceback.format_exception(error))
-        return Prepared(
+        return PreparedLaunch(
             failure=f"The coordinator could not prepare the task: {type(error).__name__}: {error}",
             notes=[(_ERROR, trace)],
         )

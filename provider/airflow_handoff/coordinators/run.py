@@ -13,7 +13,7 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
-from airflow_handoff.coordinators.launch import Prepared, RunSettings, describe_missing_task
+from airflow_handoff.coordinators.launch import PreparedLaunch, RunSettings, describe_missing_task
 from airflow_handoff.process import Host, Phase
 from airflow_handoff.wire.ending import describe_exit
 from airflow_handoff.wire.logs import LogRecord
@@ -24,15 +24,15 @@ from airflow_handoff.wire.values import Request
 
 Stream = Literal["logs", "stdout", "stderr"]
 Channel = Literal["comm"] | Stream
-Error = Mapping[str, Any]
+ErrorBody = Mapping[str, Any]
 
 #: Seconds that a program may keep running after it reports its outcome or closes its channel.
-OVERTIME = 20.0
+OVERTIME_SECONDS = 20.0
 #: The maximum time between SIGTERM and SIGKILL in a Python task, which Airflow kills after 5 seconds.
-PYTHON_TASK_GRACE = 3.0
-_SUSPENDING = frozenset({"DeferTask", "AwaitInputTask", "RescheduleTask"})
+PYTHON_TASK_GRACE_SECONDS = 3.0
+_SUSPENDING_TYPES = frozenset({"DeferTask", "AwaitInputTask", "RescheduleTask"})
 _WARNING = 30
-_TIMED_OUT = {
+_TIMEOUT_ERROR = {
     "type": "ErrorResponse",
     "error": "GENERIC_ERROR",
     "detail": {"message": "the task has timed out"},
@@ -42,36 +42,36 @@ _TIMED_OUT = {
 class Supervisor(Protocol):
     """Handles a program's requests and logs. All methods are called on the thread of the run."""
 
-    def connected(self) -> None:
+    def handle_connect(self) -> None:
         """Handle both channels becoming connected."""
 
-    def received(self, channel: Channel, data: bytes) -> None:
+    def observe_data(self, channel: Channel, data: bytes) -> None:
         """Observe raw data before it is parsed. Empty data signals EOF."""
 
-    def parse(self, body: Any) -> Request:
+    def parse_request(self, body: Any) -> Request:
         """
         Parse a request.
 
         :raises InvalidMessage: If the request is invalid. The error is sent to the program.
         """
 
-    def answer(self, request: RequestReceived) -> tuple[Mapping[str, Any] | None, Error | None]:
+    def answer_request(self, request: RequestReceived) -> tuple[Mapping[str, Any] | None, ErrorBody | None]:
         """Handle a request and return a reply body or an error. This must not raise."""
 
-    def on_invalid(self, event: RequestRefused | Violation) -> None:
+    def observe_invalid_input(self, event: RequestRefused | Violation) -> None:
         """Observe an invalid request or a protocol violation, which the run loop handles."""
 
-    def send(self, host: Host, frame: bytes | bytearray) -> None:
+    def send_frame(self, host: Host, frame: bytes | bytearray) -> None:
         """Send a frame to the program."""
 
-    def log(self, stream: Stream, records: Sequence[LogRecord]) -> None:
+    def write_records(self, stream: Stream, records: Sequence[LogRecord]) -> None:
         """Store the program's log records or output."""
 
-    def emit(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
+    def log_message(self, level: int, event: str, fields: Mapping[str, Any]) -> None:
         """Log a message from the run loop."""
 
 
-class Ended(msgspec.Struct, frozen=True):
+class RunResult(msgspec.Struct, frozen=True):
     """
     The result of running a program.
 
@@ -102,18 +102,18 @@ class Run:
 
     def __init__(self, *, final: bool = True) -> None:
         self._settings = RunSettings()
-        self._final = final
-        self._max_grace = float("inf") if final else PYTHON_TASK_GRACE
-        self._overtime = self._suspended_overtime = OVERTIME
-        self._limit: float | None = None
+        self._report_is_final = final
+        self._max_grace = float("inf") if final else PYTHON_TASK_GRACE_SECONDS
+        self._overtime = self._suspended_overtime = OVERTIME_SECONDS
+        self._timeout_seconds: float | None = None
         self._timers: dict[Callable[[], None], float] = {}
-        self.reported: dict[str, Any] | None = None
-        self.started: float | None = None
+        self.report_body: dict[str, Any] | None = None
+        self.connected_at: float | None = None
         self._failure: str | None = None
         self._stopping = self._timed_out = self._answering = False
-        self._killed_by = float("inf")
-        self._killed: str | None = None
-        self._prepared = Prepared()
+        self._kill_deadline = float("inf")
+        self._kill_reason: str | None = None
+        self._prepared = PreparedLaunch()
         self.host = Host(self)
 
     def __enter__(self) -> Run:
@@ -126,7 +126,10 @@ class Run:
     # -- lifecycle
 
     def launch(
-        self, settings: RunSettings, prepared: Prepared, get_extra_env: Callable[[], Mapping[str, str]] = dict
+        self,
+        settings: RunSettings,
+        prepared: PreparedLaunch,
+        get_extra_env: Callable[[], Mapping[str, str]] = dict,
     ) -> None:
         """
         Start the prepared program, if any, without waiting for it to connect.
@@ -140,7 +143,7 @@ class Run:
             self.host.stop(0)
             return
         self._settings = settings
-        self._limit = launch.execution_timeout or settings.execution_timeout
+        self._timeout_seconds = launch.execution_timeout or settings.execution_timeout
         directory = None if launch.directory is None else str(launch.directory)
         command = [str(part) for part in launch.command]  # The command may contain Path objects.
         self.host.launch(
@@ -155,44 +158,44 @@ class Run:
         self,
         supervisor: Supervisor,
         start_task: Callable[[], Mapping[str, Any]],
-        overtime: float = OVERTIME,
-        suspended_overtime: float = OVERTIME,
-    ) -> Ended:
+        overtime: float = OVERTIME_SECONDS,
+        suspended_overtime: float = OVERTIME_SECONDS,
+    ) -> RunResult:
         """
         Serve requests until the program and all of its descendants have exited.
 
-        :param start_task: Returns the startup details. They are not sent if it calls :meth:`end`.
+        :param start_task: Returns the startup details. They are not sent if it calls :meth:`stop_and_wait`.
         :param overtime: Seconds that the program may keep running after it reports its outcome.
         :param suspended_overtime: The equivalent limit if the task is suspended or rescheduled.
         """
         self._supervisor = supervisor
         self._overtime = overtime
         self._suspended_overtime = suspended_overtime
-        terminal: Literal["final", "provisional"] = "final" if self._final else "provisional"
+        terminal: Literal["final", "provisional"] = "final" if self._report_is_final else "provisional"
         self._session: SupervisorSession = SupervisorSession(
-            limits=self._settings.limits, parse=supervisor.parse, terminal=terminal
+            limits=self._settings.limits, parse=supervisor.parse_request, terminal=terminal
         )
         for level, text in self._prepared.notes:
-            supervisor.emit(level, text, {})
+            supervisor.log_message(level, text, {})
         try:
             details = start_task()
             if self.host.phase is not Phase.ENDED:
                 self._session.start(details)
-                self._pump()  # the host sends it as soon as the program is connected
-            self._loop()
+                self._send_queued_frames()  # the host sends it as soon as the program is connected
+            self._run_until_exit()
         except BaseException:  # Airflow's execution_timeout can raise at any point.
-            self.end()
+            self.stop_and_wait()
             raise
-        return self._ended()
+        return self._build_result()
 
-    def _loop(self) -> None:
+    def _run_until_exit(self) -> None:
         while self.host.phase is not Phase.ENDED:
-            self.host.step(self._run_timer())
+            self.host.handle_events(self._run_due_timer())
 
-    def _run_timer(self) -> float:
-        """Handle a :meth:`kill` and the first timer that is due, and return the seconds until the next."""
-        if self._killed is not None and not self._stopping:
-            self.stop(self._killed, self._max_grace)
+    def _run_due_timer(self) -> float:
+        """Handle a :meth:`request_stop` and the first timer that is due, and return the seconds until the next."""
+        if self._kill_reason is not None and not self._stopping:
+            self.stop(self._kill_reason, self._max_grace)
         callback = min(self._timers, key=self._timers.__getitem__, default=None)
         if callback is None:
             return float("inf")
@@ -210,65 +213,67 @@ class Run:
 
         :returns: False if the program has been terminated, so that it cannot use the result.
         """
-        while self._run_timer() == 0:
+        while self._run_due_timer() == 0:
             pass
         if self.host.phase is Phase.BOOTING and not self._answering:
-            self.host.step(0)  # Accept the program's connections before the startup timeout.
-        return time.monotonic() < self._killed_by
+            self.host.handle_events(0)  # Accept the program's connections before the startup timeout.
+        return time.monotonic() < self._kill_deadline
 
-    def _ended(self) -> Ended:
+    def _build_result(self) -> RunResult:
         exit_code = self.host.exit_code
         outcome = self._session.finish(exit_code)
         if outcome.report is None or self._timed_out:
             launch_failure = str(self.host.failure) if self.host.failure else None
-            return Ended(None, None, self._failure or launch_failure or outcome.failure)
+            return RunResult(None, None, self._failure or launch_failure or outcome.failure)
         late_failure = self._failure  # A failure after the report does not change the outcome.
         if exit_code and not self._stopping:
             exit_text = describe_exit(exit_code)
             late_failure = f"The program ended with {exit_text} after it had reported {outcome.report.state}."
         if late_failure:
-            self._supervisor.emit(_WARNING, late_failure, {})
-        return Ended(outcome.report, self.reported, None)
+            self._supervisor.log_message(_WARNING, late_failure, {})
+        return RunResult(outcome.report, self.report_body, None)
 
-    def failing_if_removed(self, result: Ended, task_id: str) -> Ended:
+    def fail_if_task_missing(self, result: RunResult, task_id: str) -> RunResult:
         """Convert the report that the program does not implement its task into a failure."""
         if result.report is None or result.report.state != "removed":
             return result
-        return Ended(None, None, describe_missing_task(self._prepared.launch, task_id))
+        return RunResult(None, None, describe_missing_task(self._prepared.launch, task_id))
 
     # -- timers and termination
 
-    def at(self, due_time: float, callback: Callable[[], None]) -> None:
+    def call_at(self, due_time: float, callback: Callable[[], None]) -> None:
         """Schedule a single call at a monotonic time, provided that the program is still running."""
         self._timers[callback] = due_time
 
-    def limit_to(self, seconds: float, deadline: float) -> None:
+    def set_deadline(self, seconds: float, deadline: float) -> None:
         """
         Set an execution deadline, unless an earlier one exists or the task has already reported.
 
         :param seconds: The timeout to show in the task log.
         """
-        if self.reported or self._stopping:
+        if self.report_body or self._stopping:
             return
-        if deadline < self._timers.get(self._expire, float("inf")):
-            self._limit = seconds
-            self.at(deadline, self._expire)
+        if deadline < self._timers.get(self._handle_timeout, float("inf")):
+            self._timeout_seconds = seconds
+            self.call_at(deadline, self._handle_timeout)
 
-    def _expire(self) -> None:
-        subject = "task" if self._final else "program"  # A Python task has a separate timeout.
+    def _handle_timeout(self) -> None:
+        subject = "task" if self._report_is_final else "program"  # A Python task has a separate timeout.
         self._timed_out = True  # The program can still send requests to clean up, but not report a state.
-        self.stop(f"The {subject} exceeded its execution_timeout of {self._limit:g} s and was stopped.")
+        self.stop(
+            f"The {subject} exceeded its execution_timeout of {self._timeout_seconds:g} s and was stopped."
+        )
 
-    def _stop_lingering(self) -> None:
-        last_action = "had reported" if self.reported is not None else "had closed its channel"
-        self._supervisor.emit(
+    def _stop_lingering_program(self) -> None:
+        last_action = "had reported" if self.report_body is not None else "had closed its channel"
+        self._supervisor.log_message(
             _WARNING, f"The program was still running after it {last_action}, and was stopped.", {}
         )
         self.stop(None)
 
-    def kill(self, reason: str) -> None:
+    def request_stop(self, reason: str) -> None:
         """Request a :meth:`stop`. This is safe to call from signal handlers and other threads."""
-        self._killed = reason
+        self._kill_reason = reason
         self.host.wake()
 
     def stop(self, reason: str | None, grace: float = float("inf")) -> None:
@@ -282,76 +287,76 @@ class Run:
         self._failure = self._failure or reason
         self._timers.clear()
         grace = min(self._settings.kill_grace, grace)
-        self._killed_by = min(self._killed_by, time.monotonic() + grace)
+        self._kill_deadline = min(self._kill_deadline, time.monotonic() + grace)
         self.host.stop(grace)
 
-    def end(self) -> None:
+    def stop_and_wait(self) -> None:
         """Terminate the program and its descendants, and wait for them to exit."""
         self.stop(None, self._max_grace)
         # During a request, the host is already in a step, and the loop waits after the reply.
         while self.host.phase is not Phase.ENDED and not self._answering:
-            self.host.step(1)
+            self.host.handle_events(1)
 
     # -- callbacks from the host
 
-    def connected(self) -> None:
+    def handle_connect(self) -> None:
         """Start the execution timer."""
-        self.started = time.monotonic()
-        self._supervisor.connected()
-        if self._limit is not None:
-            self.limit_to(self._limit, self.started + self._limit)
+        self.connected_at = time.monotonic()
+        self._supervisor.handle_connect()
+        if self._timeout_seconds is not None:
+            self.set_deadline(self._timeout_seconds, self.connected_at + self._timeout_seconds)
 
-    def comm(self, data: bytes) -> None:
+    def receive_comm(self, data: bytes) -> None:
         """Handle the program's requests."""
-        self._supervisor.received("comm", data)
+        self._supervisor.observe_data("comm", data)
         for event in self._session.receive_comm(data):
             if isinstance(event, RequestReceived):
-                self._answer(event)
+                self._answer_request(event)
                 continue
-            self._supervisor.on_invalid(event)
+            self._supervisor.observe_invalid_input(event)
             if event is self._session.violation:
                 self.stop(f"The program violated the wire protocol and was stopped: {event.reason}.")
-        self._pump()
-        if not data and not self._stopping and self._stop_lingering not in self._timers:
-            self.at(time.monotonic() + self._overtime, self._stop_lingering)
+        self._send_queued_frames()
+        if not data and not self._stopping and self._stop_lingering_program not in self._timers:
+            self.call_at(time.monotonic() + self._overtime, self._stop_lingering_program)
 
-    def _answer(self, request: RequestReceived) -> None:
+    def _answer_request(self, request: RequestReceived) -> None:
         if request.note:
-            self._supervisor.emit(_WARNING, request.note, {})
+            self._supervisor.log_message(_WARNING, request.note, {})
         if request.terminal and self._timed_out:
-            if self._final:
-                self._session.reply(request, None, _TIMED_OUT)
+            if self._report_is_final:
+                self._session.reply(request, None, _TIMEOUT_ERROR)
             return
-        if self._final or not request.terminal:  # else the session has acknowledged it
+        if self._report_is_final or not request.terminal:  # else the session has acknowledged it
             self._answering = True
             try:
-                self._session.reply(request, *self._supervisor.answer(request))
+                self._session.reply(request, *self._supervisor.answer_request(request))
             finally:
                 self._answering = False
         if request.terminal and self._session.report is not None:
-            self.reported = request.body
-            self._timers.pop(self._expire, None)
-            is_suspended = type(request.message).__name__ in _SUSPENDING
+            self.report_body = request.body
+            self._timers.pop(self._handle_timeout, None)
+            is_suspended = type(request.message).__name__ in _SUSPENDING_TYPES
             overtime = self._suspended_overtime if is_suspended else self._overtime
-            self.at(time.monotonic() + overtime, self._stop_lingering)
+            self.call_at(time.monotonic() + overtime, self._stop_lingering_program)
 
-    def _pump(self) -> None:
+    def _send_queued_frames(self) -> None:
         for frame in self._session.data_to_send():
-            self._supervisor.send(self.host, frame)
+            self._supervisor.send_frame(self.host, frame)
 
-    def logs(self, data: bytes) -> None:
+    def receive_logs(self, data: bytes) -> None:
         """Forward the program's log records."""
-        self._supervisor.received("logs", data)
-        self._supervisor.log("logs", self._session.receive_logs(data))
+        self._supervisor.observe_data("logs", data)
+        self._supervisor.write_records("logs", self._session.receive_logs(data))
 
-    def stdout(self, data: bytes) -> None:
+    def receive_stdout(self, data: bytes) -> None:
         """Forward the program's standard output."""
-        self._output("stdout", data)
+        self._forward_output("stdout", data)
 
-    def stderr(self, data: bytes) -> None:
+    def receive_stderr(self, data: bytes) -> None:
         """Forward the program's standard error."""
-        self._output("stderr", data)
+        self._forward_output("stderr", data)
 
-    def _output(self, stream: Literal["stdout", "stderr"], data: bytes) -> None:
-        self._supervisor.received(stream, data)
-        self._supervisor.log(stream, self._session.receive_output(stream, data))
+    def _forward_output(self, stream: Literal["stdout", "stderr"], data: bytes) -> None:
+        self._supervisor.observe_data(stream, data)
+        self._supervisor.write_records(stream, self._session.receive_output(stream, data))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from airflow_handoff._airflow.supervisor.masking import masked_line
-from airflow_handoff._airflow.supervisor.replies import BadRequest, Emit, Reply
-from airflow_handoff.coordinators.telemetry import ProgramRun
+from airflow_handoff._airflow.supervisor.masking import mask_truncated_line
+from airflow_handoff._airflow.supervisor.replies import BadRequest, LogWriter, Reply
+from airflow_handoff.coordinators.telemetry import RunTelemetry
 from airflow_handoff.wire.messages import REQUESTS, InvalidMessage, parse_request, type_of
 from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.values import Request
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
 _TERMINAL_TYPES = frozenset(cls.__name__ for cls in TERMINAL)
 
 
-class Airflow(Protocol):
+class RequestHandler(Protocol):
     """The interface to the Airflow supervisor of a stub task or a Python task."""
 
-    emit: Emit
+    log_message: LogWriter
 
-    def parse(self, body: dict[str, Any]) -> Any:
+    def parse_request(self, body: dict[str, Any]) -> Any:
         """Return Airflow's model of a request, or raise ``BadRequest``."""
 
-    def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
 
 
-class ForAirflow(Request, frozen=True, kw_only=True):
+class AirflowRequest(Request, frozen=True, kw_only=True):
     """Wraps Airflow's model of a request, whose type the wire package does not have to know."""
 
     model: Any
@@ -47,56 +47,56 @@ class AirflowSupervisor:
     :param telemetry: Collects telemetry.
     """
 
-    def __init__(self, airflow: Airflow, telemetry: ProgramRun) -> None:
+    def __init__(self, airflow: RequestHandler, telemetry: RunTelemetry) -> None:
         self._airflow = airflow
         self._telemetry = telemetry
-        self.emit = airflow.emit
-        self.connected = telemetry.connected
+        self.log_message = airflow.log_message
+        self.handle_connect = telemetry.record_connect
 
-    def received(self, channel: Channel, data: bytes) -> None:
+    def observe_data(self, channel: Channel, data: bytes) -> None:
         """Count the bytes received on the comm channel."""
         if channel == "comm":
-            self._telemetry.received(data)
+            self._telemetry.count_received_bytes(data)
 
-    def parse(self, body: Any) -> Request:
+    def parse_request(self, body: Any) -> Request:
         """Validate a request with Airflow's models."""
-        self._telemetry.asked()
+        self._telemetry.count_request()
         type_name = type_of(body)
         try:
-            model = self._airflow.parse(body)
+            model = self._airflow.parse_request(body)
         except BadRequest as error:
             raise InvalidMessage(type_name[:100], error.reason, error.status_code) from error
         # The session only needs to inspect terminal messages.
         if type_name not in _TERMINAL_TYPES:
-            return ForAirflow(model=model)
+            return AirflowRequest(model=model)
         # Airflow has validated all fields, including any that are newer than the session's schema.
         wire_fields = ("type", *REQUESTS[type_name].__struct_fields__)
         return parse_request({field: value for field, value in body.items() if field in wire_fields})
 
-    def answer(self, request: RequestReceived) -> Reply:
+    def answer_request(self, request: RequestReceived) -> Reply:
         """Pass a request to Airflow and return the reply."""
         message = request.message
         if request.terminal and request.body.get("state") == "removed":
             return Reply()  # Airflow would run the downstream tasks, so the caller fails the task instead.
-        if isinstance(message, ForAirflow):
-            return self._airflow.answer(message.model, request.id, request.carrier)
+        if isinstance(message, AirflowRequest):
+            return self._airflow.answer_request(message.model, request.id, request.carrier)
         try:
             # The session may have changed a terminal message, so validate it again.
-            model = self._airflow.parse(request.body)
+            model = self._airflow.parse_request(request.body)
         except BadRequest as error:
             detail = {"message": error.reason}
             return Reply(error={"type": "ErrorResponse", "error": "GENERIC_ERROR", "detail": detail})
-        return self._airflow.answer(model, request.id, request.carrier)
+        return self._airflow.answer_request(model, request.id, request.carrier)
 
-    def on_invalid(self, event: object) -> None:
+    def observe_invalid_input(self, event: object) -> None:
         """Do nothing, because the error is already reported to the program or in the task log."""
 
-    def send(self, host: Host, frame: bytes | bytearray) -> None:
+    def send_frame(self, host: Host, frame: bytes | bytearray) -> None:
         """Send a frame immediately."""
-        self._telemetry.sent(frame)
+        self._telemetry.count_sent_bytes(frame)
         host.send(frame)
 
-    def log(self, stream: Stream, records: Sequence[LogRecord]) -> None:
+    def write_records(self, stream: Stream, records: Sequence[LogRecord]) -> None:
         """Write to the task log."""
         for record in records:
             fields = dict(record.fields)
@@ -106,4 +106,4 @@ class AirflowSupervisor:
                 fields["timestamp"] = record.timestamp
             if isinstance(fields.get("exception"), list):
                 fields["error_detail"] = fields.pop("exception")
-            self.emit(record.number, masked_line(record.event), fields)
+            self.log_message(record.number, mask_truncated_line(record.event), fields)

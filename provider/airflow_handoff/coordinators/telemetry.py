@@ -14,14 +14,14 @@ from typing import Any
 from airflow_handoff._airflow import traces
 
 #: The name of the span: one for each run of a program.
-SPAN = "handoff.program"
+SPAN_NAME = "handoff.program"
 #: Counts runs by coordinator and final state.
-ENDED = "handoff.foreign_tasks"
+RUN_COUNT_METRIC = "handoff.foreign_tasks"
 #: The time from launching a program until both channels are connected.
-LAUNCH = "handoff.foreign_launch"
+LAUNCH_TIME_METRIC = "handoff.foreign_launch"
 
 
-class ProgramRun:
+class RunTelemetry:
     """
     Telemetry for one run of a program. These methods never raise.
 
@@ -31,50 +31,50 @@ class ProgramRun:
 
     def __init__(self, coordinator: str, ti: Any) -> None:
         self._coordinator = coordinator
-        self._launched: float | None = None
-        self._requests = self._received = self._sent = 0
-        map_index = _of(ti, "map_index")
+        self._launched_at: float | None = None
+        self._request_count = self._bytes_received = self._bytes_sent = 0
+        map_index = _get_field(ti, "map_index")
         if map_index is None:
             map_index = -1
         attributes: dict[str, str | int] = {
-            "airflow.dag_id": str(_of(ti, "dag_id")),
-            "airflow.dag_run.run_id": str(_of(ti, "run_id")),
-            "airflow.task_id": str(_of(ti, "task_id")),
+            "airflow.dag_id": str(_get_field(ti, "dag_id")),
+            "airflow.dag_run.run_id": str(_get_field(ti, "run_id")),
+            "airflow.task_id": str(_get_field(ti, "task_id")),
             "airflow.task_instance.map_index": int(map_index),
-            "airflow.task_instance.try_number": int(_of(ti, "try_number") or 1),
+            "airflow.task_instance.try_number": int(_get_field(ti, "try_number") or 1),
             "handoff.coordinator": coordinator,
         }
-        carrier = None if traces.current() else _of(ti, "context_carrier")
-        self._span = traces.begin(SPAN, carrier=carrier, attributes=attributes)
+        carrier = None if traces.get_current_traceparent() else _get_field(ti, "context_carrier")
+        self._span = traces.start_span(SPAN_NAME, carrier=carrier, attributes=attributes)
 
-    def launching(self) -> dict[str, str]:
+    def record_launch(self) -> dict[str, str]:
         """Record the launch and return the environment variables that propagate the trace context."""
-        self._launched = time.monotonic()
-        traces.event(self._span, "launched")
-        return traces.environment(self._span)
+        self._launched_at = time.monotonic()
+        traces.add_span_event(self._span, "launched")
+        return traces.build_trace_environment(self._span)
 
-    def connected(self) -> None:
+    def record_connect(self) -> None:
         """Note that both channels are connected."""
-        traces.event(self._span, "connected")
-        if self._launched is not None:
+        traces.add_span_event(self._span, "connected")
+        if self._launched_at is not None:
             from airflow_handoff._airflow import metrics
 
-            launch_duration = timedelta(seconds=time.monotonic() - self._launched)
-            metrics.timing(LAUNCH, launch_duration, {"coordinator": self._coordinator})
+            launch_duration = timedelta(seconds=time.monotonic() - self._launched_at)
+            metrics.record_duration(LAUNCH_TIME_METRIC, launch_duration, {"coordinator": self._coordinator})
 
-    def received(self, data: bytes | bytearray) -> None:
+    def count_received_bytes(self, data: bytes | bytearray) -> None:
         """Count the bytes received from the program."""
-        self._received += len(data)
+        self._bytes_received += len(data)
 
-    def sent(self, data: bytes | bytearray) -> None:
+    def count_sent_bytes(self, data: bytes | bytearray) -> None:
         """Count the bytes sent to the program."""
-        self._sent += len(data)
+        self._bytes_sent += len(data)
 
-    def asked(self) -> None:
+    def count_request(self) -> None:
         """Count a request from the program."""
-        self._requests += 1
+        self._request_count += 1
 
-    def ended(self, exit_code: int | None, state: str) -> None:
+    def record_exit(self, exit_code: int | None, state: str) -> None:
         """
         Record the result and end the span.
 
@@ -83,22 +83,22 @@ class ProgramRun:
         """
         from airflow_handoff._airflow import metrics
 
-        metrics.incr(ENDED, {"coordinator": self._coordinator, "state": state})
+        metrics.increment_counter(RUN_COUNT_METRIC, {"coordinator": self._coordinator, "state": state})
         span = self._span
         self._span = None
         exit_attributes = {} if exit_code is None else {"process.exit.code": exit_code}
-        traces.event(span, "exited", exit_attributes)
+        traces.add_span_event(span, "exited", exit_attributes)
         attributes: dict[str, str | int] = {
-            "handoff.requests": self._requests,
-            "handoff.bytes_received": self._received,
-            "handoff.bytes_sent": self._sent,
+            "handoff.requests": self._request_count,
+            "handoff.bytes_received": self._bytes_received,
+            "handoff.bytes_sent": self._bytes_sent,
             "handoff.state": state,
         }
         error = state if state in ("failed", "up_for_retry") else None
-        traces.end(span, attributes, error=error)
+        traces.end_span(span, attributes, error=error)
 
 
-def _of(ti: object, name: str) -> Any:
+def _get_field(ti: object, name: str) -> Any:
     if isinstance(ti, Mapping):
         return ti.get(name)
     return getattr(ti, name, None)

@@ -11,7 +11,7 @@ from airflow_handoff.operators.taskflow import (
     HITLBranchFunctionOperator,
     HITLEntryFunctionOperator,
     HITLFunctionOperator,
-    decorator,
+    create_decorator,
 )
 
 if TYPE_CHECKING:
@@ -39,11 +39,11 @@ class _Decorator(Protocol[_Options]):
     def __call__(self, *args: _Options.args, **kwargs: _Options.kwargs) -> TaskDecorator: ...
 
 
-def _decorator(function: Callable[_Options, Any]) -> _Decorator[_Options]:
+def _cast_to_decorator(function: Callable[_Options, Any]) -> _Decorator[_Options]:
     return cast("_Decorator[_Options]", function)
 
 
-@_decorator
+@_cast_to_decorator
 def approval(
     python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ApprovalTaskArguments]
 ) -> Any:
@@ -52,10 +52,10 @@ def approval(
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.ApprovalOperator`, plus *form* and
         *edit* (see :class:`airflow_handoff.operators.taskflow.ApprovalFunctionOperator`).
     """
-    return decorator(ApprovalFunctionOperator, python_callable, kwargs)
+    return create_decorator(ApprovalFunctionOperator, python_callable, kwargs)
 
 
-@_decorator
+@_cast_to_decorator
 def hitl(
     python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ChoiceTaskArguments]
 ) -> Any:
@@ -63,10 +63,10 @@ def hitl(
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLOperator`, plus *form*.
     """
-    return decorator(HITLFunctionOperator, python_callable, kwargs)
+    return create_decorator(HITLFunctionOperator, python_callable, kwargs)
 
 
-@_decorator
+@_cast_to_decorator
 def hitl_entry(
     python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ChoiceTaskArguments]
 ) -> Any:
@@ -74,10 +74,10 @@ def hitl_entry(
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLEntryOperator`, plus *form*.
     """
-    return decorator(HITLEntryFunctionOperator, python_callable, kwargs)
+    return create_decorator(HITLEntryFunctionOperator, python_callable, kwargs)
 
 
-@_decorator
+@_cast_to_decorator
 def hitl_branch(
     python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.BranchTaskArguments]
 ) -> Any:
@@ -85,10 +85,10 @@ def hitl_branch(
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLBranchOperator`, plus *form*.
     """
-    return decorator(HITLBranchFunctionOperator, python_callable, kwargs)
+    return create_decorator(HITLBranchFunctionOperator, python_callable, kwargs)
 
 
-@_decorator
+@_cast_to_decorator
 def asking(
     python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.AskingTaskArguments]
 ) -> Any:
@@ -96,4 +96,4 @@ def asking(
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.conversation.AskingFunctionOperator`.
     """
-    return decorator(AskingFunctionOperator, python_callable, kwargs)
+    return create_decorator(AskingFunctionOperator, python_callable, kwargs)

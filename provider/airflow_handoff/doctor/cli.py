@@ -10,9 +10,9 @@ from warnings import catch_warnings, simplefilter
 import click
 
 from airflow_handoff.doctor.finding import Finding
-from airflow_handoff.output import json_option, own_output
+from airflow_handoff.output import json_option, reserve_stdout
 
-_DATABASE = "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"
+_DATABASE_URL_VARIABLE = "AIRFLOW__DATABASE__SQL_ALCHEMY_CONN"
 
 
 @click.command("doctor")
@@ -34,21 +34,21 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
     from airflow_handoff.compat.versions import require_airflow
 
     require_airflow("handoff doctor")
-    if os.environ.get(_DATABASE, "").startswith("airflow-db-not-allowed:"):
+    if os.environ.get(_DATABASE_URL_VARIABLE, "").startswith("airflow-db-not-allowed:"):
         # In a task, Airflow sets a URL with which it cannot be imported. This one parses, but opens nothing.
-        os.environ[_DATABASE] = f"sqlite:///{os.devnull}/no-database"
-    with catch_warnings(), own_output(quiet=True):
+        os.environ[_DATABASE_URL_VARIABLE] = f"sqlite:///{os.devnull}/no-database"
+    with catch_warnings(), reserve_stdout(quiet=True):
         import airflow  # noqa: F401 - it enables deprecation warnings, which its own API server then causes
 
         simplefilter("ignore")
         try:
-            from airflow_handoff.doctor.examination import examine
+            from airflow_handoff.doctor.examination import run_all_checks
         except ImportError as error:
             message = f"Dags with approvals cannot run, but other Dags can: {error}"
             advice = "upgrade Handoff, or use a supported Airflow version"
             findings = [Finding("airflow-incompatible", "error", "plugin", message, advice)]
         else:
-            findings = examine(
+            findings = run_all_checks(
                 probing=not no_probe, progress=lambda line: click.echo(f"... {line}", err=True)
             )
     error_count = sum(finding.level == "error" for finding in findings)
@@ -63,12 +63,12 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
             click.echo(f"{finding.level:<7}  {finding.check:<{width}}  {finding.subject}: {finding.said}")
             if finding.advice:
                 click.echo(f"{'':<7}  {'':<{width}}  -> {finding.advice}")
-        totals = f"{_counted(error_count, 'error')}, {_counted(warning_count, 'warning')}"
+        totals = f"{_format_count(error_count, 'error')}, {_format_count(warning_count, 'warning')}"
         click.echo(f"{len(findings)} checks: {totals}.")
     raise SystemExit(1 if error_count else 0)
 
 
-def _counted(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     if number == 1:
         return f"1 {noun}"
     return f"{number} {noun}s"

@@ -16,7 +16,7 @@ __all__ = ["doctor_dag"]
 
 log = logging.getLogger(__name__)
 
-_LEVELS = {"ok": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
+_LOG_LEVELS = {"ok": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 _DESCRIPTION = """\
 Checks this deployment for Handoff. The log of `check_worker` has the results.
 
@@ -34,7 +34,7 @@ def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
     with DAG(dag_id, **{"doc_md": _DESCRIPTION, "tags": ["handoff"], **arguments}) as dag:
         task(retries=0)(check_worker)()
         items = task(list_items)()
-        approval_task = operator_class.partial(task_id="skipped_approval", pre_execute=_skip).expand(
+        approval_task = operator_class.partial(task_id="skipped_approval", pre_execute=_skip_approval).expand(
             subject=items
         )
         # The success of list_items satisfies this trigger rule, so only the start check stops the task.
@@ -45,16 +45,16 @@ def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
 
 def check_worker(ti: Any = None) -> None:
     """Log the result of each check, and fail if there is an error."""
-    from airflow_handoff.doctor.examination import examine
+    from airflow_handoff.doctor.examination import run_all_checks
 
-    findings = examine(progress=log.info)
-    if not plugin_calls.checks_starts(ti):
+    findings = run_all_checks(progress=log.info)
+    if not plugin_calls.is_start_check_enabled(ti):
         message = "the server that this worker calls does not run the start check"
         findings.append(Finding("guard-off", "error", "execution API", message, START_CHECK_REMEDY))
     for finding in findings:
-        log.log(_LEVELS[finding.level], "%s", _line(finding))
+        log.log(_LOG_LEVELS[finding.level], "%s", _format_finding(finding))
     if errors := [finding for finding in findings if finding.level == "error"]:
-        raise AirflowFailException("\n".join(map(_line, errors)))
+        raise AirflowFailException("\n".join(map(_format_finding, errors)))
 
 
 def list_items() -> list[str]:
@@ -70,10 +70,10 @@ def must_not_start(item: str) -> None:
     )
 
 
-def _skip(context: object) -> None:
+def _skip_approval(context: object) -> None:
     raise AirflowSkipException("This approval only tests the start check.")
 
 
-def _line(finding: Finding) -> str:
+def _format_finding(finding: Finding) -> str:
     advice = f" -> {finding.advice}" if finding.advice else ""
     return f"{finding.check}  {finding.subject}: {finding.said}{advice}"

@@ -11,9 +11,9 @@ from airflow_handoff.doctor.finding import Finding
 
 #: A run starts shortly before its first audit log entry, which may be the first of a new deployment.
 _FIRST_ENTRY_DELAY = timedelta(hours=1)
-_MAY_MARK = {("can_edit", "Task Instances"), ("can_edit", "Variables")}
+_MARK_SUCCESS_PERMISSIONS = {("can_edit", "Task Instances"), ("can_edit", "Variables")}
 #: The checks that need the database, by finding.
-_CHECKS = (
+_DATABASE_CHECKS = (
     "audit-log-short, registration-role, inbox-hidden, nobody-left, nobody-told, unreadable-variable and the "
     "queries of feature-broken"
 )
@@ -22,7 +22,7 @@ _CHECKS = (
 def is_readable() -> bool:
     """Return whether this process can read the metadata database."""
     try:
-        retention.first_log_entry()
+        retention.read_first_entry_time()
     except Exception:
         return False
     return True
@@ -31,7 +31,7 @@ def is_readable() -> bool:
 def check_access() -> Iterator[Finding]:
     """List the checks that cannot run in this process."""
     if not is_readable():
-        message = f"this process cannot read the database, so these checks did not run: {_CHECKS}"
+        message = f"this process cannot read the database, so these checks did not run: {_DATABASE_CHECKS}"
         advice = "open /handoff/v1/health on the API server as an Admin"
         yield Finding("not-checked", "warning", "metadata database", message, advice)
 
@@ -39,8 +39,8 @@ def check_access() -> Iterator[Finding]:
 def check_audit_log() -> Iterator[Finding]:
     """Report an audit log that was cleaned while a run with a request is still open."""
     try:
-        run = retention.oldest_open_run()
-        first_entry_at = retention.first_log_entry()
+        run = retention.read_oldest_open_run()
+        first_entry_at = retention.read_first_entry_time()
     except Exception:
         return  # check_access reports this.
     if run is None or first_entry_at is None or first_entry_at <= run.started_at + _FIRST_ENTRY_DELAY:
@@ -56,11 +56,11 @@ def check_audit_log() -> Iterator[Finding]:
 def check_registration_role() -> Iterator[Finding]:
     """Report that every new user gets a role that may mark approvals as successful."""
     try:
-        role = accounts.registration_role()
-        permissions = users.permissions_of(role) if role else set()
+        role = accounts.get_registration_role()
+        permissions = users.read_role_permissions(role) if role else set()
     except Exception:
         return  # check_access reports this.
-    if permissions >= _MAY_MARK:
+    if permissions >= _MARK_SUCCESS_PERMISSIONS:
         message = "every new user gets this role, which may mark any approval as successful"
         advice = "set AUTH_USER_REGISTRATION_ROLE to a role that cannot edit Variables, such as User"
         yield Finding("registration-role", "warning", f"role {role}", message, advice)

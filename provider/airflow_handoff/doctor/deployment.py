@@ -5,25 +5,25 @@ from __future__ import annotations
 import importlib.metadata
 import platform
 
-from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, configured
-from airflow_handoff._airflow.supervisor.limits import Stub, used_queues
+from airflow_handoff._airflow.supervisor.config import HAS_COORDINATORS, read_json_option
+from airflow_handoff._airflow.supervisor.limits import Stub, read_stubs_by_queue
 from airflow_handoff.compat import settings
-from airflow_handoff.compat.secrets import link_keys
-from airflow_handoff.compat.versions import installed_versions
-from airflow_handoff.doctor.queues import trouble
+from airflow_handoff.compat.secrets import read_link_keys
+from airflow_handoff.compat.versions import get_installed_versions
+from airflow_handoff.doctor.queues import find_coordinator_problem
 from airflow_handoff.get_provider_info import get_provider_info
 
 __all__ = [
     "HAS_COORDINATORS",
     "Stub",
-    "configured",
-    "invalid_settings",
-    "link_key_texts",
-    "plugin_registered",
-    "text",
-    "trouble",
-    "used_queues",
-    "versions",
+    "describe_invalid_settings",
+    "find_coordinator_problem",
+    "is_plugin_registered",
+    "read_json_option",
+    "read_link_key_strings",
+    "read_option",
+    "read_stubs_by_queue",
+    "read_versions",
 ]
 
 
@@ -36,25 +36,25 @@ _DISTRIBUTIONS = (
 )
 
 
-def text(section: str, name: str) -> str:
+def read_option(section: str, name: str) -> str:
     """Return an option as a string, which is empty if the option is not set."""
     from airflow.configuration import conf
 
     return str(conf.get(section, name, fallback="") or "")
 
 
-def versions() -> dict[str, str]:
+def read_versions() -> dict[str, str]:
     """Return the installed versions of the relevant distributions and of Python, by name."""
     names = list(_DISTRIBUTIONS)
-    auth_manager = text("core", "auth_manager")
+    auth_manager = read_option("core", "auth_manager")
     if auth_manager.startswith("airflow.providers."):
         names.append(f"apache-airflow-providers-{auth_manager.split('.')[2]}")
     elif not auth_manager.endswith(".SimpleAuthManager"):
         names.append("apache-airflow-providers-fab")  # Most custom auth managers extend it.
-    return {**installed_versions(tuple(names)), "Python": platform.python_version()}
+    return {**get_installed_versions(tuple(names)), "Python": platform.python_version()}
 
 
-def plugin_registered() -> bool:
+def is_plugin_registered() -> bool:
     """Return whether Handoff's plugin is registered as an entry point."""
     return any(
         entry_point.name == "handoff"
@@ -62,12 +62,12 @@ def plugin_registered() -> bool:
     )
 
 
-def link_key_texts() -> list[str]:
+def read_link_key_strings() -> list[str]:
     """Return the link signing keys, which must never be displayed."""
-    return [key.strip() for key in link_keys().split(",") if key.strip()]
+    return [key.strip() for key in read_link_keys().split(",") if key.strip()]
 
 
-def invalid_settings() -> list[str]:
+def describe_invalid_settings() -> list[str]:
     """Return an error message for each invalid numeric or boolean ``[handoff]`` option."""
     from airflow.configuration import conf
 
@@ -76,8 +76,8 @@ def invalid_settings() -> list[str]:
     for name, (lowest, highest) in settings.BOUNDS.items():
         if name not in declared_options:
             continue
-        value = str(conf.get("handoff", name, fallback=settings.default(name)))
-        if value == settings.default(name):
+        value = str(conf.get("handoff", name, fallback=settings.get_default(name)))
+        if value == settings.get_default(name):
             continue
         try:
             is_in_range = lowest <= float(value) <= highest

@@ -16,72 +16,74 @@ from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.doctor import database, deployment, exercises, patches, runtimes
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.imports import check_imports
-from airflow_handoff.doctor.probe import probe
+from airflow_handoff.doctor.probe import probe_program
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.delivery import revocations
 
-_SHORTEST_KEY = 16
+_MIN_KEY_CHARS = 16
 #: The maximum number of bundles to start per runtime.
 _MAX_PROBES = 200
 #: The maximum number of requests to list per check.
 _MAX_REQUESTS = 20
 
 
-def configuration() -> tuple[list[Finding], dict[str, Any]]:
+def check_configuration() -> tuple[list[Finding], dict[str, Any]]:
     """Check the configuration without starting any program, and return the findings and valid runtimes."""
-    coordinators, findings = runtimes.load("sdk", "coordinators")
-    routes, route_findings = runtimes.load("sdk", "queue_to_coordinator")
-    runtime_specs, spec_findings = runtimes.load("handoff", "runtimes")
+    coordinators, findings = runtimes.load_json_option("sdk", "coordinators")
+    routes, route_findings = runtimes.load_json_option("sdk", "queue_to_coordinator")
+    runtime_specs, spec_findings = runtimes.load_json_option("handoff", "runtimes")
     findings += [*route_findings, *spec_findings]
-    findings += runtimes.queues(routes, coordinators)
-    sdk_runtimes, sdk_findings = runtimes.make("sdk", "coordinators", coordinators)
-    handoff_runtimes, handoff_findings = runtimes.make("handoff", "runtimes", runtime_specs)
-    findings += [*sdk_findings, *handoff_findings, *server(), *requests(), *stored_variables()]
+    findings += runtimes.check_queue_routes(routes, coordinators)
+    sdk_runtimes, sdk_findings = runtimes.instantiate_coordinators("sdk", "coordinators", coordinators)
+    handoff_runtimes, handoff_findings = runtimes.instantiate_coordinators(
+        "handoff", "runtimes", runtime_specs
+    )
+    findings += [*sdk_findings, *handoff_findings, *check_server(), *check_requests(), *check_variables()]
     findings += [*database.check_audit_log(), *database.check_registration_role()]
     findings += [*exercises.exercise_features(), *exercises.check_providers()]
     return findings, {**sdk_runtimes, **handoff_runtimes}
 
 
-def server() -> Iterator[Finding]:
+def check_server() -> Iterator[Finding]:
     """Check the versions, plugin, base URL, keys and options that HITL requires."""
-    version_list = ", ".join(f"{name} {version}" for name, version in deployment.versions().items())
+    version_list = ", ".join(f"{name} {version}" for name, version in deployment.read_versions().items())
     yield Finding("versions", "ok", "Airflow", version_list)
-    yield from _limits(deployment.versions())
+    yield from _check_version_limits(deployment.read_versions())
     yield from patches.check_guards()
     yield from patches.check_guards_work()
-    if not deployment.plugin_registered():
+    if not deployment.is_plugin_registered():
         advice = "install Handoff from its repository on the API server"
         yield Finding(
             "no-plugin", "error", "plugin", "the 'handoff' plugin is not registered with Airflow", advice
         )
-    url = urlsplit(deployment.text("api", "base_url"))
-    if not url.geturl() and not deployment.link_key_texts():
+    url = urlsplit(deployment.read_option("api", "base_url"))
+    if not url.geturl() and not deployment.read_link_key_strings():
         # This is Airflow's default. A notification that fails without it is reported as nobody-told.
         yield Finding("base-url", "ok", "[api] base_url", "not set; notifications and callback URLs need it")
     elif not url.scheme or not url.hostname:
         message = "not an absolute URL, so links to requests will not work"
         yield Finding("base-url", "warning", "[api] base_url", message, "set it to the URL of the Airflow UI")
-    for key in deployment.link_key_texts():
-        if len(key) < _SHORTEST_KEY:
+    for key in deployment.read_link_key_strings():
+        if len(key) < _MIN_KEY_CHARS:
             message = (
-                f"links cannot be signed: expected a key of at least {_SHORTEST_KEY} characters, got "
+                f"links cannot be signed: expected a key of at least {_MIN_KEY_CHARS} characters, got "
                 f"{len(key)}"
             )
             advice = "generate one with `python -c 'import secrets; print(secrets.token_urlsafe(32))'`"
             yield Finding("short-key", "error", "[handoff] secret_key", message, advice)
-    for problem in deployment.invalid_settings():
+    for problem in deployment.describe_invalid_settings():
         subject = problem.partition(" is ")[0]
         yield Finding("setting", "error", subject, problem, "fix the value; the default is used until then")
 
 
-def requests() -> Iterator[Finding]:
+def check_requests() -> Iterator[Finding]:
     """Find unanswerable requests, undelivered notifications and roles that cannot see the inbox."""
     try:
-        abandoned_ids = [key.ti_id for key in assignees.abandoned()[:_MAX_REQUESTS]]
-        abandoned_records = inbox.load(abandoned_ids).values()
-        undelivered_records = inbox.undelivered(_MAX_REQUESTS)
-        roles_without_inbox = accounts.roles_without_inbox()
+        abandoned_ids = [key.ti_id for key in assignees.find_abandoned_requests()[:_MAX_REQUESTS]]
+        abandoned_records = inbox.load_records(abandoned_ids).values()
+        undelivered_records = inbox.read_undelivered_requests(_MAX_REQUESTS)
+        roles_without_inbox = accounts.find_roles_without_inbox()
     except Exception as error:
         # Workers have no database access. The API server reports these at /v1/health.
         if database.is_readable():
@@ -105,14 +107,14 @@ def _format_request_name(record: RequestRecord) -> str:
     return str(TaskKey(record.dag_id, record.run_id, record.task_id, record.map_index))
 
 
-def stored_variables() -> Iterator[Finding]:
+def check_variables() -> Iterator[Finding]:
     """Check that the Variables that authorization depends on can be decrypted and parsed."""
     for name, parse_value in (
-        (keys.Variable.REVOKED_LINKS, revocations.read),
-        (keys.Variable.DELEGATIONS, delegation.read),
+        (keys.Variable.REVOKED_LINKS, revocations.parse_revocations),
+        (keys.Variable.DELEGATIONS, delegation.parse_delegations),
     ):
         try:
-            parse_value(variables.stored(name))
+            parse_value(variables.read_from_database(name))
         except HandoffError as error:
             yield Finding(
                 "unreadable-variable", "error", f"Variable {name}", str(error), "repair the Variable"
@@ -121,7 +123,7 @@ def stored_variables() -> Iterator[Finding]:
             return  # Workers have no database access.
 
 
-def _limits(versions: dict[str, str]) -> Iterator[Finding]:
+def _check_version_limits(versions: dict[str, str]) -> Iterator[Finding]:
     airflow_version = versions.get("apache-airflow-core", "")
     fastapi_version = versions.get("fastapi", "")
     if not HAS_PARAM_SCHEMAS:
@@ -143,28 +145,30 @@ def _limits(versions: dict[str, str]) -> Iterator[Finding]:
         yield Finding("version-limit", "error", "fastapi", message, "pip install 'fastapi<0.137'")
 
 
-def examine(*, probing: bool = True, progress: Callable[[str], None] = lambda line: None) -> list[Finding]:
+def run_all_checks(
+    *, probing: bool = True, progress: Callable[[str], None] = lambda line: None
+) -> list[Finding]:
     """
     Run every check that is possible on this host.
 
     :param probing: Whether to start each bundle and wait for it to connect, and to call the execution API.
     :param progress: Called with a progress message before each slow step.
     """
-    findings, valid_runtimes = configuration()
-    routes, _ = runtimes.load("sdk", "queue_to_coordinator")
+    findings, valid_runtimes = check_configuration()
+    routes, _ = runtimes.load_json_option("sdk", "queue_to_coordinator")
     findings += database.check_access()
     progress("reading task queues")
-    findings += runtimes.used_queues(routes, valid_runtimes)
+    findings += runtimes.check_stub_queues(routes, valid_runtimes)
     findings += [*check_imports(), *patches.check_patches(), *patches.check_routes()]
-    findings += [*patches.check_dag_parsers(), *runtimes.left_behind()]
+    findings += [*patches.check_dag_parsers(), *runtimes.check_orphaned_processes()]
     if probing:
         findings += patches.check_execution_api()
     for name, coordinator in valid_runtimes.items():
-        findings += runtimes.interpreters(name, coordinator)
-        findings += runtimes.modules(name, coordinator)
-        findings += runtimes.bundles(name, coordinator)
+        findings += runtimes.check_interpreters(name, coordinator)
+        findings += runtimes.check_module_file(name, coordinator)
+        findings += runtimes.check_bundles(name, coordinator)
         if probing:
-            findings += _probes(name, coordinator, progress)
+            findings += _probe_programs(name, coordinator, progress)
     return findings
 
 
@@ -175,7 +179,8 @@ def _list_probe_targets(name: str, coordinator: Language) -> list[tuple[str, Sim
         targets.append((name, SimpleNamespace(dag_id="", task_id="")))
     roots = coordinator.roots
     if roots and all(
-        root.exists() and not runtimes.holds_more_than(runtimes.MOST_ENTRIES, root) for root in roots
+        root.exists() and not runtimes.has_more_entries_than(runtimes.MAX_ROOT_ENTRIES, root)
+        for root in roots
     ):
         catalogue = coordinator.index().scan()
         if coordinator.kind == "jar" and catalogue.entries:
@@ -187,7 +192,7 @@ def _list_probe_targets(name: str, coordinator: Language) -> list[tuple[str, Sim
     return targets
 
 
-def _probes(name: str, coordinator: object, progress: Callable[[str], None]) -> Iterator[Finding]:
+def _probe_programs(name: str, coordinator: object, progress: Callable[[str], None]) -> Iterator[Finding]:
     if not isinstance(coordinator, Language) or not hasattr(coordinator, "prepare"):
         return
     for subject, task_instance in _list_probe_targets(name, coordinator):
@@ -201,6 +206,6 @@ def _probes(name: str, coordinator: object, progress: Callable[[str], None]) -> 
             continue
         try:
             if prepared.launch is not None:
-                yield probe(subject, coordinator, prepared.launch, dict(prepared.environment))
+                yield probe_program(subject, coordinator, prepared.launch, dict(prepared.environment))
         finally:
             prepared.release()

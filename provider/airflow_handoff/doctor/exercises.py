@@ -11,7 +11,7 @@ from typing import Any, get_args
 
 from airflow_handoff._store import audit_log, history, inbox
 from airflow_handoff.compat import secrets
-from airflow_handoff.compat.versions import installed_versions
+from airflow_handoff.compat.versions import get_installed_versions
 from airflow_handoff.doctor import database
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.exceptions import describe_import_error
@@ -20,7 +20,7 @@ _ADVICE = "install the packages in Airflow's constraints file, and upgrade Hando
 #: The providers that notifiers use. Each has a hook module of the same name.
 _PROVIDERS = ("smtp", "slack", "apprise")
 #: No Dag has this ID, so the database parses each query but reads no rows.
-_NO_DAG = "handoff doctor"
+_UNUSED_DAG_ID = "handoff doctor"
 
 
 def exercise_features() -> Iterator[Finding]:
@@ -49,7 +49,7 @@ def check_providers() -> Iterator[Finding]:
     """Report installed providers whose hooks cannot be imported. Dags might not use them."""
     for name in _PROVIDERS:
         distribution = f"apache-airflow-providers-{name}"
-        if not installed_versions((distribution,)):
+        if not get_installed_versions((distribution,)):
             continue
         try:
             importlib.import_module(f"airflow.providers.{name}.hooks.{name}")
@@ -67,7 +67,7 @@ def _describe_error(error: Exception) -> str:
 
 def _mask_value() -> None:
     """Run both maskers. What they hide depends on the configuration, so only the rest is compared."""
-    for redact in (secrets.redacted, secrets.redacted_on_server):
+    for redact in (secrets.redact_in_task, secrets.redact_on_server):
         if redact({"password": "example", "rows": 2})["rows"] != 2:
             raise ValueError("a value that is no secret was changed")
 
@@ -76,7 +76,7 @@ def _build_notification() -> None:
     from airflow_handoff.notifications.builder import build_notifications
 
     ti = SimpleNamespace(
-        id=uuid.uuid4(), dag_id=_NO_DAG, run_id="example", task_id="ask", map_index=-1, try_number=1
+        id=uuid.uuid4(), dag_id=_UNUSED_DAG_ID, run_id="example", task_id="ask", map_index=-1, try_number=1
     )
     task = SimpleNamespace(task_id="ask", subject="Pay?", body="An **example**")
     context: Any = {"ti": ti, "task": task}
@@ -87,28 +87,34 @@ def _build_notification() -> None:
         raise ValueError("the notification lacks the body of the request")
 
 
-def _build_filters() -> inbox.Filters:
+def _build_filters() -> inbox.RequestFilters:
     """Use every condition. ASCII and other search terms need different SQL."""
     now = datetime.now(timezone.utc)
-    return inbox.Filters(
-        dag_ids=[_NO_DAG], dag="a", text="5% ü", approver="ada", started_by=["ada"], since=now, until=now
+    return inbox.RequestFilters(
+        dag_ids=[_UNUSED_DAG_ID],
+        dag="a",
+        text="5% ü",
+        approver="ada",
+        started_by=["ada"],
+        since=now,
+        until=now,
     )
 
 
 def _query_inbox() -> None:
     for order in get_args(inbox.Order):
-        inbox.keys(_build_filters(), order, with_votes=True)
-    inbox.ids_after(_build_filters(), None, 1)
-    inbox.load([str(uuid.uuid4())])
+        inbox.read_keys(_build_filters(), order, with_votes=True)
+    inbox.read_id_page(_build_filters(), None, 1)
+    inbox.load_records([str(uuid.uuid4())])
 
 
 def _query_history() -> None:
     for order in get_args(inbox.Order):
-        history.keys(_build_filters(), order, 1)
+        history.read_keys(_build_filters(), order, 1)
 
 
 def _query_audit_log() -> None:
     filters = _build_filters()
-    history.dags_with(history.EVENTS, filters)
+    history.read_dags_with_events(history.EVENTS, filters)
     history.count_unrecorded_answers(filters)
-    audit_log.read_where(*history.entry_conditions(filters))
+    audit_log.read_matching_entries(*history.build_entry_conditions(filters))

@@ -11,14 +11,14 @@ from pathlib import Path
 from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
 from airflow_handoff.doctor.finding import Finding
 
-_PACKAGE = Path(__file__).parents[1]
+_PACKAGE_ROOT = Path(__file__).parents[1]
 
 
 def check_imports() -> Iterator[Finding]:
     """Report each missing name. Older Airflow versions are skipped, because they lack newer features."""
     if not IS_LATEST_OR_NEWER:
         return
-    for (module, name), importers in _required_imports().items():
+    for (module, name), importers in _collect_required_imports().items():
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")
@@ -30,21 +30,21 @@ def check_imports() -> Iterator[Finding]:
 
 
 @functools.cache
-def _required_imports() -> dict[tuple[str, str], set[str]]:
+def _collect_required_imports() -> dict[tuple[str, str], set[str]]:
     importers: dict[tuple[str, str], set[str]] = {}
-    for path in sorted(_PACKAGE.rglob("*.py")):
+    for path in sorted(_PACKAGE_ROOT.rglob("*.py")):
         source = path.read_bytes()
         if b"from airflow." in source:
-            for module_and_name in _unconditional_imports(ast.parse(source)):
-                importers.setdefault(module_and_name, set()).add(str(path.relative_to(_PACKAGE)))
+            for module_and_name in _iter_unconditional_imports(ast.parse(source)):
+                importers.setdefault(module_and_name, set()).add(str(path.relative_to(_PACKAGE_ROOT)))
     return importers
 
 
-def _unconditional_imports(node: ast.AST) -> Iterator[tuple[str, str]]:
+def _iter_unconditional_imports(node: ast.AST) -> Iterator[tuple[str, str]]:
     """Yield imports from Airflow, except for optional providers and alternatives in ``if`` or ``try``."""
     if isinstance(node, ast.ImportFrom) and node.module:
         if node.module.startswith("airflow.") and not node.module.startswith("airflow.providers."):
             yield from ((node.module, alias.name) for alias in node.names)
     elif not isinstance(node, (ast.If, ast.Try, ast.expr)):
         for child in ast.iter_child_nodes(node):
-            yield from _unconditional_imports(child)
+            yield from _iter_unconditional_imports(child)

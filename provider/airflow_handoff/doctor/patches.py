@@ -16,18 +16,18 @@ from airflow.sdk import DAG, BaseOperator
 
 from airflow_handoff._airflow import routes
 from airflow_handoff._airflow.patches import PATCHES, Patch
-from airflow_handoff._airflow.supervisor.native import unmapped_bundles
-from airflow_handoff._airflow.supervisor.probe import incompatibilities
-from airflow_handoff.compat.settings import switch
+from airflow_handoff._airflow.supervisor.native import find_unmapped_bundles
+from airflow_handoff._airflow.supervisor.probe import find_incompatibilities
+from airflow_handoff.compat.settings import get_boolean
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import START_CHECK_REMEDY, Finding
 from airflow_handoff.hitl.guards import graph
-from airflow_handoff.hitl.guards.evidence import Decision, Evidence
+from airflow_handoff.hitl.guards.evidence import Evidence, InstanceDecision
 from airflow_handoff.hitl.guards.start_check import StartCheck
 
-_UPGRADE = "upgrade Handoff, or use a supported Airflow version"
+_UPGRADE_ADVICE = "upgrade Handoff, or use a supported Airflow version"
 #: What is possible while each setting is off.
-_PROTECTIONS = {
+_RISKS_BY_SETTING = {
     "start_check": "a user can get past an approval by marking the next task as successful",
     "guard_partial_clears": "a user can change the input of an approval and keep its votes",
     "guard_mark_success": "any user who can edit task instances can mark an approval as successful",
@@ -39,21 +39,21 @@ _PROTECTIONS = {
 def check_patches() -> Iterator[Finding]:
     """Report each patch that applies here, and whether Airflow still has the members and routes it needs."""
     for patch in chain.from_iterable(PATCHES.values()):
-        if not patch.applies():
+        if not patch.is_applicable():
             continue
-        if patch.setting and not switch(patch.setting):
+        if patch.setting and not get_boolean(patch.setting):
             yield Finding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
-        elif problems := _problems(patch):
-            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), _UPGRADE)
+        elif problems := _find_patch_problems(patch):
+            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), _UPGRADE_ADVICE)
         else:
             yield Finding("airflow-change", "ok", patch.name, patch.change)
 
 
-def _problems(patch: Patch) -> list[str]:
-    problems = incompatibilities(patch.requires)
+def _find_patch_problems(patch: Patch) -> list[str]:
+    problems = find_incompatibilities(patch.requires)
     try:
         return problems + [
-            f"{route} does not exist" for route in patch.routes if route not in routes.installed()
+            f"{route} does not exist" for route in patch.routes if route not in routes.list_installed_routes()
         ]
     except (ImportError, AttributeError) as error:
         return [*problems, f"Airflow's routes cannot be listed: {error}"]
@@ -62,20 +62,20 @@ def _problems(patch: Patch) -> list[str]:
 def check_routes() -> Iterator[Finding]:
     """Report the state-changing routes that this release of Handoff does not know."""
     try:
-        unknown_routes = routes.unreviewed()
+        unknown_routes = routes.find_unreviewed_routes()
     except (ImportError, AttributeError):  # check_patches reports this.
         return
     for route in unknown_routes:
         message = "Handoff does not know this route, so users might get past an approval with it"
-        yield Finding("unreviewed-route", "warning", route, message, _UPGRADE)
+        yield Finding("unreviewed-route", "warning", route, message, _UPGRADE_ADVICE)
 
 
 def check_guards() -> Iterator[Finding]:
     """Report the protections that the configuration of this process disables."""
     for patch in chain.from_iterable(PATCHES.values()):
-        if patch.setting in _PROTECTIONS and not switch(patch.setting):
-            cause = patch.setting if switch("guards") else "guards"
-            message = f"disabled by [handoff] {cause}, so {_PROTECTIONS[patch.setting]}"
+        if patch.setting in _RISKS_BY_SETTING and not get_boolean(patch.setting):
+            cause = patch.setting if get_boolean("guards") else "guards"
+            message = f"disabled by [handoff] {cause}, so {_RISKS_BY_SETTING[patch.setting]}"
             yield Finding("guard-off", "warning", patch.name, message, f"set [handoff] {cause} = True")
 
 
@@ -90,24 +90,24 @@ def check_guards_work() -> Iterator[Finding]:
         with DAG("handoff_doctor", auto_register=False) as dag:
             approval = operator_class(task_id="ask", subject="Pay?")
             approval >> BaseOperator(task_id="prepare") >> BaseOperator(task_id="pay")
-        dag_graph = graph.read(dump_dag(dag))
-        pending_evidence = {"ask": Evidence({-1: Decision("deferred")})}
+        dag_graph = graph.read_graph(dump_dag(dag))
+        pending_evidence = {"ask": Evidence({-1: InstanceDecision("deferred")})}
         is_denied = dag_graph and StartCheck(dag_graph, "pay").evaluate(pending_evidence, -1)
         problem = None if is_denied else "a task after a pending approval would start"
     except Exception as error:
         problem = f"Dags with approvals cannot run, but other Dags can: {type(error).__name__}: {error}"
     if problem:
-        yield Finding("airflow-incompatible", "error", "guards", problem, _UPGRADE)
+        yield Finding("airflow-incompatible", "error", "guards", problem, _UPGRADE_ADVICE)
 
 
 def check_execution_api() -> Iterator[Finding]:
     """Ask the server in ``[core] execution_api_server_url``, if any, whether it checks task starts."""
     subject = "[core] execution_api_server_url"
-    url = deployment.text("core", "execution_api_server_url")
+    url = deployment.read_option("core", "execution_api_server_url")
     if not url.startswith(("http://", "https://")):
         return
     try:
-        status = _status_of(f"{url.rstrip('/')}/{routes.START_CHECK_PROBE}")
+        status = _fetch_status(f"{url.rstrip('/')}/{routes.START_CHECK_PROBE}")
     except (OSError, ValueError, HTTPException) as error:
         message = f"cannot tell whether this server runs the start check: {error}"
         yield Finding(
@@ -117,7 +117,7 @@ def check_execution_api() -> Iterator[Finding]:
     if status == 204:
         yield Finding("start-check-active", "ok", subject, "this server runs the start check")
     elif status == 404:
-        message = f"this server does not run the start check, so {_PROTECTIONS['start_check']}"
+        message = f"this server does not run the start check, so {_RISKS_BY_SETTING['start_check']}"
         yield Finding("guard-off", "warning", subject, message, START_CHECK_REMEDY)
     else:
         message = f"got status {status}, probably from a login proxy, so the start check cannot be probed"
@@ -130,14 +130,14 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
         """Report the redirect itself, instead of the status of a login page."""
 
 
-def _status_of(url: str) -> int:
+def _fetch_status(url: str) -> int:
     """Return the status of a GET request, unless it is a server error."""
     context = ssl.create_default_context()
     for option in ("ssl_cert", "ssl_ca_file"):  # Workers trust these too.
-        if path := deployment.text("api", option):
+        if path := deployment.read_option("api", option):
             context.load_verify_locations(path)
-    if certificate := deployment.text("api", "client_ssl_cert"):
-        context.load_cert_chain(certificate, deployment.text("api", "client_ssl_key") or None)
+    if certificate := deployment.read_option("api", "client_ssl_cert"):
+        context.load_cert_chain(certificate, deployment.read_option("api", "client_ssl_key") or None)
     opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context), _NoRedirects)
     try:
         with opener.open(url, timeout=10) as response:
@@ -159,7 +159,7 @@ def check_unchecked_starts(errors: Mapping[str, int]) -> Iterator[Finding]:
 def check_dag_parsers() -> Iterator[Finding]:
     """Report Dag bundles for which Airflow cannot choose a coordinator to parse native Dags."""
     try:
-        bundles = unmapped_bundles()
+        bundles = find_unmapped_bundles()
     except Exception:  # The runtime checks report invalid coordinator settings.
         return
     for bundle, fallback in bundles.items():

@@ -5,14 +5,14 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from airflow_handoff.coordinators.launch import Launch, Prepared
+from airflow_handoff.coordinators.launch import Launch, PreparedLaunch
 from airflow_handoff.coordinators.run import Run
 from airflow_handoff.doctor.finding import Finding
-from airflow_handoff.doctor.runtimes import masked
+from airflow_handoff.doctor.runtimes import mask_secrets
 from airflow_handoff.exceptions import LaunchError
 from airflow_handoff.wire.messages import parse_request
 
-_GRACE = 1.0
+_STOP_GRACE_SECONDS = 1.0
 
 
 class _SilentSupervisor:
@@ -25,7 +25,7 @@ class _SilentSupervisor:
 
     def connected(self) -> None:
         """Stop the program as soon as it connects."""
-        self._run.stop(None, _GRACE)
+        self._run.stop(None, _STOP_GRACE_SECONDS)
 
     def answer(self, request: object) -> tuple[None, None]:
         """Return an empty reply, which is never sent."""
@@ -37,7 +37,7 @@ class _SilentSupervisor:
     on_invalid = send = log = emit = received
 
 
-def probe(subject: str, coordinator: Any, launch: Launch, environment: dict[str, str]) -> Finding:
+def probe_program(subject: str, coordinator: Any, launch: Launch, environment: dict[str, str]) -> Finding:
     """
     Start a program as its coordinator would, and report whether it connects.
 
@@ -46,15 +46,15 @@ def probe(subject: str, coordinator: Any, launch: Launch, environment: dict[str,
     started_at = time.monotonic()
     try:
         with Run() as run:
-            run.launch(coordinator.settings, Prepared(launch, environment=environment))
+            run.launch(coordinator.settings, PreparedLaunch(launch, environment=environment))
             failure = run.serve(_SilentSupervisor(run), dict).failure
     except LaunchError as error:
         failure = str(error)
     else:
-        if run.started is not None:
-            message = f"connected after {run.started - started_at:.1f} s"
+        if run.connected_at is not None:
+            message = f"connected after {run.connected_at - started_at:.1f} s"
             return Finding("connects", "ok", subject, message)
-    message = masked(str(failure))
+    message = mask_secrets(str(failure))
     if "did not connect within" in message:
         return Finding(
             "slow-start", "error", subject, message, "raise task_startup_timeout if it needs longer"

@@ -12,10 +12,10 @@ import inspect
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff.suggestions import did_you_mean
+from airflow_handoff.suggestions import format_suggestion
 
 
-def explain(queue: str, queues: Mapping[str, Any]) -> str:
+def explain_unrouted_queue(queue: str, queues: Mapping[str, Any]) -> str:
     """
     Explain why a stub is running as a Python task.
 
@@ -26,7 +26,7 @@ def explain(queue: str, queues: Mapping[str, Any]) -> str:
 
     if not HAS_COORDINATORS:
         return "This stub runs as Python and will fail: @task.stub requires Airflow 3.3 or later."
-    hint = did_you_mean(queue, queues, or_list=True) or "; the option is empty"
+    hint = format_suggestion(queue, queues, list_choices=True) or "; the option is empty"
     return (
         "This stub runs as Python and will fail: "
         f"its queue {queue!r} is not in [sdk] queue_to_coordinator{hint}"
@@ -36,7 +36,7 @@ def explain(queue: str, queues: Mapping[str, Any]) -> str:
 # -- invalid coordinator configuration
 
 #: Suggestions for a misspelled class path.
-_KNOWN = (
+_KNOWN_CLASSPATHS = (
     "airflow_handoff.coordinators.ExecutableCoordinator",
     "airflow_handoff.coordinators.JavaCoordinator",
     "airflow_handoff.coordinators.NodeCoordinator",
@@ -49,7 +49,9 @@ _KNOWN = (
 _REMOVED_ARGUMENTS = ("executables_root", "jars_root")
 
 
-def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coordinators") -> str | None:
+def find_coordinator_problem(
+    key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coordinators"
+) -> str | None:
     """
     Return the reason that Airflow cannot instantiate a coordinator, or None if it looks valid.
 
@@ -59,20 +61,20 @@ def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coo
     """
     spec = coordinators.get(key)
     if not isinstance(spec, Mapping):
-        return f"{setting} has no {key!r}{did_you_mean(key, coordinators)}"
+        return f"{setting} has no {key!r}{format_suggestion(key, coordinators)}"
     classpath = str(spec.get("classpath", ""))
     context = f"{setting} names {classpath!r} for {key!r}"
     module_name, _, name = classpath.rpartition(".")
     try:
         module = importlib.import_module(module_name)
     except Exception as error:
-        hint = did_you_mean(classpath, _KNOWN)
+        hint = format_suggestion(classpath, _KNOWN_CLASSPATHS)
         return f"{context}, which cannot be imported ({type(error).__name__}: {error}){hint}"
     try:
         cls = getattr(module, name)
     except AttributeError:
         exported = [f"{module_name}.{other}" for other in dir(module) if other[0] != "_"]
-        hint = did_you_mean(classpath, [*_KNOWN, *exported])
+        hint = format_suggestion(classpath, [*_KNOWN_CLASSPATHS, *exported])
         return f"{context}, but the module has no {name!r}{hint}"
     if not hasattr(cls, "execute_task"):
         return f"{context}, which is not a coordinator: it has no execute_task method"
@@ -85,7 +87,7 @@ def trouble(key: str, coordinators: Mapping[str, Any], setting: str = "[sdk] coo
             if keyword in _REMOVED_ARGUMENTS and classpath.startswith("airflow.sdk."):
                 hint = f"; airflow_handoff.coordinators.{name} does"
             else:
-                hint = did_you_mean(keyword, parameters)
+                hint = format_suggestion(keyword, parameters)
             return f"{context}, which does not take {keyword!r}{hint}"
     try:
         inspect.signature(cls).bind(**kwargs)

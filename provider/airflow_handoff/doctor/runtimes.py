@@ -11,15 +11,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import custom_xcom_backend, known_schema_versions
+from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, list_known_schema_versions
 from airflow_handoff.bundles.index import Catalogue
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_policy
+from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import Finding
-from airflow_handoff.process.leftovers import abandoned
-from airflow_handoff.process.watchdog import ORPHAN_GRACE
-from airflow_handoff.suggestions import did_you_mean
+from airflow_handoff.process.leftovers import find_abandoned_processes
+from airflow_handoff.process.watchdog import ORPHAN_GRACE_SECONDS
+from airflow_handoff.suggestions import format_suggestion
 
 #: Maps a phrase in a coordinator's configuration error to a check code and advice.
 _PROBLEMS = (
@@ -28,14 +28,14 @@ _PROBLEMS = (
     ("", "wrong-value", "correct the value in kwargs"),
 )
 #: A bundle directory with more entries than this is probably misconfigured.
-MOST_ENTRIES = 100_000
-_INTERPRETERS = ("java_executable", "node_executable", "python_executable")
+MAX_ROOT_ENTRIES = 100_000
+_INTERPRETER_ATTRIBUTES = ("java_executable", "node_executable", "python_executable")
 
 
-def load(section: str, option: str) -> tuple[Mapping[str, Any], list[Finding]]:
+def load_json_option(section: str, option: str) -> tuple[Mapping[str, Any], list[Finding]]:
     """Read an option that contains a JSON object."""
     try:
-        value = deployment.configured(section, option)
+        value = deployment.read_json_option(section, option)
     except ValueError as error:
         return {}, [Finding("not-json", "error", f"[{section}] {option}", str(error), "use valid JSON")]
     if isinstance(value, Mapping):
@@ -44,33 +44,38 @@ def load(section: str, option: str) -> tuple[Mapping[str, Any], list[Finding]]:
     return {}, [Finding("not-json", "error", f"[{section}] {option}", message, "use a JSON object")]
 
 
-def make(section: str, option: str, specs: Mapping[str, Any]) -> tuple[dict[str, Any], list[Finding]]:
+def instantiate_coordinators(
+    section: str, option: str, specs: Mapping[str, Any]
+) -> tuple[dict[str, Any], list[Finding]]:
     """Instantiate the coordinators in an option, and return the valid ones and the findings."""
     valid_coordinators: dict[str, Any] = {}
     findings: list[Finding] = []
     for name in specs:
         subject = f"[{section}] {option} {name!r}"
-        problem = deployment.trouble(name, specs, f"[{section}] {option}")
+        problem = deployment.find_coordinator_problem(name, specs, f"[{section}] {option}")
         if problem:
             is_about_keyword = "kwargs" in problem or "does not take" in problem
             check = "misspelt-keyword" if is_about_keyword else "misspelt-class"
             findings.append(Finding(check, "error", subject, problem, "correct the entry"))
             continue
         try:
-            coordinator = _instantiate(specs[name])
+            coordinator = _instantiate_coordinator(specs[name])
         except Exception as error:
             message = f"cannot be instantiated: {type(error).__name__}: {error}"
             findings.append(Finding("wrong-value", "error", subject, message, "correct its kwargs"))
             continue
-        problems = [_problem(subject, text) for text in getattr(coordinator, "problems", ())]
+        problems = [_classify_problem(subject, text) for text in getattr(coordinator, "problems", ())]
         findings += problems or [Finding("coordinator", "ok", subject, type(coordinator).__name__)]
-        findings += [*_broad_pass_env(subject, coordinator), *_stock(subject, coordinator)]
+        findings += [
+            *_check_pass_env(subject, coordinator),
+            *_check_builtin_coordinator(subject, coordinator),
+        ]
         if not problems:
             valid_coordinators[name] = coordinator
     return valid_coordinators, findings
 
 
-def _instantiate(spec: Mapping[str, Any]) -> object:
+def _instantiate_coordinator(spec: Mapping[str, Any]) -> object:
     import importlib
 
     module, _, name = str(spec["classpath"]).rpartition(".")
@@ -78,12 +83,12 @@ def _instantiate(spec: Mapping[str, Any]) -> object:
     return coordinator_class(**dict(spec.get("kwargs") or {}))
 
 
-def _problem(subject: str, message: str) -> Finding:
+def _classify_problem(subject: str, message: str) -> Finding:
     check, advice = next((check, advice) for phrase, check, advice in _PROBLEMS if phrase in message)
     return Finding(check, "error", subject, message, advice)
 
 
-def _stock(subject: str, coordinator: object) -> Iterator[Finding]:
+def _check_builtin_coordinator(subject: str, coordinator: object) -> Iterator[Finding]:
     if type(coordinator).__module__.startswith("airflow.sdk."):
         message = (
             "Airflow's built-in coordinator ignores execution_timeout, passes its entire environment "
@@ -99,7 +104,7 @@ def _stock(subject: str, coordinator: object) -> Iterator[Finding]:
         )
 
 
-def _broad_pass_env(subject: str, coordinator: object) -> Iterator[Finding]:
+def _check_pass_env(subject: str, coordinator: object) -> Iterator[Finding]:
     for pattern in getattr(coordinator, "pass_env", ()):
         if str(pattern) in ("*", "AIRFLOW*", "AIRFLOW__*"):
             message = f"pass_env contains {pattern!r}, which exposes Airflow's secrets to every program"
@@ -108,21 +113,21 @@ def _broad_pass_env(subject: str, coordinator: object) -> Iterator[Finding]:
             )
 
 
-def queues(routes: Mapping[str, Any], coordinators: Mapping[str, Any]) -> Iterator[Finding]:
+def check_queue_routes(routes: Mapping[str, Any], coordinators: Mapping[str, Any]) -> Iterator[Finding]:
     """Check that each queue is routed to a configured coordinator."""
     for queue, key in routes.items():
         if key not in coordinators:
             subject = f"[sdk] queue_to_coordinator {queue!r}"
             message = (
-                f"coordinator {key!r} is not in [sdk] coordinators{did_you_mean(str(key), coordinators)}"
+                f"coordinator {key!r} is not in [sdk] coordinators{format_suggestion(str(key), coordinators)}"
             )
             yield Finding("unknown-coordinator", "error", subject, message, "correct one of the two names")
 
 
-def used_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]) -> Iterator[Finding]:
+def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]) -> Iterator[Finding]:
     """Check that each stub task has a coordinator and a program."""
     try:
-        stubs_by_queue = deployment.used_queues()
+        stubs_by_queue = deployment.read_stubs_by_queue()
     except Exception:
         message = "the queues of stub tasks were not checked, because this process cannot read the database"
         advice = "run the doctor on a host with database access, or try one stub task of each queue"
@@ -134,7 +139,7 @@ def used_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]
         for queue, coordinator in coordinators.items()
         if coordinator and not hasattr(coordinator, "use_xcom_backend")
     ]
-    if bypassing_queues and (backend := custom_xcom_backend()):
+    if bypassing_queues and (backend := get_custom_xcom_backend()):
         message = (
             f"the coordinators of the queues {', '.join(bypassing_queues)} bypass the XCom backend "
             f"{backend}, so their tasks can read references instead of values"
@@ -146,11 +151,11 @@ def used_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]
         if queue in routes:
             noun = "stub task" if len(tasks) == 1 else "stub tasks"
             yield Finding("queue", "ok", subject, f"{len(tasks)} {noun}, routed to {routes[queue]!r}")
-            yield from _without_program(valid_coordinators.get(str(routes[queue])), tasks)
-            yield from _ignored_options(tasks)
+            yield from _check_programs_exist(valid_coordinators.get(str(routes[queue])), tasks)
+            yield from _check_ignored_options(tasks)
             continue
         task_names = ", ".join(f"{task.dag_id}.{task.task_id}" for task in tasks[:5])
-        hint = did_you_mean(queue, routes)
+        hint = format_suggestion(queue, routes)
         message = f"not routed to a coordinator, so its stub tasks will fail ({task_names}){hint}"
         yield Finding(
             "misspelt-queue",
@@ -161,7 +166,7 @@ def used_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str, Any]
         )
 
 
-def _ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
+def _check_ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
     """Report task options that have no effect on stubs."""
     for task in tasks:
         if task.ignored_options:
@@ -170,7 +175,7 @@ def _ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
             yield Finding("unheeded", "warning", f"{task.dag_id}.{task.task_id}", message, advice)
 
 
-def _without_program(coordinator: object, tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
+def _check_programs_exist(coordinator: object, tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
     """Find stub tasks that no bundle implements. JARs are skipped because they do not declare tasks."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself or not coordinator.roots:
         return
@@ -184,18 +189,18 @@ def _without_program(coordinator: object, tasks: Sequence[deployment.Stub]) -> I
     for dag_id, task_id, _ in tasks:
         task_ids = tasks_by_dag.get(dag_id)
         if task_ids is None:
-            message = f"no bundle contains this Dag{did_you_mean(dag_id, tasks_by_dag)}"
+            message = f"no bundle contains this Dag{format_suggestion(dag_id, tasks_by_dag)}"
         elif task_ids and task_id not in task_ids:
-            message = f"the Dag's bundle does not contain this task{did_you_mean(task_id, task_ids)}"
+            message = f"the Dag's bundle does not contain this task{format_suggestion(task_id, task_ids)}"
         else:
             continue
         advice = "correct the name in the Dag or the program, or deploy the bundle"
         yield Finding("no-program", "error", f"{dag_id}.{task_id}", message, advice)
 
 
-def interpreters(name: str, coordinator: object) -> Iterator[Finding]:
+def check_interpreters(name: str, coordinator: object) -> Iterator[Finding]:
     """Check that a runtime's interpreter exists and reports its version."""
-    for attribute in _INTERPRETERS:
+    for attribute in _INTERPRETER_ATTRIBUTES:
         command = getattr(coordinator, attribute, None)
         if not isinstance(command, str):
             continue
@@ -226,7 +231,7 @@ def interpreters(name: str, coordinator: object) -> Iterator[Finding]:
             yield Finding("interpreter", "ok", name, f"{path}: {output}")
 
 
-def modules(name: str, coordinator: object) -> Iterator[Finding]:
+def check_module_file(name: str, coordinator: object) -> Iterator[Finding]:
     """Check that a runtime's module file exists. The probe cannot, because the SDK connects first."""
     module = getattr(coordinator, "module", None)
     if isinstance(module, (str, Path)) and str(module).endswith(".py") and not Path(module).is_file():
@@ -234,7 +239,7 @@ def modules(name: str, coordinator: object) -> Iterator[Finding]:
         yield Finding("no-module", "error", name, message, "deploy the file, or correct the path")
 
 
-def bundles(name: str, coordinator: object) -> Iterator[Finding]:
+def check_bundles(name: str, coordinator: object) -> Iterator[Finding]:
     """Check each bundle of a runtime."""
     if not isinstance(coordinator, Language) or coordinator.finds_itself:
         return
@@ -247,8 +252,8 @@ def bundles(name: str, coordinator: object) -> Iterator[Finding]:
         message = f"the {coordinator.root_name} directory {root} does not exist"
         yield Finding("no-root", "error", name, message, "create the directory, or correct the path")
     for root in coordinator.roots:
-        if holds_more_than(MOST_ENTRIES, root):
-            message = f"{root} has more than {MOST_ENTRIES:,} entries, which are scanned for every task"
+        if has_more_entries_than(MAX_ROOT_ENTRIES, root):
+            message = f"{root} has more than {MAX_ROOT_ENTRIES:,} entries, which are scanned for every task"
             yield Finding(
                 "root-too-large", "error", name, message, "use a directory that contains only bundles"
             )
@@ -262,21 +267,21 @@ def bundles(name: str, coordinator: object) -> Iterator[Finding]:
     unreadable_entries = [entry for entry in catalogue.unreadable if entry.path not in missing_roots]
     for entry in unreadable_entries:
         yield Finding("no-root", "error", str(entry.path), entry.reason, "give the worker's user read access")
-    yield from _duplicates(name, catalogue)
-    yield from _schemas(coordinator, catalogue)
+    yield from _check_duplicate_dags(name, catalogue)
+    yield from _check_schema_versions(coordinator, catalogue)
     existing_roots = [root for root in coordinator.roots if root not in missing_roots]
     if existing_roots and not catalogue.entries and not catalogue.rejected:
         locations = ", ".join(map(str, existing_roots))
         yield Finding("no-bundles", "warning", name, f"no bundles found in {locations}", "deploy the bundles")
 
 
-def left_behind() -> Iterator[Finding]:
+def check_orphaned_processes() -> Iterator[Finding]:
     """Report orphaned processes whose task and watchdog were both killed."""
-    orphans = abandoned()
+    orphans = find_abandoned_processes()
     if orphans:
         # If only the task was killed, its watchdog is about to terminate them.
-        time.sleep(2 * ORPHAN_GRACE)
-        orphans = {pid: command for pid, command in abandoned().items() if pid in orphans}
+        time.sleep(2 * ORPHAN_GRACE_SECONDS)
+        orphans = {pid: command for pid, command in find_abandoned_processes().items() if pid in orphans}
     if orphans:
         process_list = ", ".join(f"{pid} ({command})" for pid, command in sorted(orphans.items()))
         message = f"still running after their task and watchdog exited: {process_list}"
@@ -285,7 +290,7 @@ def left_behind() -> Iterator[Finding]:
         )
 
 
-def holds_more_than(limit: int, root: Path) -> bool:
+def has_more_entries_than(limit: int, root: Path) -> bool:
     """Return whether a directory tree has more than *limit* entries, stopping at the limit."""
     entry_count = 0
     folders = [str(root)]
@@ -303,7 +308,7 @@ def holds_more_than(limit: int, root: Path) -> bool:
     return False
 
 
-def _duplicates(name: str, catalogue: Catalogue) -> Iterator[Finding]:
+def _check_duplicate_dags(name: str, catalogue: Catalogue) -> Iterator[Finding]:
     paths_by_dag: dict[str, list[str]] = {}
     for bundle in catalogue.bundles():
         for dag_id in bundle.metadata.dags:
@@ -314,15 +319,17 @@ def _duplicates(name: str, catalogue: Catalogue) -> Iterator[Finding]:
             yield Finding("bundle-duplicate", "error", name, message, "remove all but one")
 
 
-def _schemas(coordinator: object, catalogue: Catalogue) -> Iterator[Finding]:
+def _check_schema_versions(coordinator: object, catalogue: Catalogue) -> Iterator[Finding]:
     for bundle in catalogue.bundles():
         schema = bundle.metadata.schema_version
         if bundle.kind == "jar" and schema is None:
             continue
         contents = ", ".join(bundle.metadata.dags) or bundle.kind
         try:
-            chosen_schema, explanation = apply_policy(
-                getattr(coordinator, "schema_policy", "newest-known"), schema, known_schema_versions(schema)
+            chosen_schema, explanation = apply_schema_policy(
+                getattr(coordinator, "schema_policy", "newest-known"),
+                schema,
+                list_known_schema_versions(schema),
             )
         except UnsupportedSchema as error:
             yield Finding("schema-skew", "error", str(bundle.path), str(error), "set schema_policy")
@@ -334,6 +341,6 @@ def _schemas(coordinator: object, catalogue: Catalogue) -> Iterator[Finding]:
             yield Finding("bundle", "ok", str(bundle.path), f"{contents}: {explanation}")
 
 
-def masked(text: str) -> str:
+def mask_secrets(text: str) -> str:
     """Mask values that look like secrets in a program's output."""
     return re.sub(r"(?i)((?:password|secret|token|key)\S*\s*[=:]\s*)\S+", r"\1***", text)

@@ -14,20 +14,20 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
 
 #: Minimum interval between resolver calls triggered by an unlisted user trying to answer.
-LOOK_UP_EVERY = timedelta(minutes=1)
+ASSIGNEE_REFRESH_INTERVAL = timedelta(minutes=1)
 _MINUTES_PER_HOUR = 60
 _MINUTES_PER_DAY = 24 * _MINUTES_PER_HOUR
 
-Because = Literal["excluded", "not_assigned", "person"]
+IneligibilityCause = Literal["excluded", "not_assigned", "person"]
 
 
-class MayAnswer(msgspec.Struct, frozen=True):
+class Eligible(msgspec.Struct, frozen=True):
     """The user is eligible. *on_behalf_of* is set if they answer as a delegate."""
 
     on_behalf_of: Respondent | None = None
 
 
-class MayNot(msgspec.Struct, frozen=True):
+class Ineligible(msgspec.Struct, frozen=True):
     """The user is not eligible.
 
     :param reason: A one-sentence explanation.
@@ -36,13 +36,13 @@ class MayNot(msgspec.Struct, frozen=True):
     """
 
     reason: str
-    because: Because
+    cause: IneligibilityCause
 
 
-Eligibility = MayAnswer | MayNot
+Eligibility = Eligible | Ineligible
 
 
-def open_to(state: RequestState, now: datetime | None = None) -> tuple[Respondent, ...]:
+def list_assignees_and_delegates(state: RequestState, now: datetime | None = None) -> tuple[Respondent, ...]:
     """Return the assignees and their delegates. An empty result means that the request is unrestricted.
 
     These users are passed to the auth manager and stored in Airflow's HITL row.
@@ -52,67 +52,71 @@ def open_to(state: RequestState, now: datetime | None = None) -> tuple[Responden
     assignees = state.question.assigned_users
     if not state.delegations and not state.reassignments:
         return assignees
-    receivers = dict.fromkeys(Respondent.of(delegation.receiver) for delegation in _delegations(state, now))
+    receivers = dict.fromkeys(
+        Respondent.from_value(delegation.receiver) for delegation in _list_delegations(state, now)
+    )
     return (*assignees, *(receiver for receiver in receivers if not receiver.is_one_of(assignees)))
 
 
-def eligibility(
+def evaluate_eligibility(
     state: RequestState, user: Respondent, now: datetime, *, admitted: bool | None = None
 ) -> Eligibility:
     """Return whether *user* may answer at *now*, and either on whose behalf or why not.
 
-    :param admitted: The auth manager's decision for this user and :func:`open_to`, or ``None`` if the auth
+    :param admitted: The auth manager's decision for this user and :func:`list_assignees_and_delegates`, or ``None`` if the auth
         manager is unavailable, as it is in a task.
     """
     assignees = state.question.assigned_users
     is_callback = state.callback is not None and user.id == CALLBACK_ID  # No policy restricts the sender.
     if is_callback or (state.policy is None and not assignees):
-        return MayAnswer()
+        return Eligible()
     if state.policy is not None and (reason := state.policy.excludes(user)):
-        return MayNot(reason, "excluded")
+        return Ineligible(reason, "excluded")
     if admitted is None:
         admitted = _is_still_admitted(state, user, now)
     if not admitted:
-        names = ", ".join(other.name for other in open_to(state, now))
-        return MayNot(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
+        names = ", ".join(other.name for other in list_assignees_and_delegates(state, now))
+        return Ineligible(f"{user.name} is not assigned to this request. Assignees: {names}.", "not_assigned")
     delegators = []
     if not user.is_one_of(assignees):
-        delegators = _delegators(state, user, now)
+        delegators = _list_delegators(state, user, now)
     if not delegators:
-        return _objection(state, user, now) or MayAnswer()
-    denials = {delegator: _objection(state, delegator, now) for delegator in delegators}
+        return _find_policy_denial(state, user, now) or Eligible()
+    denials = {delegator: _find_policy_denial(state, delegator, now) for delegator in delegators}
     eligible_users = [delegator for delegator, denial in denials.items() if denial is None]
     if not eligible_users:
         return next(filter(None, denials.values()))
-    return MayAnswer(_represented(state, user, eligible_users))
+    return Eligible(_choose_delegator(state, user, eligible_users))
 
 
 def _is_still_admitted(state: RequestState, user: Respondent, now: datetime) -> bool:
     # Airflow's row still lists a delegate after the delegation has expired.
-    expired = user.is_one_of(open_to(state)) and not user.is_one_of(open_to(state, now))
+    expired = user.is_one_of(list_assignees_and_delegates(state)) and not user.is_one_of(
+        list_assignees_and_delegates(state, now)
+    )
     return was_admitted(state, user) and not expired
 
 
-def _represented(state: RequestState, user: Respondent, eligible_users: list[Respondent]) -> Respondent:
+def _choose_delegator(state: RequestState, user: Respondent, eligible_users: list[Respondent]) -> Respondent:
     """Choose a delegator: the one of the delegate's existing vote, or else one who has not voted."""
-    existing_vote = state.vote_of(user)
+    existing_vote = state.find_vote(user)
     already_represented = [
         delegator
         for delegator in eligible_users
         if existing_vote is not None and existing_vote.on_behalf_of == delegator
     ]
-    without_vote = [delegator for delegator in eligible_users if state.vote_of(delegator) is None]
-    return [*already_represented, *_most_needed_first(state, without_vote), *eligible_users][0]
+    without_vote = [delegator for delegator in eligible_users if state.find_vote(delegator) is None]
+    return [*already_represented, *_sort_by_need(state, without_vote), *eligible_users][0]
 
 
-def _most_needed_first(state: RequestState, delegators: Sequence[Respondent]) -> list[Respondent]:
+def _sort_by_need(state: RequestState, delegators: Sequence[Respondent]) -> list[Respondent]:
     """Sort a delegate's delegators by how many group slots would stay empty after a vote for them."""
     groups = state.policy.groups if state.policy else ()
     approved = [vote.counts_for for vote in state.votes if vote.approved]
     other_assignees = [
         assignee
         for assignee in state.question.assigned_users
-        if assignee not in delegators and not state.vote_of(assignee)
+        if assignee not in delegators and not state.find_vote(assignee)
     ]
 
     def count_empty_slots(delegator: Respondent) -> tuple[int, int]:
@@ -123,16 +127,16 @@ def _most_needed_first(state: RequestState, delegators: Sequence[Respondent]) ->
     return sorted(delegators, key=count_empty_slots)
 
 
-def turns(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
+def find_eligible_users(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
     """Map each user who can answer at *now* to their delegator, or to ``None``.
 
     These are the users to notify; later escalation levels are notified when they are reached. An empty result
     means that the request is unrestricted.
     """
     delegator_by_user = {}
-    for user in open_to(state, now):
-        status = eligibility(state, user, now, admitted=True)
-        if isinstance(status, MayAnswer) and user.id != CALLBACK_ID:
+    for user in list_assignees_and_delegates(state, now):
+        status = evaluate_eligibility(state, user, now, admitted=True)
+        if isinstance(status, Eligible) and user.id != CALLBACK_ID:
             delegator_by_user[user] = status.on_behalf_of
     return delegator_by_user
 
@@ -143,43 +147,45 @@ def was_admitted(state: RequestState, user: Respondent) -> bool:
     Airflow or the plugin checks authorization before storing an answer. The task only needs its own check if
     Airflow's row lists different assignees than the request.
     """
-    users = open_to(state)
+    users = list_assignees_and_delegates(state)
     if not users or {other.id for other in users} == {other.id for other in state.row_people}:
         return True
     return user.is_one_of(users) or user.id in state.admitted
 
 
-def _delegations(state: RequestState, now: datetime | None) -> list[Delegation]:
+def _list_delegations(state: RequestState, now: datetime | None) -> list[Delegation]:
     assignees = state.question.assigned_users
     delegations = (*state.delegations, *state.reassignments)
     unexpired = [delegation for delegation in delegations if now is None or now < delegation.until]
     return [
-        delegation for delegation in unexpired if Respondent.of(delegation.delegator).is_one_of(assignees)
+        delegation
+        for delegation in unexpired
+        if Respondent.from_value(delegation.delegator).is_one_of(assignees)
     ]
 
 
-def _delegators(state: RequestState, user: Respondent, now: datetime) -> list[Respondent]:
+def _list_delegators(state: RequestState, user: Respondent, now: datetime) -> list[Respondent]:
     """Return the assignees who have delegated to *user*."""
-    delegations = _delegations(state, now)
+    delegations = _list_delegations(state, now)
     delegators = [
-        Respondent.of(delegation.delegator)
+        Respondent.from_value(delegation.delegator)
         for delegation in delegations
-        if user.is_one_of([Respondent.of(delegation.receiver)])
+        if user.is_one_of([Respondent.from_value(delegation.receiver)])
     ]
     return [assignee for assignee in state.question.assigned_users if assignee.is_one_of(delegators)]
 
 
 def can_refresh_assignees(state: RequestState, now: datetime) -> bool:
     """Return whether the resolver's result is stale and can be refreshed before the next timer."""
-    if state.people_at is None or now - state.people_at < LOOK_UP_EVERY:
+    if state.people_at is None or now - state.people_at < ASSIGNEE_REFRESH_INTERVAL:
         return False
-    return state.wakes_at is None or state.wakes_at - now > LOOK_UP_EVERY
+    return state.wakes_at is None or state.wakes_at - now > ASSIGNEE_REFRESH_INTERVAL
 
 
 # -- Escalation levels
 
 
-def level_at(state: RequestState, now: datetime) -> int:
+def compute_escalation_level(state: RequestState, now: datetime) -> int:
     """Return the escalation level at *now*, which is never below the last announced level."""
     if state.policy is None or state.asked_at is None:
         return state.level
@@ -187,13 +193,13 @@ def level_at(state: RequestState, now: datetime) -> int:
     return max(state.level, due)
 
 
-def at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
+def list_users_at_level(rules: Rules, level: int) -> tuple[Respondent, ...]:
     """Return the users who may answer at *level*. An empty result means unrestricted."""
-    exclusive_level, users = _reach(rules, level)
+    exclusive_level, users = _find_level_assignees(rules, level)
     return users if exclusive_level or rules.first else ()
 
 
-def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
+def _find_level_assignees(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
     """Return the last exclusive level up to *level* (0 if none) and the users assigned since then."""
     exclusive_level = 0
     users = list(rules.first)
@@ -205,21 +211,21 @@ def _reach(rules: Rules, level: int) -> tuple[int, tuple[Respondent, ...]]:
     return exclusive_level, unique_users(users)
 
 
-def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot | None:
+def _find_policy_denial(state: RequestState, user: Respondent, now: datetime) -> Ineligible | None:
     """Return why the policy denies *user* a vote at the current level, or ``None``.
 
     A user who is authorized by the auth manager but not listed at any level counts as an initial assignee.
     """
     rules = state.policy or Rules()
-    level = level_at(state, now)
+    level = compute_escalation_level(state, now)
     if reason := rules.excludes(user):
-        return MayNot(reason, "excluded")
-    exclusive_level, current_assignees = _reach(rules, level)
+        return Ineligible(reason, "excluded")
+    exclusive_level, current_assignees = _find_level_assignees(rules, level)
     if user.is_one_of(current_assignees):
         return None
     if exclusive_level:
-        names = listed([other.name for other in current_assignees])
-        return MayNot(
+        names = join_with_and([other.name for other in current_assignees])
+        return Ineligible(
             f"{user.name} can no longer answer because the request was escalated to {names}.", "person"
         )
     later_steps = [step for step in rules.levels[level:] if user.is_one_of(step.people)]
@@ -230,7 +236,7 @@ def _objection(state: RequestState, user: Respondent, now: datetime) -> MayNot |
         # The user's time zone is unknown here, so the time is relative.
         delay_text = _describe_delay(rules.due(state.asked_at, later_steps[0].after) - now)
     text = f"{user.name} cannot answer yet, but may answer {delay_text} if the request is still pending."
-    return MayNot(text, "person")
+    return Ineligible(text, "person")
 
 
 def _describe_delay(delay: timedelta) -> str:
@@ -244,7 +250,7 @@ def _describe_delay(delay: timedelta) -> str:
     return "in about 1 minute"
 
 
-def listed(items: Sequence[str]) -> str:
+def join_with_and(items: Sequence[str]) -> str:
     """Return ``a, b and c``."""
     if len(items) == 1:
         return items[0]

@@ -73,12 +73,12 @@ class BusinessHours(BaseModel):
         return time() if clock in ("24:00", "24:00:00") else clock
 
     @model_validator(mode="after")
-    def _check(self) -> BusinessHours:
+    def _validate_timezone_and_country(self) -> BusinessHours:
         try:
             ZoneInfo(self.timezone)
         except (ZoneInfoNotFoundError, OSError):
             raise ValueError(f"unknown time zone {self.timezone!r}") from None
-        self._public_holidays(years=range(0))  # Raises if the country is unknown.
+        self._list_public_holidays(years=range(0))  # Raises if the country is unknown.
         return self
 
     @property
@@ -92,10 +92,10 @@ class BusinessHours(BaseModel):
     def resolved(self, now: datetime) -> BusinessHours:
         """Replace *country* with its dates, so that workers and API servers use the same calendar."""
         years = range((now - _DAY).year, now.year + _YEARS_AHEAD + 1)
-        days = {*self.holidays, *self._public_holidays(years)}
+        days = {*self.holidays, *self._list_public_holidays(years)}
         return self.model_copy(update={"country": None, "holidays": tuple(sorted(days))})
 
-    def _public_holidays(self, years: range) -> list[date]:
+    def _list_public_holidays(self, years: range) -> list[date]:
         if self.country is None:
             return []
         try:

@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Literal
 
-from airflow_handoff.hitl.fields import field_type
-from airflow_handoff.hitl.presentation.result import editing_fields
+from airflow_handoff.hitl.fields import resolve_field_type
+from airflow_handoff.hitl.presentation.result import list_editing_fields
 from airflow_handoff.hitl.question import COMMENT, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 
 CommentBox = Literal["declared", "secondary", "shown"]
 
 
-def comment_box(question: Question, state: RequestState | None, row_fields: Collection[str]) -> CommentBox:
+def choose_comment_box(
+    question: Question, state: RequestState | None, row_fields: Collection[str]
+) -> CommentBox:
     """Return whether the comment is a field of the form, ranks below its text field, or gets its own box.
 
     :param row_fields: The fields of the HITL row, which include the comment if the Dag asks for one.
@@ -23,10 +25,10 @@ def comment_box(question: Question, state: RequestState | None, row_fields: Coll
     rules = state.policy if state else None
     if COMMENT in row_fields or (rules and (rules.comment or rules.max_rounds > 1)):  # `revise` reads it.
         return "shown"
-    result_fields = editing_fields(state) if state else ()
+    result_fields = list_editing_fields(state) if state else ()
     has_text = any(_is_text(field) for name, field in question.form.items() if name not in result_fields)
     return "secondary" if has_text else "shown"
 
 
 def _is_text(field: FormField) -> bool:
-    return field_type(field).control == "text" and field.schema.get("format") in (None, "multiline")
+    return resolve_field_type(field).control == "text" and field.schema.get("format") in (None, "multiline")

@@ -24,7 +24,7 @@ REASSIGNED = keys.Event.REASSIGNED
 #: The expiry of a reassignment, which is permanent.
 NO_EXPIRY = datetime(9999, 1, 1, tzinfo=timezone.utc)
 #: Maximum number of stored delegations.
-MOST = 1_000
+MAX_DELEGATIONS = 1_000
 #: Maximum per delegator, so that one user cannot use up the overall limit.
 MAX_PER_USER = 20
 
@@ -60,7 +60,7 @@ class Delegated(BaseModel):
         """Return whether it is in effect."""
         return (self.start or now) <= now < self.until
 
-    def stored(self) -> dict[str, Any]:
+    def serialize(self) -> dict[str, Any]:
         """Serialize it in the oldest format that fits."""
         if self.start is None:
             return self.model_dump(mode="json", by_alias=True, exclude={"start"})
@@ -68,7 +68,7 @@ class Delegated(BaseModel):
         end = entry.pop("until")
         return {"version": 2, "end": end, **entry}
 
-    def within(self, state: RequestState) -> tuple[Delegation, ...]:
+    def match_assignees(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.
 
         Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
@@ -91,7 +91,7 @@ class Delegated(BaseModel):
         return tuple(entries)
 
 
-def read(variable_value: Any) -> tuple[Delegated, ...]:
+def parse_delegations(variable_value: Any) -> tuple[Delegated, ...]:
     """Parse the Variable. Invalid entries are logged and skipped."""
     entries = variable_value
     if isinstance(variable_value, str | None):
@@ -100,7 +100,7 @@ def read(variable_value: Any) -> tuple[Delegated, ...]:
         except ValueError as error:
             log.warning("Ignoring all delegations because Variable %s is not valid JSON: %s", VARIABLE, error)
             return ()
-    formats.DELEGATIONS.check(entries)
+    formats.DELEGATIONS.check_version(entries)
     if not isinstance(entries, Sequence):
         return ()
     delegations = []
@@ -113,13 +113,13 @@ def read(variable_value: Any) -> tuple[Delegated, ...]:
 
 
 def _parse_entry(entry: object) -> Delegated:
-    formats.DELEGATION.check(entry)
+    formats.DELEGATION.check_version(entry)
     if isinstance(entry, dict) and entry.get("version") == 2 and entry.get("start"):
         entry = {**entry, "until": entry.get("end")}
     return Delegated.model_validate(entry)
 
 
-def read_reassignments(reply: object) -> tuple[Delegation, ...]:
+def parse_reassignments(reply: object) -> tuple[Delegation, ...]:
     """Parse the reassignments that the API server returns to a task, oldest first."""
     receivers = dict(reply) if isinstance(reply, list) else {}
     return tuple(
@@ -128,17 +128,17 @@ def read_reassignments(reply: object) -> tuple[Delegation, ...]:
     )
 
 
-def written(delegations: Iterable[Delegated]) -> str:
+def serialize_delegations(delegations: Iterable[Delegated]) -> str:
     """Serialize delegations for the Variable."""
-    return json.dumps([delegation.stored() for delegation in delegations])
+    return json.dumps([delegation.serialize() for delegation in delegations])
 
 
-def concerning(
+def select_for_request(
     delegations: Iterable[Delegated], state: RequestState, now: datetime
 ) -> tuple[Delegation, ...]:
     """Return the delegations that are active at *now* and whose delegator is assigned to the request."""
     entries: list[Delegation] = []
     for delegation in delegations:
         if delegation.is_active(now):
-            entries += delegation.within(state)
+            entries += delegation.match_assignees(state)
     return tuple(entries)

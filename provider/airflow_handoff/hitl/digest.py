@@ -17,65 +17,67 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 #: The prefixes of the formulas. Requests with a result or files use the second. Older digests have none.
-V2 = "v2:"
-V3 = "v3:"
+V2_PREFIX = "v2:"
+V3_PREFIX = "v3:"
 #: The fields that every formula covers.
-_FIELD = {"name", "schema", "description", "has_default", "value"}
-_ASKED: dict[str, Any] = {
+_HASHED_FIELD_ATTRIBUTES = {"name", "schema", "description", "has_default", "value"}
+_HASHED_QUESTION_FIELDS: dict[str, Any] = {
     **dict.fromkeys(("subject", "body", "options", "multiple"), True),
-    "form": {"__all__": _FIELD},
+    "form": {"__all__": _HASHED_FIELD_ATTRIBUTES},
 }
 #: JSON implementations may lose integer precision from this value up.
-_EXACT = 2**53
+_EXACT_INTEGER_LIMIT = 2**53
 
 
-def of_question(question: BaseModel, result_digest: str | None = None) -> str:
+def hash_question(question: BaseModel, result_digest: str | None = None) -> str:
     """Return the digest of a question and of the result pending approval, if there is one.
 
-    :param result_digest: The digest of that result, from :func:`of_value`.
+    :param result_digest: The digest of that result, from :func:`hash_value`.
     """
-    content = question.model_dump(mode="json", include=_ASKED)
+    content = question.model_dump(mode="json", include=_HASHED_QUESTION_FIELDS)
     if result_digest is not None:
         content["held"] = result_digest
-    return V2 + _sha256(_plain(content))
+    return V2_PREFIX + _hash_json(_normalize_value(content))
 
 
-def of_content(question: BaseModel, result_digest: str | None, files: Sequence[tuple[str, str]]) -> str:
+def hash_content(question: BaseModel, result_digest: str | None, files: Sequence[tuple[str, str]]) -> str:
     """Return the digest of a question, its result and its files. It does not depend on any layout.
 
     :param question: Its body must be the Dag's own text, and not a presentation of the result.
     :param files: The name and SHA-256 of each file.
     """
-    content = question.model_dump(mode="json", include=_ASKED)
-    return V3 + _sha256(_plain({**content, "held": result_digest, "files": files}))
+    content = question.model_dump(mode="json", include=_HASHED_QUESTION_FIELDS)
+    return V3_PREFIX + _hash_json(_normalize_value({**content, "held": result_digest, "files": files}))
 
 
-def names(digest: str, question: BaseModel, result_digest: str | None = None) -> bool:
+def matches_question(digest: str, question: BaseModel, result_digest: str | None = None) -> bool:
     """Return whether *digest* matches *question* under any formula.
 
     The unprefixed formulas do not cover *result_digest*.
     """
-    if digest.startswith(V2):
-        return digest == of_question(question, result_digest)
-    content = question.model_dump(mode="json", include=_ASKED)
+    if digest.startswith(V2_PREFIX):
+        return digest == hash_question(question, result_digest)
+    content = question.model_dump(mode="json", include=_HASHED_QUESTION_FIELDS)
     users = question.model_dump(mode="json", include={"assigned_users": {"__all__": {"id", "name"}}})
-    return digest in (_sha256(content), _sha256(content | users))
+    return digest in (_hash_json(content), _hash_json(content | users))
 
 
-def of_value(value: Any, encode: Callable[[Any], Any] | None = None, *, computed: bool = True) -> str:
+def hash_value(value: Any, encode: Callable[[Any], Any] | None = None, *, computed: bool = True) -> str:
     """Return the SHA-256 of a value's canonical JSON, which is stable across an XCom round trip.
 
     :param encode: Converts objects that are not JSON serializable.
     :param computed: Whether to include the computed fields of models.
     """
-    return _sha256(_plain(value, encode, round_trip=not computed))
+    return _hash_json(_normalize_value(value, encode, round_trip=not computed))
 
 
-def _sha256(value: object) -> str:
+def _hash_json(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
 
-def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip: bool = False) -> Any:
+def _normalize_value(
+    value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip: bool = False
+) -> Any:
     """Normalize a value for hashing, because databases change the representation of JSON numbers."""
 
     def normalize(value: Any) -> Any:
@@ -85,7 +87,7 @@ def _plain(value: Any, encode: Callable[[Any], Any] | None = None, *, round_trip
             return value
         if isinstance(value, (int, float)):
             is_integer = isinstance(value, int) or value.is_integer()
-            return int(value) if is_integer and abs(value) < _EXACT else float(value)
+            return int(value) if is_integer and abs(value) < _EXACT_INTEGER_LIMIT else float(value)
         if type(value) in (Decimal, date):  # These are frequent in tables, and Pydantic writes the same.
             return str(value)
         if isinstance(value, BaseModel):

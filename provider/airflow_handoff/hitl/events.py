@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from airflow_handoff.hitl.question import SEEN, Answer, Respondent
-from airflow_handoff.hitl.state import LOOK_UP, NOTIFY, WITHDRAWN, RequestState
+from airflow_handoff.hitl.question import SEEN_KEY, Answer, Respondent
+from airflow_handoff.hitl.state import NOTIFY_KEY, REFRESH_ASSIGNEES_KEY, WITHDRAWN, RequestState
 
 
 class TimerFired(msgspec.Struct, frozen=True):
@@ -62,30 +62,30 @@ ResumeEvent = (
 )
 
 
-def parse(event: Mapping[str, Any], state: RequestState) -> ResumeEvent:
+def parse_event(event: Mapping[str, Any], state: RequestState) -> ResumeEvent:
     """Parse a stored event. The API server's own events look like timeouts, which every release accepts."""
     if "error" not in event:
-        answer = answer_from(event).model_copy(update={"channel": state.channel})
+        answer = extract_answer(event).model_copy(update={"channel": state.channel})
         return DefaultsApplied() if event.get("timedout") else answer
     error_type = event.get("error_type")
     if error_type == "timeout":
         return _parse_timeout(event)
     if error_type == WITHDRAWN:
-        return Withdrawn(Respondent.of(event["by"]), event["note"])
+        return Withdrawn(Respondent.from_value(event["by"]), event["note"])
     if error_type == "validation":
         return Undeliverable(str(event["error"]))
     return Lost(str(event["error"]))
 
 
 def _parse_timeout(event: Mapping[str, Any]) -> ResumeEvent:
-    if event.get(LOOK_UP):
+    if event.get(REFRESH_ASSIGNEES_KEY):
         return RefreshAssignees()
-    if event.get(NOTIFY):
+    if event.get(NOTIFY_KEY):
         return AssigneesChanged(event.get("note", ""))
     return TimerFired()
 
 
-def time_of(event: ResumeEvent, state: RequestState, now: datetime) -> datetime:
+def get_event_time(event: ResumeEvent, state: RequestState, now: datetime) -> datetime:
     """Return the time at which to evaluate an event. A timer is due even if the worker's clock is behind."""
     if isinstance(event, Answer):
         return event.responded_at or now
@@ -94,7 +94,7 @@ def time_of(event: ResumeEvent, state: RequestState, now: datetime) -> datetime:
     return now
 
 
-def answer_from(event: Mapping[str, Any]) -> Answer:
+def extract_answer(event: Mapping[str, Any]) -> Answer:
     """Extract the answer from a resume event.
 
     :param event: Its ``params_input`` may be a JSON string, because Airflow's serialization alters some
@@ -110,7 +110,7 @@ def answer_from(event: Mapping[str, Any]) -> Answer:
     return Answer(
         chosen_options=tuple(event.get("chosen_options") or ()),
         # The marker is still present if the answer went to an API server without Handoff's middleware.
-        params_input={name: value for name, value in fields.items() if name != SEEN},
+        params_input={name: value for name, value in fields.items() if name != SEEN_KEY},
         respondent=event.get("responded_by_user"),
         responded_at=responded_at,
     )

@@ -63,11 +63,11 @@ class Column(NamedTuple):
         return datetime in types or AwareDatetime in types
 
 
-def _by_name(*columns: Column) -> dict[str, Column]:
+def _index_by_name(*columns: Column) -> dict[str, Column]:
     return {column.name: column for column in columns}
 
 
-def _recorded() -> Iterator[Column]:
+def _find_recorded_columns() -> Iterator[Column]:
     for entry_class in (entries.Answer, entries.Outcome, entries.Withdrawn, entries.Marked):
         for name, field in entry_class.model_fields.items():
             for marker in field.metadata:
@@ -76,9 +76,9 @@ def _recorded() -> Iterator[Column]:
 
 
 #: The columns that are copied from entries.
-RECORDED = _by_name(*_recorded())
+RECORDED_COLUMNS = _index_by_name(*_find_recorded_columns())
 #: The sheet Decisions.
-COLUMNS = _by_name(
+COLUMNS = _index_by_name(
     Column("when", "Time (UTC)", 20, "When the decision was saved.", datetime),
     Column("dag_id", "Dag", 20, "The Dag ID.", str),
     Column("run_id", "Run", 24, "The run ID."),
@@ -140,8 +140,8 @@ COLUMNS = _by_name(
         "large for the audit log, was cleaned from it, or was not recorded.",
         bool,
     ),
-    RECORDED["dag_version"],
-    RECORDED["bundle_version"],
+    RECORDED_COLUMNS["dag_version"],
+    RECORDED_COLUMNS["bundle_version"],
     Column("map_index", "Map index", 13, "The index of a mapped task.", int),
     Column("iteration", "Iteration", 11, "The iteration of a task in a loop.", int | None),
     Column("try_number", "Attempt", 11, "The try number.", int | None),
@@ -162,14 +162,14 @@ COLUMNS = _by_name(
         "The name, size and SHA-256 of each attachment, and of the proposed and released rows.",
         list[File],
     ),
-    RECORDED["arrived_at"],
-    *RECORDED.values(),
+    RECORDED_COLUMNS["arrived_at"],
+    *RECORDED_COLUMNS.values(),
 )
 #: The columns that the other sheets repeat to identify a decision.
-_DECISION = [COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id")]
+_DECISION_COLUMNS = [COLUMNS[name] for name in ("id", "when", "dag_id", "run_id", "task_id")]
 #: The sheet Changes.
-CHANGE_COLUMNS = _by_name(
-    *_DECISION,
+CHANGE_COLUMNS = _index_by_name(
+    *_DECISION_COLUMNS,
     COLUMNS["who"],
     COLUMNS["for_whom"],
     Column(
@@ -197,14 +197,14 @@ CHANGE_COLUMNS = _by_name(
     COLUMNS["outcome"],
 )
 #: The columns that precede those of a released row.
-ROW_COLUMNS = _by_name(
-    *_DECISION,
+ROW_COLUMNS = _index_by_name(
+    *_DECISION_COLUMNS,
     Column("field", "Field", 12, "The list that has the row."),
     Column("row", "Row", 8, "The position in that list."),
 )
 #: The sheet Releases.
-RELEASE_COLUMNS = _by_name(
-    *_DECISION,
+RELEASE_COLUMNS = _index_by_name(
+    *_DECISION_COLUMNS,
     COLUMNS["map_index"],
     Column("field", "Field", 12, "The list that was released."),
     Column("sheet", "Sheet", 18, "The sheet that has its rows."),

@@ -27,7 +27,7 @@ class File(BaseModel):
     sha256: str
 
     @classmethod
-    def of(cls, name: str, content: bytes) -> File:
+    def from_content(cls, name: str, content: bytes) -> File:
         """Describe *content*."""
         return cls(name=name, size=len(content), sha256=hashlib.sha256(content).hexdigest())
 
@@ -41,13 +41,13 @@ class File(BaseModel):
         return f"{self.size / MB:.1f} MB"
 
 
-def packed(content: bytes) -> str:
+def pack_content(content: bytes) -> str:
     """Compress *content* and encode it in Base64."""
     return base64.b64encode(zlib.compress(content)).decode()
 
 
-def unpacked(text: str, sha256: str) -> bytes | None:
-    """Reverse :func:`packed`. Return ``None`` unless the content has the given hash."""
+def unpack_content(text: str, sha256: str) -> bytes | None:
+    """Reverse :func:`pack_content`. Return ``None`` unless the content has the given hash."""
     try:
         content = zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED_BYTES)
     except (ValueError, zlib.error):

@@ -281,10 +281,10 @@ def rule_problems(rules: Rules) -> list[str]:
     names = [group.name for group in rules.groups]
     if len(set(names)) < len(names):
         problems.append(f'"groups" contains duplicate names: {names!r}.')
-    return problems or _assignee_problems(rules) or [*_exclusive_problems(rules)]
+    return problems or _find_assignee_problems(rules) or [*_find_exclusive_step_problems(rules)]
 
 
-def _assignee_problems(rules: Rules) -> list[str]:
+def _find_assignee_problems(rules: Rules) -> list[str]:
     """Return an error message for each quorum that has too few eligible users."""
     everyone = rules.everyone
     groups = rules.groups
@@ -296,7 +296,7 @@ def _assignee_problems(rules: Rules) -> list[str]:
     excluded_note = f" ({len(excluded_ids)} excluded)" if excluded_ids else ""
     for needed, noun in ((needed_approvals(rules), "approval"), (rules.required_rejections, "rejection")):
         if everyone and needed > len(everyone):
-            problems.append(f"{_too_few(needed, noun, len(everyone))}{excluded_note}.")
+            problems.append(f"{_describe_shortage(needed, noun, len(everyone))}{excluded_note}.")
     for group in groups:
         eligible_count = len(rules.able(group.people))
         if group.required > eligible_count:
@@ -305,11 +305,13 @@ def _assignee_problems(rules: Rules) -> list[str]:
             problems.append(f"{needs}, but only {eligible_count} of its members may answer.")
     if not problems and everyone and (unfilled_slots := unfilled(groups, everyone)):
         needs = f"the groups require {sum(group.required for group in groups)} distinct users"
-        problems.append(f"{needs}, but their members overlap: {_named(unfilled_slots)} cannot be filled.")
+        problems.append(
+            f"{needs}, but their members overlap: {_describe_unfilled_slots(unfilled_slots)} cannot be filled."
+        )
     return problems
 
 
-def _exclusive_problems(rules: Rules) -> Iterator[str]:
+def _find_exclusive_step_problems(rules: Rules) -> Iterator[str]:
     """Yield an error message for each exclusive step that makes the quorum unreachable."""
     needed = needed_approvals(rules)
     for number, step in enumerate(rules.levels, 1):
@@ -318,21 +320,21 @@ def _exclusive_problems(rules: Rules) -> Iterator[str]:
         if step.exclusive and not step.people:
             yield f"escalation step {number} is exclusive, so it must specify users."
         elif step.exclusive and (needed > len(remaining_users) or unfilled_slots):
-            shortage = _too_few(needed, "approval", len(remaining_users))
+            shortage = _describe_shortage(needed, "approval", len(remaining_users))
             problem = f"{shortage} after exclusive escalation step {number}"
             if unfilled_slots:
-                problem += f" and {_named(unfilled_slots)} cannot be filled"
+                problem += f" and {_describe_unfilled_slots(unfilled_slots)} cannot be filled"
             yield f"{problem}: add users to that step, or remove exclusive=True."
 
 
-def _too_few(needed: int, noun: str, eligible_count: int) -> str:
+def _describe_shortage(needed: int, noun: str, eligible_count: int) -> str:
     users = "1 user" if eligible_count == 1 else f"{eligible_count} users"
     if needed > 1:
         noun += "s"
     return f"{needed} {noun} required, but only {users} may answer"
 
 
-def _named(missing: Mapping[str, int]) -> str:
+def _describe_unfilled_slots(missing: Mapping[str, int]) -> str:
     return ", ".join(f"{count} of {name}" for name, count in missing.items())
 
 

@@ -13,7 +13,7 @@ import jsonschema
 from pydantic import AliasChoices, BaseModel, ConfigDict, Field, model_validator
 
 from airflow_handoff.hitl import PATCH_FIELDS as PATCH_FIELDS
-from airflow_handoff.hitl.digest import names, of_question
+from airflow_handoff.hitl.digest import hash_question, matches_question
 
 #: Keys reserved by Airflow's serialization. A value that contains one cannot be deserialized.
 SERIALIZATION_KEYS = frozenset(
@@ -22,10 +22,10 @@ SERIALIZATION_KEYS = frozenset(
 #: Extra keys sent with the form fields: the comment, the question that the page displayed, and a flag that
 #: the API server resumes answered tasks immediately.
 COMMENT = "comment"
-SEEN = "handoff:seen"
-RESUMES = "handoff:resumes"
+SEEN_KEY = "handoff:seen"
+RESUMES_KEY = "handoff:resumes"
 #: Names that no form field can have, because the Airflow UI and Handoff's endpoints use them.
-FORBIDDEN_FIELDS = frozenset({"_options", SEEN, RESUMES})
+FORBIDDEN_FIELDS = frozenset({"_options", SEEN_KEY, RESUMES_KEY})
 #: Keys of a result whose form fields get a prefix. In particular, a result never has the comment.
 RESERVED_FIELDS = FORBIDDEN_FIELDS | {"map_index", COMMENT}
 MAX_COMMENT_CHARS = 4_096
@@ -36,18 +36,18 @@ SMALLEST_INTEGER = -(2**63)
 LARGEST_INTEGER = 2**64 - 1
 
 
-def field_name(key: str) -> str:
+def to_field_name(key: str) -> str:
     """Return the name of the form field that corrects *key* of a result."""
     return f"result.{key}" if key in RESERVED_FIELDS else key
 
 
-def comment_in(values: Mapping[str, Any]) -> str | None:
+def extract_comment(values: Mapping[str, Any]) -> str | None:
     """Return the comment among form values. A declared ``comment`` field may be blank or of another type."""
     comment = values.get(COMMENT)
     return comment if isinstance(comment, str) and comment.strip() else None
 
 
-def without_comment(values: Mapping[str, Any]) -> dict[str, Any]:
+def drop_comment(values: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields or values that approvers must agree on. Each of them has their own comment."""
     return {name: value for name, value in values.items() if name != COMMENT}
 
@@ -62,7 +62,7 @@ class Respondent(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _read(cls, value: Any) -> Any:
+    def _fill_id_and_name(cls, value: Any) -> Any:
         if type(value) is dict and "id" in value and "name" in value:  # The stored form.
             return value
         if isinstance(value, Mapping):
@@ -73,7 +73,7 @@ class Respondent(BaseModel):
         return {"id": value, "name": value}
 
     @classmethod
-    def of(cls, value: object) -> Respondent:
+    def from_value(cls, value: object) -> Respondent:
         """Create a respondent from an ID, or from a mapping with an ID or a name."""
         return cls.model_validate(value)
 
@@ -151,15 +151,15 @@ class Question(BaseModel):
 
         Assignees are not included, because a change in group membership does not change the question.
         """
-        return of_question(self)
+        return hash_question(self)
 
     def has_digest(self, digest: str) -> bool:
         """Return whether *digest* matches this question under any formula."""
-        return names(digest, self)
+        return matches_question(digest, self)
 
 
 #: Outcomes that count as an approval.
-APPROVED = ("approved", "approved_by_rule", "auto_approved")
+APPROVED_OUTCOMES = ("approved", "approved_by_rule", "auto_approved")
 APPROVE = "Approve"
 REJECT = "Reject"
 
@@ -207,7 +207,7 @@ class Answer(BaseModel):
         """Whether the request was approved by users, by a rule, or automatically on timeout."""
         if self.outcome is None:
             return self.chosen_options == (APPROVE,)
-        return self.outcome in APPROVED
+        return self.outcome in APPROVED_OUTCOMES
 
 
 class Vote(Answer):
@@ -244,20 +244,20 @@ ANONYMOUS = Respondent.model_construct(id="", name="nobody")
 Answer.model_rebuild()
 
 
-def option_problems(options: Sequence[Any]) -> list[str]:
+def find_option_problems(options: Sequence[Any]) -> list[str]:
     """Validate *options* and return the error messages."""
     if not options:
         return ['"options" cannot be empty. Provide at least one option.']
     if invalid_options := [option for option in options if not isinstance(option, str) or not option]:
         return [f'"options" must contain only non-empty strings, got {invalid_options!r}.']
-    if problems := json_problems(options):
+    if problems := find_json_problems(options):
         return [f'"options" {problems[0]}.']
     if duplicates := sorted({option for option in options if options.count(option) > 1}):
         return [f'"options" contains duplicates: {duplicates!r}.']
     return []
 
 
-def default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: bool) -> list[str]:
+def find_default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: bool) -> list[str]:
     """Validate *defaults* against the options and return the error messages."""
     problems = []
     if unknown := [default for default in defaults if default not in options]:
@@ -268,7 +268,7 @@ def default_problems(defaults: Sequence[Any], options: Sequence[str], multiple: 
     return problems
 
 
-def form_problems(form: Mapping[str, FormField]) -> list[str]:
+def find_form_problems(form: Mapping[str, FormField]) -> list[str]:
     """Return error messages for reserved field names, invalid schemas and non-JSON defaults."""
     problems = []
     for name, form_field in form.items():
@@ -281,20 +281,20 @@ def form_problems(form: Mapping[str, FormField]) -> list[str]:
         except jsonschema.SchemaError as error:
             problems.append(f"the schema of field {name!r} is not a valid JSON Schema: {error.message}.")
         problems += [
-            f"the schema of field {name!r} {problem}." for problem in json_problems(form_field.schema)
+            f"the schema of field {name!r} {problem}." for problem in find_json_problems(form_field.schema)
         ]
         problems += [
-            f"the default of field {name!r} {problem}." for problem in json_problems(form_field.value)
+            f"the default of field {name!r} {problem}." for problem in find_json_problems(form_field.value)
         ]
     return problems
 
 
-def json_problems(value: object) -> list[str]:
+def find_json_problems(value: object) -> list[str]:
     """Return the reasons why Airflow cannot store or serialize *value* as JSON."""
-    return list(dict.fromkeys(_json_problems(value, 0)))
+    return list(dict.fromkeys(_walk_json_problems(value, 0)))
 
 
-def _json_problems(value: object, depth: int) -> Iterator[str]:
+def _walk_json_problems(value: object, depth: int) -> Iterator[str]:
     if depth > MAX_DEPTH:
         yield f"is nested deeper than {MAX_DEPTH} levels"
     elif isinstance(value, Mapping):
@@ -302,18 +302,18 @@ def _json_problems(value: object, depth: int) -> Iterator[str]:
             if key in SERIALIZATION_KEYS:
                 yield f"uses the key {key!r}, which Airflow's serialization reserves"
             elif isinstance(key, str):
-                yield from _json_problems(key, depth)
+                yield from _walk_json_problems(key, depth)
             else:
                 yield f"has the key {key!r}, which is not a string"
-            yield from _json_problems(item, depth + 1)
+            yield from _walk_json_problems(item, depth + 1)
     elif isinstance(value, (list, tuple)):
         for item in value:
-            yield from _json_problems(item, depth + 1)
+            yield from _walk_json_problems(item, depth + 1)
     else:
-        yield from _scalar_problems(value)
+        yield from _find_scalar_problems(value)
 
 
-def _scalar_problems(value: object) -> Iterator[str]:
+def _find_scalar_problems(value: object) -> Iterator[str]:
     if isinstance(value, str):
         if "\0" in value:
             yield "contains a NUL character, which cannot be stored in the database"

@@ -11,13 +11,13 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_serial
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._schema import formats, keys
-from airflow_handoff._schema.envelopes import content, unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
 from airflow_handoff.exceptions import UnknownStateVersion
 from airflow_handoff.hitl import digest as digests
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
-from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.hitl.values import describe_schema_errors
 
 HANDOFF_KEY = keys.STATE
 STATE_VERSION = formats.REQUEST_STATE.version
@@ -26,11 +26,11 @@ MAX_INVALID_ANSWERS = 20
 #: Events beyond this limit are dropped.
 MAX_EVENTS = 100
 #: The number of recent progress updates stored for a callback.
-MAX_PROGRESS = 20
+MAX_PROGRESS_UPDATES = 20
 #: Marks a resume event that makes the task resolve its assignees again.
-LOOK_UP = "look_up"
+REFRESH_ASSIGNEES_KEY = "look_up"
 #: Marks a resume event that makes the task notify a new assignee.
-NOTIFY = "tell"
+NOTIFY_KEY = "tell"
 #: The ``error_type`` of the resume event for a withdrawn request. The event also has ``by`` and ``note``.
 WITHDRAWN = "withdrawn"
 #: The XCom key that a task reads to get the previous attempt's ``threads``.
@@ -39,7 +39,7 @@ THREADS = keys.Call.THREADS
 STATUS = "status"
 PAYLOAD = "payload"
 
-Kind = Literal["hitl", "entry", "branch", "approval", "callback"]
+RequestKind = Literal["hitl", "entry", "branch", "approval", "callback"]
 EventName = Literal[
     "asked",
     "notified",
@@ -54,11 +54,11 @@ EventName = Literal[
 ]
 
 
-class _Part(BaseModel):
+class _FrozenModel(BaseModel):
     model_config = ConfigDict(defer_build=True, frozen=True)
 
 
-class InvalidAnswer(_Part):
+class InvalidAnswer(_FrozenModel):
     """An answer that failed validation in the task, with one message per error."""
 
     reasons: tuple[str, ...]
@@ -72,22 +72,22 @@ class InvalidAnswer(_Part):
         return f"{name}{time_suffix}: {' '.join(self.reasons)}"
 
 
-class _Texts(_Part):
+class _StringListModel(_FrozenModel):
     """A model stored as a list of strings, which both of Airflow's serializers leave unchanged."""
 
     @model_validator(mode="before")
     @classmethod
-    def _from_texts(cls, value: Any) -> Any:
+    def _from_strings(cls, value: Any) -> Any:
         if isinstance(value, (list, tuple)):
             return dict(zip(cls.model_fields, value, strict=True))
         return value
 
     @model_serializer
-    def _to_texts(self) -> list[str]:
+    def _to_strings(self) -> list[str]:
         return [value.isoformat() if isinstance(value, datetime) else value for _, value in self]
 
 
-class Delegation(_Texts):
+class Delegation(_StringListModel):
     """Allows *receiver* to answer on behalf of *delegator* until a given time. Both are IDs or names."""
 
     delegator: str
@@ -95,7 +95,7 @@ class Delegation(_Texts):
     until: datetime
 
 
-class Event(_Texts):
+class TraceEvent(_StringListModel):
     """An event in a request's trace.
 
     :param detail: A channel, reason code or number. Never user-provided text.
@@ -106,7 +106,7 @@ class Event(_Texts):
     detail: str = ""
 
 
-class Undelivered(_Part):
+class Undelivered(_FrozenModel):
     """Notifications that could not be delivered.
 
     :param reasons: The recipient and error for each failure.
@@ -128,7 +128,7 @@ class Undelivered(_Part):
         return f"{summary}: {'; '.join(self.reasons)}.{retry_note}"
 
 
-class CallbackSettings(_Part):
+class CallbackSettings(_FrozenModel):
     """The settings of a callback request.
 
     :param schema_: The JSON Schema for a success payload. An empty schema allows any payload.
@@ -141,12 +141,12 @@ class CallbackSettings(_Part):
     manual: bool = False
     extends: float | None = None
 
-    def payload_reasons(self, payload: Any) -> tuple[str, ...]:
+    def find_payload_errors(self, payload: Any) -> tuple[str, ...]:
         """Validate a payload and return the error messages."""
-        return tuple(value_reasons(FormField(name=PAYLOAD, schema=self.schema_), payload))
+        return tuple(describe_schema_errors(FormField(name=PAYLOAD, schema=self.schema_), payload))
 
 
-class ShownTable(_Part):
+class ShownTable(_FrozenModel):
     """The table in a result. Its rows are files, each a JSON list of objects with secrets masked.
 
     :param field: The field of the result that has the rows, or ``None`` if the result is the list itself.
@@ -198,7 +198,7 @@ class ShownTable(_Part):
         return tuple(filter(None, (self.proposed, self.before, self.released, self.patch)))
 
 
-class AttachedFields(_Part):
+class AttachedFields(_FrozenModel):
     """The fields beside a table that are too large for a page.
 
     :param file: The attachment that has their ``values`` and ``types``.
@@ -209,7 +209,7 @@ class AttachedFields(_Part):
     placeholders: dict[str, str]
 
 
-class ShownResult(_Part):
+class ShownResult(_FrozenModel):
     """The result that an approval releases, as approvers see it.
 
     :param value: The result with secrets masked, or ``None`` if it is too large. This and *types* are JSON
@@ -247,7 +247,7 @@ class ShownResult(_Part):
         return bool(self.edited or (self.table and (self.table.editable or self.table.allow_exclude)))
 
 
-class RequestState(_Part):
+class RequestState(_FrozenModel):
     """The state of a request while its task is suspended.
 
     :param defaults: The options chosen on timeout. If ``None``, a timeout fails the task.
@@ -285,7 +285,7 @@ class RequestState(_Part):
 
     version: int = 1
     approval_key: str
-    kind: Kind
+    kind: RequestKind
     question: Question
     defaults: tuple[str, ...] | None = None
     policy: Rules | None = None
@@ -311,7 +311,7 @@ class RequestState(_Part):
     people_at: datetime | None = None
     signed_links: bool = False
     channel: str | None = None
-    events: tuple[Event, ...] = ()
+    events: tuple[TraceEvent, ...] = ()
     asked_in: str | None = None
     callback: CallbackSettings | None = None
     progress: tuple[tuple[str, str], ...] = ()
@@ -380,7 +380,7 @@ class RequestState(_Part):
         :returns: ``None`` if the task was not suspended by Handoff.
         :raises UnknownStateVersion: If a newer version of Handoff wrote the state.
         """
-        kwargs = next_kwargs if plain else unwrapped(next_kwargs)
+        kwargs = next_kwargs if plain else strip_envelopes(next_kwargs)
         if not isinstance(kwargs, Mapping):
             return None
         stored_state = kwargs.get(HANDOFF_KEY)
@@ -398,11 +398,11 @@ class RequestState(_Part):
         return state
 
     @staticmethod
-    def amended(
+    def amend_kwargs(
         next_kwargs: Any,
         *,
         admitted: Iterable[str] = (),
-        event: Event | None = None,
+        event: TraceEvent | None = None,
         progress: tuple[str, str] | None = None,
         **fields: Any,
     ) -> Any:
@@ -414,7 +414,7 @@ class RequestState(_Part):
         :raises ValueError: If the kwargs have an unexpected encoding.
         """
         new_kwargs = copy.deepcopy(next_kwargs)
-        stored_state = content(content(new_kwargs).get(HANDOFF_KEY))
+        stored_state = unwrap_mapping(unwrap_mapping(new_kwargs).get(HANDOFF_KEY))
         # Both of Airflow's serializers leave strings and lists unchanged.
         for name, value in fields.items():
             if value is not None:
@@ -423,34 +423,36 @@ class RequestState(_Part):
         if event is not None:
             stored_state["events"] = [*(stored_state.get("events") or ()), event.model_dump()][:MAX_EVENTS]
         if progress is not None:
-            stored_state["progress"] = [*(stored_state.get("progress") or ()), list(progress)][-MAX_PROGRESS:]
+            stored_state["progress"] = [*(stored_state.get("progress") or ()), list(progress)][
+                -MAX_PROGRESS_UPDATES:
+            ]
         return new_kwargs
 
     @staticmethod
-    def removed(next_kwargs: Any) -> Any:
+    def remove_from_kwargs(next_kwargs: Any) -> Any:
         """Return a copy of serialized resume kwargs without the state."""
         new_kwargs = copy.deepcopy(next_kwargs)
-        del content(new_kwargs)[HANDOFF_KEY]
+        del unwrap_mapping(new_kwargs)[HANDOFF_KEY]
         return new_kwargs
 
-    def asking(self, question: Question, *, held: str | None = None) -> RequestState:
+    def replace_question(self, question: Question, *, held: str | None = None) -> RequestState:
         """Return a copy with a new question and, optionally, a new digest of the pending result."""
         changed = self.model_copy(update={"question": question, "held": held or self.held})
         # A request keeps the formula with which it began.
-        began_earlier = self.held is not None and not self.digest.startswith(digests.V3)
+        began_earlier = self.held is not None and not self.digest.startswith(digests.V3_PREFIX)
         if self.files or (changed.held is not None and not began_earlier):
-            digest = changed._content_digest()
+            digest = changed._compute_content_digest()
         else:
-            digest = digests.of_question(question, changed.held)
+            digest = digests.hash_question(question, changed.held)
         return changed.model_copy(update={"digest": digest})
 
-    def is_about(self, digest: str) -> bool:
+    def has_digest(self, digest: str) -> bool:
         """Return whether *digest* matches the current question under any formula that covers its files."""
-        if digest.startswith(digests.V3) or self.files:
-            return digest == self._content_digest()
-        return digests.names(digest, self.question, self.held)
+        if digest.startswith(digests.V3_PREFIX) or self.files:
+            return digest == self._compute_content_digest()
+        return digests.matches_question(digest, self.question, self.held)
 
-    def _content_digest(self) -> str:
+    def _compute_content_digest(self) -> str:
         question = self.question
         result = self.result
         table = self.table
@@ -461,23 +463,25 @@ class RequestState(_Part):
             files.append(table.proposed)
             if table.before is not None:
                 files.append(table.before)
-        return digests.of_content(question, self.held, [(file.name, file.sha256) for file in files])
+        return digests.hash_content(question, self.held, [(file.name, file.sha256) for file in files])
 
-    def with_event(self, event: Event) -> RequestState:
+    def add_event(self, event: TraceEvent) -> RequestState:
         """Return a copy with *event* appended."""
         return self.model_copy(update={"events": (*self.events, event)[:MAX_EVENTS]})
 
-    def vote_of(self, user: Respondent) -> Vote | None:
+    def find_vote(self, user: Respondent) -> Vote | None:
         """Return the vote cast by or on behalf of *user*, or else the one that fills their slot."""
         own_votes = (vote for vote in self.votes if vote.respondent and vote.respondent.is_same_as(user))
         delegated_votes = (
             vote for vote in self.votes if vote.on_behalf_of and user.is_one_of([vote.on_behalf_of])
         )
-        slots = self.slots_of(user) if self.votes else set()
-        same_slot_votes = (vote for vote in self.votes if slots & self.slots_of(vote.counts_for))
+        slots = self.find_matching_assignees(user) if self.votes else set()
+        same_slot_votes = (
+            vote for vote in self.votes if slots & self.find_matching_assignees(vote.counts_for)
+        )
         return next(own_votes, None) or next(delegated_votes, None) or next(same_slot_votes, None)
 
-    def slots_of(self, user: Respondent) -> set[Respondent]:
+    def find_matching_assignees(self, user: Respondent) -> set[Respondent]:
         """Return the assignees that *user* may be. A link and a login can have different IDs."""
         assignees = self.question.assigned_users
         if exact_matches := set(filter(user.is_same_as, assignees)):

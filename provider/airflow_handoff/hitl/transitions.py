@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
-from airflow_handoff.hitl.approvers import turns
+from airflow_handoff.hitl.approvers import find_eligible_users
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.state import RequestState, Undelivered
-from airflow_handoff.hitl.verdict import Counted, after, next_timer
+from airflow_handoff.hitl.verdict import Counted, apply_decision, find_next_timer
 
 #: Retry delays for undelivered notifications.
 NOTIFY_RETRY_DELAYS = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
 
 
-def suspended(state: RequestState, now: datetime, min_delay: timedelta) -> RequestState:
+def schedule_next_timer(state: RequestState, now: datetime, min_delay: timedelta) -> RequestState:
     """Start the timers if necessary, and schedule the next one no sooner than *min_delay* from now."""
     if state.policy is not None and state.asked_at is None:
         state = state.model_copy(update={"asked_at": now})
-    due = next_timer(state)
+    due = find_next_timer(state)
     if state.deadline and state.wakes_at and state.deadline <= now < state.wakes_at:
         due = state.wakes_at  # The timeout was postponed for a delayed answer.
     if due is not None:
@@ -27,21 +27,24 @@ def suspended(state: RequestState, now: datetime, min_delay: timedelta) -> Reque
     return state.model_copy(update={"wakes_at": due, "channel": None})
 
 
-def extended(state: RequestState, extension: timedelta) -> RequestState:
+def extend_deadline(state: RequestState, extension: timedelta) -> RequestState:
     """Move the deadline, if there is one."""
     deadline = state.deadline + extension if state.deadline else None
     return state.model_copy(update={"deadline": deadline})
 
 
-def with_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> RequestState:
+def add_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> RequestState:
     """Count a vote from an earlier attempt, whose recipients must also be sent the outcome."""
     vote = counted.vote
-    notified_before = {user.id: "" for user in (*turns(state, now), *state.slots_of(vote.counts_for))}
+    notified_before = {
+        user.id: ""
+        for user in (*find_eligible_users(state, now), *state.find_matching_assignees(vote.counts_for))
+    }
     updates = {"level": max(state.level, vote.level), "notified": {**notified_before, **state.notified}}
-    return after(state, counted, now).model_copy(update=updates)
+    return apply_decision(state, counted, now).model_copy(update=updates)
 
 
-def with_rules(state: RequestState, rules: Rules) -> RequestState:
+def replace_rules(state: RequestState, rules: Rules) -> RequestState:
     """Replace the resolved policy and the assignees that follow from it."""
     users = rules.everyone
     if state.callback is not None:  # Users can answer only a manual callback, and its sender always can.
@@ -52,7 +55,7 @@ def with_rules(state: RequestState, rules: Rules) -> RequestState:
     return state.model_copy(update={"policy": rules, "question": question})
 
 
-def with_exclusions(state: RequestState, excluded: Sequence[Excluded]) -> RequestState:
+def add_exclusions(state: RequestState, excluded: Sequence[Excluded]) -> RequestState:
     """Exclude more users, and discard their votes."""
     if state.policy is None:
         return state
@@ -70,7 +73,7 @@ def _is_vote_excluded(vote: Vote, rules: Rules) -> bool:
     return any(rules.excludes(user) for user in (vote.respondent, vote.on_behalf_of) if user is not None)
 
 
-def notified(
+def record_deliveries(
     state: RequestState, errors: Mapping[str, str | None], now: datetime, *, retry: bool
 ) -> RequestState:
     """Record deliveries.

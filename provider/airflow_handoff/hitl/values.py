@@ -14,20 +14,20 @@ import jsonschema
 import referencing
 import referencing.exceptions
 
-from airflow_handoff.hitl.fields import CANONICAL, Formats, Path, field_type, type_of
+from airflow_handoff.hitl.fields import CANONICAL, Formats, Path, resolve_field_type, resolve_schema_type
 from airflow_handoff.hitl.fields.numbers import format_number, to_decimal
 from airflow_handoff.hitl.question import FormField
 
 #: The time limit for matching one pattern against one value.
 PATTERN_SECONDS = 0.5
 #: The checker that Airflow uses for params, so that every valid default is a valid answer.
-_FORMATS = jsonschema.FormatChecker()
+_FORMAT_CHECKER = jsonschema.FormatChecker()
 
 _Schema = Mapping[str, Any]
 _Errors = Iterator[jsonschema.ValidationError]
 
 
-def _matches(pattern: str, text: str) -> bool:
+def _matches_pattern(pattern: str, text: str) -> bool:
     """Search with a time limit, to guard against catastrophic backtracking.
 
     :raises TimeoutError: With the pattern as its message.
@@ -40,26 +40,28 @@ def _matches(pattern: str, text: str) -> bool:
         raise TimeoutError(pattern) from None
 
 
-def _pattern(validator: Any, pattern: str, instance: Any, schema: _Schema) -> _Errors:
-    if validator.is_type(instance, "string") and not _matches(pattern, instance):
+def _validate_pattern(validator: Any, pattern: str, instance: Any, schema: _Schema) -> _Errors:
+    if validator.is_type(instance, "string") and not _matches_pattern(pattern, instance):
         yield jsonschema.ValidationError(f"{instance!r} does not match {pattern!r}")
 
 
-def _pattern_properties(validator: Any, patterns: _Schema, instance: Any, schema: _Schema) -> _Errors:
+def _validate_pattern_properties(
+    validator: Any, patterns: _Schema, instance: Any, schema: _Schema
+) -> _Errors:
     if validator.is_type(instance, "object"):
         for pattern, subschema in patterns.items():
             for name, item in instance.items():
-                if _matches(pattern, name):
+                if _matches_pattern(pattern, name):
                     yield from validator.descend(item, subschema, path=name, schema_path=pattern)
 
 
-def _additional_properties(validator: Any, allowed: Any, instance: Any, schema: _Schema) -> _Errors:
+def _validate_additional_properties(validator: Any, allowed: Any, instance: Any, schema: _Schema) -> _Errors:
     if not validator.is_type(instance, "object"):
         return
     properties = schema.get("properties", {})
     patterns = schema.get("patternProperties", {})
     for name in instance:
-        if name in properties or any(_matches(pattern, name) for pattern in patterns):
+        if name in properties or any(_matches_pattern(pattern, name) for pattern in patterns):
             continue
         if allowed is False:
             yield jsonschema.ValidationError(
@@ -69,12 +71,12 @@ def _additional_properties(validator: Any, allowed: Any, instance: Any, schema: 
             yield from validator.descend(instance[name], allowed, path=name)
 
 
-def _format(validator: Any, name: str, instance: Any, schema: _Schema) -> _Errors:
+def _validate_format(validator: Any, name: str, instance: Any, schema: _Schema) -> _Errors:
     """Also accept the fractional seconds and UTC offsets that Pydantic writes."""
-    if _FORMATS.conforms(instance, name):
+    if _FORMAT_CHECKER.conforms(instance, name):
         return
     is_iso = name in ("time", "date-time") and re.search(r"\d\d:\d\d:\d\d", instance)
-    if not is_iso or any(type_of({"type": "string", "format": name}).errors(instance)):
+    if not is_iso or any(resolve_schema_type({"type": "string", "format": name}).find_errors(instance)):
         yield jsonschema.ValidationError(f"{instance!r} is not a valid {name}")
 
 
@@ -84,7 +86,7 @@ def _has_max_digits(number: Fraction, limit: Fraction) -> bool:
 
 
 #: The test and error message of each numeric keyword. The last three correspond to Pydantic's constraints.
-_NUMERIC: dict[str, tuple[Callable[[Fraction, Fraction], bool], str]] = {
+_NUMERIC_KEYWORDS: dict[str, tuple[Callable[[Fraction, Fraction], bool], str]] = {
     "minimum": (operator.ge, "{} is less than the minimum of {}"),
     "maximum": (operator.le, "{} is greater than the maximum of {}"),
     "exclusiveMinimum": (operator.gt, "{} must be greater than {}"),
@@ -102,7 +104,7 @@ _NUMERIC: dict[str, tuple[Callable[[Fraction, Fraction], bool], str]] = {
 }
 
 
-def _exact(test: Callable[[Fraction, Fraction], bool]) -> Callable[..., _Errors]:
+def _build_exact_keyword(test: Callable[[Fraction, Fraction], bool]) -> Callable[..., _Errors]:
     """Build a keyword that uses exact arithmetic. With floats, 19.99 is not a multiple of 0.01."""
 
     def validate_keyword(validator: Any, limit: object, instance: object, schema: _Schema) -> _Errors:
@@ -124,75 +126,81 @@ _extend: Any = jsonschema.validators.extend
 _SchemaValidator = _extend(
     jsonschema.Draft202012Validator,
     {
-        "pattern": _pattern,
-        "patternProperties": _pattern_properties,
-        "additionalProperties": _additional_properties,
+        "pattern": _validate_pattern,
+        "patternProperties": _validate_pattern_properties,
+        "additionalProperties": _validate_additional_properties,
     },
 )
 _InputValidator = _extend(
-    _SchemaValidator, {"format": _format, **{name: _exact(test) for name, (test, _) in _NUMERIC.items()}}
+    _SchemaValidator,
+    {
+        "format": _validate_format,
+        **{name: _build_exact_keyword(test) for name, (test, _) in _NUMERIC_KEYWORDS.items()},
+    },
 )
 
 
-def value_reasons(field: FormField, value: Any) -> Iterator[str]:
+def describe_schema_errors(field: FormField, value: Any) -> Iterator[str]:
     """Yield the errors that Airflow's own JSON Schema validation would find in *value*."""
-    return _sentences(field, _schema_errors(_SchemaValidator, field, value, CANONICAL))
+    return _format_errors(field, _find_schema_errors(_SchemaValidator, field, value, CANONICAL))
 
 
-def input_reasons(field: FormField, value: Any) -> Iterator[str]:
-    """Yield the errors of :func:`input_errors` as sentences that name the field."""
-    return _sentences(field, input_errors(field, value))
+def describe_input_errors(field: FormField, value: Any) -> Iterator[str]:
+    """Yield the errors of :func:`find_input_errors` as sentences that name the field."""
+    return _format_errors(field, find_input_errors(field, value))
 
 
-def input_errors(field: FormField, value: Any, formats: Formats = CANONICAL) -> Iterator[tuple[Path, str]]:
+def find_input_errors(
+    field: FormField, value: Any, formats: Formats = CANONICAL
+) -> Iterator[tuple[Path, str]]:
     """Yield the location and message of each error in a value for a Handoff form.
 
-    Unlike :func:`value_reasons`, this checks the field's type and compares numbers exactly.
+    Unlike :func:`describe_schema_errors`, this checks the field's type and compares numbers exactly.
     """
-    type_errors = dict(field_type(field).errors(value))
-    yield from ((path, shortened(message)) for path, message in type_errors.items())
-    errors = _schema_errors(_InputValidator, field, value, formats)
+    type_errors = dict(resolve_field_type(field).find_errors(value))
+    yield from ((path, shorten_text(message)) for path, message in type_errors.items())
+    errors = _find_schema_errors(_InputValidator, field, value, formats)
     yield from ((path, message) for path, message in errors if path not in type_errors)
 
 
-def normalized(field: FormField, value: Any) -> Any:
+def normalize_value(field: FormField, value: Any) -> Any:
     """Return a valid value as the task receives it. A value equal to the default becomes the default."""
-    value_type = field_type(field)
-    is_default = field.has_default and value_type.same(field.value, value)
-    if is_default and (value == field.value or not any(input_errors(field, field.value))):
+    value_type = resolve_field_type(field)
+    is_default = field.has_default and value_type.are_equal(field.value, value)
+    if is_default and (value == field.value or not any(find_input_errors(field, field.value))):
         return value if isinstance(field.value, tuple) else field.value
     return value_type.normalize(value)
 
 
-def _sentences(field: FormField, errors: Iterator[tuple[Path, str]]) -> Iterator[str]:
+def _format_errors(field: FormField, errors: Iterator[tuple[Path, str]]) -> Iterator[str]:
     for path, message in errors:
         subscripts = "".join(f"[{step!r}]" for step in path)
         yield f"field {field.name!r}{subscripts}: {message}."
 
 
-def _schema_errors(
+def _find_schema_errors(
     validator_class: Any, field: FormField, value: Any, formats: Formats
 ) -> Iterator[tuple[Path, str]]:
-    validator = validator_class(field.schema, registry=referencing.Registry(), format_checker=_FORMATS)
+    validator = validator_class(field.schema, registry=referencing.Registry(), format_checker=_FORMAT_CHECKER)
     field_description = field.description or field.schema.get("description")
     try:
-        for error in chain.from_iterable(map(_causes, validator.iter_errors(value))):
+        for error in chain.from_iterable(map(_unwrap_optional_error, validator.iter_errors(value))):
             path = tuple(error.absolute_path)
             if error.validator == "pattern":
                 hint = error.schema.get("description") if path else field_description
-                yield path, _wrong_format(error, hint)
+                yield path, _describe_pattern_error(error, hint)
             else:
-                yield path, shortened(_message(error, formats))
+                yield path, shorten_text(_describe_error(error, formats))
     except referencing.exceptions.Unresolvable as error:
         yield (), f"cannot be checked because the schema reference {error.ref!r} was not found"
     except TimeoutError as error:
-        cause = f"the pattern {shortened(str(error), 100)!r} took longer than {PATTERN_SECONDS:g} s"
+        cause = f"the pattern {shorten_text(str(error), 100)!r} took longer than {PATTERN_SECONDS:g} s"
         yield (), f"cannot be checked because {cause}. Ask the Dag author to simplify it"
     except RecursionError:
         yield (), "cannot be checked because the schema refers to itself endlessly"
 
 
-def _wrong_format(error: Any, description: str | None) -> str:
+def _describe_pattern_error(error: Any, description: str | None) -> str:
     """Explain a pattern with the field's description, an example, or words if it is a simple one."""
     pattern = error.validator_value
     examples = error.schema.get("examples")
@@ -202,17 +210,19 @@ def _wrong_format(error: Any, description: str | None) -> str:
         expected = f"for example, enter {examples[0]}"
     else:
         expected = f"it must match the pattern {pattern}"
-    return f"{shortened(repr(error.instance))} has the wrong format: {(description or expected).rstrip('.')}"
+    return (
+        f"{shorten_text(repr(error.instance))} has the wrong format: {(description or expected).rstrip('.')}"
+    )
 
 
-def _causes(error: Any) -> list[Any]:
+def _unwrap_optional_error(error: Any) -> list[Any]:
     """For an optional value, return the errors of its non-null alternative."""
     if error.validator != "anyOf" or error.validator_value[1:] != [{"type": "null"}]:
         return [error]
     causes = []
     for alternative_error in error.context:
         if alternative_error.validator_value != "null":
-            causes += _causes(alternative_error)
+            causes += _unwrap_optional_error(alternative_error)
     return causes or [error]
 
 
@@ -226,7 +236,7 @@ _MESSAGES = {
     "minItems": "the number of items must be at least {1}",
     "maxItems": "the number of items must be at most {1}",
 }
-_TYPES = {
+_TYPE_NAMES = {
     "integer": "a whole number",
     "number": "a number",
     "string": "text",
@@ -237,26 +247,26 @@ _TYPES = {
 }
 
 
-def _message(error: Any, formats: Formats) -> str:
+def _describe_error(error: Any, formats: Formats) -> str:
     rule = error.validator_value
     if error.validator == "const" and rule is True:
         return "this must be selected"
-    if error.validator in _NUMERIC:
+    if error.validator in _NUMERIC_KEYWORDS:
         numbers = (
             format_number(Decimal(str(number)), formats, grouped=False) for number in (error.instance, rule)
         )
-        _, template = _NUMERIC[error.validator]
+        _, template = _NUMERIC_KEYWORDS[error.validator]
         return template.format(*numbers)
     if error.validator not in _MESSAGES:
         return str(error.message)
     alternatives = rule if isinstance(rule, list) else [rule]
     if error.validator == "type":
-        expected = " or ".join(_TYPES[str(name)] for name in alternatives)
+        expected = " or ".join(_TYPE_NAMES[str(name)] for name in alternatives)
     else:
         expected = ", ".join(map(str, alternatives))
     return _MESSAGES[error.validator].format(repr(error.instance), expected)
 
 
-def shortened(text: str, limit: int = 300) -> str:
+def shorten_text(text: str, limit: int = 300) -> str:
     """Truncate untrusted text that is stored with the request."""
     return text if len(text) <= limit else f"{text[:limit]}..."

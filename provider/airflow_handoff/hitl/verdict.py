@@ -1,6 +1,6 @@
 """The request state machine, shared by the task and all answer channels.
 
-:func:`decide` evaluates an answer or any other resume event, and :func:`after` applies the decision.
+:func:`evaluate_event` evaluates an answer or any other resume event, and :func:`apply_decision` applies the decision.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from airflow_handoff.hitl.question import (
     Question,
     Respondent,
     Vote,
-    comment_in,
-    json_problems,
-    without_comment,
+    drop_comment,
+    extract_comment,
+    find_json_problems,
 )
-from airflow_handoff.hitl.state import PAYLOAD, STATUS, Event, EventName, InvalidAnswer, RequestState
-from airflow_handoff.hitl.values import input_reasons, normalized, shortened
+from airflow_handoff.hitl.state import PAYLOAD, STATUS, EventName, InvalidAnswer, RequestState, TraceEvent
+from airflow_handoff.hitl.values import describe_input_errors, normalize_value, shorten_text
 
-Because = Literal["answer", "voted"] | approvers.Because
+RefusalCause = Literal["answer", "voted"] | approvers.IneligibilityCause
 #: Validation errors are stored with the request and shown to users, so their number is limited.
 MAX_REASONS = 10
 
@@ -56,7 +56,7 @@ class Refused(msgspec.Struct, frozen=True):
     """
 
     reasons: tuple[str, ...]
-    because: Because = "answer"
+    cause: RefusalCause = "answer"
     answer: Answer | None = None
 
 
@@ -124,7 +124,7 @@ Instruction = events.RefreshAssignees | events.AssigneesChanged | events.Withdra
 Decision = Verdict | Counted | Timer | TimedOut | Instruction
 
 
-def decide(
+def evaluate_event(
     state: RequestState, event: events.ResumeEvent | None, now: datetime, *, admitted: bool | None = None
 ) -> Decision:
     """Evaluate *event* at *now* against the question, policy and votes in *state*.
@@ -134,11 +134,11 @@ def decide(
     """
     match event:
         case Answer():
-            return _answer(state, event, now, admitted)
+            return _evaluate_answer(state, event, now, admitted)
         case None:
-            return _timer(state, now)
+            return _evaluate_timers(state, now)
         case events.TimerFired():
-            decision = _timer(state, now)
+            decision = _evaluate_timers(state, now)
             # Without a policy or progress updates, the deadline is the only timer that can be early.
             has_timers = state.policy is not None or (state.callback and state.deadline)
             if isinstance(decision, Wait) and not has_timers:
@@ -151,13 +151,13 @@ def decide(
     return event
 
 
-def _answer(state: RequestState, answer: Answer, now: datetime, admitted: bool | None) -> Decision:
+def _evaluate_answer(state: RequestState, answer: Answer, now: datetime, admitted: bool | None) -> Decision:
     user = answer.respondent
     delegator = None
     if user is not None:
-        eligibility = approvers.eligibility(state, user, now, admitted=admitted)
-        if isinstance(eligibility, approvers.MayNot):
-            return Refused((eligibility.reason,), eligibility.because)
+        eligibility = approvers.evaluate_eligibility(state, user, now, admitted=admitted)
+        if isinstance(eligibility, approvers.Ineligible):
+            return Refused((eligibility.reason,), eligibility.cause)
         delegator = eligibility.on_behalf_of
     verdict = validate_answer(state, answer)
     rules = state.policy
@@ -177,12 +177,14 @@ def _answer(state: RequestState, answer: Answer, now: datetime, admitted: bool |
     if not is_approval:
         return verdict
     answer_fields = {**valid_answer.model_dump(), "responded_at": valid_answer.responded_at or now}
-    return _count(
-        state, rules, Vote(**answer_fields, level=approvers.level_at(state, now), on_behalf_of=delegator)
+    return _count_vote(
+        state,
+        rules,
+        Vote(**answer_fields, level=approvers.compute_escalation_level(state, now), on_behalf_of=delegator),
     )
 
 
-def after(state: RequestState, decision: Decision, now: datetime) -> RequestState:
+def apply_decision(state: RequestState, decision: Decision, now: datetime) -> RequestState:
     """Apply a decision and return the new request state.
 
     The caller sets the fields that depend on side effects: ``row_people`` and ``asked_at``.
@@ -190,34 +192,36 @@ def after(state: RequestState, decision: Decision, now: datetime) -> RequestStat
     match decision:
         case Refused():
             answer = decision.answer or Answer(chosen_options=())
-            state = _after_refusal(state, decision.reasons, answer)
-            return _traced(state, "refused", "in_task", answer.responded_at or now)
+            state = _apply_refusal(state, decision.reasons, answer)
+            return _add_trace_event(state, "refused", "in_task", answer.responded_at or now)
         case Counted():
             vote = decision.vote
-            state = _after_vote(state, decision)
-            return _traced(state, "voted", vote.channel or "airflow", vote.responded_at or now)
+            state = _apply_vote(state, decision)
+            return _add_trace_event(state, "voted", vote.channel or "airflow", vote.responded_at or now)
         case Escalate():
             state = state.model_copy(update={"level": decision.level, "reminders": decision.reminders})
-            return _traced(state, "escalated", decision.level, now)
+            return _add_trace_event(state, "escalated", decision.level, now)
         case Remind():
             state = state.model_copy(update={"reminders": decision.reminders})
-            return _traced(state, "reminded", decision.reminders, now)
+            return _add_trace_event(state, "reminded", decision.reminders, now)
         case TimedOut():
-            return _traced(state, "timed_out", "", now)
+            return _add_trace_event(state, "timed_out", "", now)
     return state
 
 
-def _traced(state: RequestState, name: EventName, detail: object, timestamp: datetime) -> RequestState:
+def _add_trace_event(
+    state: RequestState, name: EventName, detail: object, timestamp: datetime
+) -> RequestState:
     """Add an event. A request has events only if tracing was enabled when it was created."""
     if not state.events:
         return state
-    return state.with_event(Event(at=timestamp, name=name, detail=str(detail)))
+    return state.add_event(TraceEvent(at=timestamp, name=name, detail=str(detail)))
 
 
-def _after_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer) -> RequestState:
+def _apply_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer) -> RequestState:
     respondent = answer.respondent
     # Airflow 3.1 and 3.2 accept any string. Storing an unserializable one would fail the task.
-    options = tuple(text[:200] for text in answer.chosen_options[:20] if not json_problems(text))
+    options = tuple(text[:200] for text in answer.chosen_options[:20] if not find_json_problems(text))
     invalid = InvalidAnswer(
         reasons=reasons, chosen_options=options, respondent=respondent, at=answer.responded_at
     )
@@ -226,13 +230,13 @@ def _after_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer
         # An assignee is usually listed by name, and answers with the ID of their account.
         ids = {
             *respondent.known_by,
-            *(slot.id for slot in state.slots_of(respondent)),
+            *(slot.id for slot in state.find_matching_assignees(respondent)),
         } & state.notified.keys()
         updates["notified"] = state.notified | dict.fromkeys(ids, "")
     return state.model_copy(update=updates)
 
 
-def _after_vote(state: RequestState, decision: Counted) -> RequestState:
+def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
     discarded = [vote for vote in state.votes if vote not in decision.votes]
     updates: dict[str, Any] = {"votes": decision.votes}
     if isinstance(decision, Corrected):
@@ -240,11 +244,11 @@ def _after_vote(state: RequestState, decision: Counted) -> RequestState:
         updates["earlier"] = (*state.earlier, *discarded)
         if state.result is not None:
             updates["result"] = state.result.model_copy(update={"is_outdated": True})
-        state = state.asking(state.question.filled_in(without_comment(decision.vote.params_input)))
+        state = state.replace_question(state.question.filled_in(drop_comment(decision.vote.params_input)))
     elif isinstance(decision, Revised) and decision.question is not None:
         updates = {"votes": (), "earlier": (*state.earlier, *decision.votes), "round": state.round + 1}
         updates |= {"level": 0, "reminders": 0, "asked_at": None}
-        state = state.asking(decision.question)
+        state = state.replace_question(decision.question)
     else:
         # A correction outlives its vote, which is the only record of its author.
         updates["earlier"] = (*state.earlier, *(vote for vote in discarded if vote.changed))
@@ -254,21 +258,21 @@ def _after_vote(state: RequestState, decision: Counted) -> RequestState:
 # -- votes
 
 
-def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
-    if refusal := _repeated(state, vote):
+def _count_vote(state: RequestState, rules: Rules, vote: Vote) -> Decision:
+    if refusal := _refuse_repeated_vote(state, vote):
         return refusal
-    replaced = state.vote_of(vote.counts_for)
-    others = [other for other in state.votes if other is not replaced and not _replaces(vote, other)]
+    replaced = state.find_vote(vote.counts_for)
+    others = [other for other in state.votes if other is not replaced and not _replaces_vote(vote, other)]
     retained = others
     if vote.approved:
-        vote = _with_changes(state, vote)
+        vote = _record_changes(state, vote)
         retained = [other for other in others if _still_counts(other, new_approval=vote)]
     votes = (*retained, vote)
-    if counting.count(votes, "rejected") >= rules.required_rejections:
+    if counting.count_votes(votes, "rejected") >= rules.required_rejections:
         if state.round < rules.max_rounds:
             return Revised(vote, votes)
         return Rejected(vote, votes)
-    if not counting.missing(rules, votes):
+    if not counting.describe_missing_approvals(rules, votes):
         return Approved(vote, votes)
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
@@ -280,30 +284,30 @@ def _count(state: RequestState, rules: Rules, vote: Vote) -> Decision:
 def _still_counts(vote: Vote, *, new_approval: Vote) -> bool:
     """Return ``False`` for an approval of different values, or a rejection of values that were corrected."""
     if vote.approved:
-        return _agree(new_approval, vote)
+        return _have_same_values(new_approval, vote)
     return not new_approval.changed
 
 
-def _repeated(state: RequestState, vote: Vote) -> Refused | None:
+def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
     """Refuse a vote that was already cast. An approver may vote again with different values."""
     owner = vote.counts_for
     user = vote.respondent or owner
-    existing_vote = state.vote_of(user) or state.vote_of(owner)
+    existing_vote = state.find_vote(user) or state.find_vote(owner)
     if existing_vote is None:
         return None
     by_another = not (existing_vote.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
         return Refused((str(counting.describe_vote(state, owner)),), "voted")
     if existing_vote.chosen_options == vote.chosen_options and (
-        not vote.approved or _agree(vote, existing_vote)
+        not vote.approved or _have_same_values(vote, existing_vote)
     ):
         return Refused((str(counting.describe_vote(state, user)),), "voted")
     return None
 
 
-def _with_changes(state: RequestState, vote: Vote) -> Vote:
+def _record_changes(state: RequestState, vote: Vote) -> Vote:
     """Record the form values that an approval has corrected."""
-    form = without_comment(state.question.form)
+    form = drop_comment(state.question.form)
     current_values = {name: to_jsonable_python(field.value) for name, field in form.items()}
     submitted_values = vote.params_input
     changed = {
@@ -314,26 +318,28 @@ def _with_changes(state: RequestState, vote: Vote) -> Vote:
     return vote.model_copy(update={"changed": changed})
 
 
-def closed_options(state: RequestState, user: Respondent, delegator: Respondent | None) -> tuple[str, ...]:
+def list_closed_options(
+    state: RequestState, user: Respondent, delegator: Respondent | None
+) -> tuple[str, ...]:
     """Return the options that an eligible user cannot choose with any form values, because of a vote."""
-    existing_vote = state.vote_of(user) or state.vote_of(delegator or user)
+    existing_vote = state.find_vote(user) or state.find_vote(delegator or user)
     if existing_vote is None:
         return ()
     if delegator is not None and not (existing_vote.respondent or delegator).is_same_as(user):
         return state.question.options
     can_correct = existing_vote.approved and any(
-        "const" not in field.schema for field in without_comment(state.question.form).values()
+        "const" not in field.schema for field in drop_comment(state.question.form).values()
     )
     return () if can_correct else existing_vote.chosen_options
 
 
-def _agree(vote: Vote, other: Vote) -> bool:
+def _have_same_values(vote: Vote, other: Vote) -> bool:
     return all(
-        other.params_input.get(name) == value for name, value in without_comment(vote.params_input).items()
+        other.params_input.get(name) == value for name, value in drop_comment(vote.params_input).items()
     )
 
 
-def _replaces(vote: Vote, other: Vote) -> bool:
+def _replaces_vote(vote: Vote, other: Vote) -> bool:
     if vote.respondent and other.respondent and vote.respondent.is_same_as(other.respondent):
         return True
     # Names are not unique, so they are compared only for delegated votes.
@@ -344,11 +350,11 @@ def _replaces(vote: Vote, other: Vote) -> bool:
 # -- timers
 
 
-def _timer(state: RequestState, now: datetime) -> Decision:
+def _evaluate_timers(state: RequestState, now: datetime) -> Decision:
     if state.deadline is not None and state.deadline <= now:
         return TimedOut()
-    level = approvers.level_at(state, now)
-    reminders = sum(due_at <= now for due_at in _reminders(state))
+    level = approvers.compute_escalation_level(state, now)
+    reminders = sum(due_at <= now for due_at in _iter_reminder_times(state))
     if level > state.level:
         return Escalate(level, max(reminders, state.reminders))
     if reminders > state.reminders:
@@ -359,7 +365,7 @@ def _timer(state: RequestState, now: datetime) -> Decision:
     return Wait()
 
 
-def _reminders(state: RequestState) -> Iterator[datetime]:
+def _iter_reminder_times(state: RequestState) -> Iterator[datetime]:
     """Yield when each reminder is due."""
     rules = state.policy or Rules()
     first_delay = rules.remind_after or rules.remind_every
@@ -373,14 +379,14 @@ def _reminders(state: RequestState) -> Iterator[datetime]:
             yield due_at
 
 
-def next_timer(state: RequestState) -> datetime | None:
+def find_next_timer(state: RequestState) -> datetime | None:
     """Return when the next timer is due, or ``None`` if there is none."""
     due_times = [state.deadline]
     if state.undelivered:
         due_times.append(state.undelivered.again_at)
     rules = state.policy
     if rules is not None:
-        unsent_reminders = islice(_reminders(state), state.reminders, None)
+        unsent_reminders = islice(_iter_reminder_times(state), state.reminders, None)
         due_times.append(next(unsent_reminders, None))
         if state.asked_at is not None and state.level < len(rules.levels):
             due_times.append(rules.due(state.asked_at, rules.levels[state.level].after))
@@ -397,20 +403,20 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     """
     question = state.question
     fields, comment = _split_comment(question, answer)
-    form = {**_undeclared_fields(state, answer, fields), **question.form}
+    form = {**_build_undeclared_fields(state, answer, fields), **question.form}
     is_rejection = state.kind == "approval" and answer.chosen_options == (REJECT,)
     # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
     is_callback = (
         state.callback is not None and answer.respondent is not None and answer.respondent.id == CALLBACK_ID
     )
-    errors = _option_reasons(question, answer.chosen_options)
+    errors = _find_option_errors(question, answer.chosen_options)
     if comment is not None and COMMENT not in question.form:
-        errors = chain(errors, _comment_reasons(comment))
+        errors = chain(errors, _find_comment_errors(comment))
     errors = chain(
-        errors, _form_reasons(form, fields, check_values=not is_rejection, check_size=not is_callback)
+        errors, _find_form_errors(form, fields, check_values=not is_rejection, check_size=not is_callback)
     )
     if state.callback is not None and fields.get(STATUS, "success") == "success":
-        errors = chain(errors, state.callback.payload_reasons(fields.get(PAYLOAD)))
+        errors = chain(errors, state.callback.find_payload_errors(fields.get(PAYLOAD)))
     reasons = list(islice(errors, MAX_REASONS))
     if next(errors, None) is not None:
         reasons.append("further errors were omitted.")
@@ -419,9 +425,9 @@ def validate_answer(state: RequestState, answer: Answer) -> Verdict:
     values = {name: field.value for name, field in question.form.items()}
     for name, value in fields.items():
         # A rejection needs no form data, so its invalid values are dropped.
-        if is_rejection and any(input_reasons(form[name], value)):
+        if is_rejection and any(describe_input_errors(form[name], value)):
             continue
-        values[name] = normalized(form[name], value) if name in question.form else value
+        values[name] = normalize_value(form[name], value) if name in question.form else value
     return Accepted(answer.model_copy(update={"params_input": values, "comment": comment or None}))
 
 
@@ -431,14 +437,16 @@ def _split_comment(question: Question, answer: Answer) -> tuple[dict[str, Any], 
     if COMMENT in question.form:
         if answer.comment is not None:
             fields = {COMMENT: answer.comment} | fields
-        return fields, comment_in(fields)
+        return fields, extract_comment(fields)
     comment = fields.pop(COMMENT, None)
     if comment is None:
         comment = answer.comment
     return fields, comment
 
 
-def _undeclared_fields(state: RequestState, answer: Answer, names: Iterable[str]) -> dict[str, FormField]:
+def _build_undeclared_fields(
+    state: RequestState, answer: Answer, names: Iterable[str]
+) -> dict[str, FormField]:
     """Return the fields outside the form that the standard operators accept from Airflow's endpoint.
 
     Without a form they accept any. The task does not know the channel, which the API server has checked.
@@ -456,7 +464,7 @@ def validate_defaults(state: RequestState) -> Verdict:
     return validate_answer(state, Answer(chosen_options=state.defaults))
 
 
-def allowed(question: Question) -> dict[str, Any]:
+def describe_allowed_answers(question: Question) -> dict[str, Any]:
     """Describe as JSON what *question* accepts."""
     fields = {
         name: {"required": not _has_valid_default(field), "schema": field.schema}
@@ -465,30 +473,30 @@ def allowed(question: Question) -> dict[str, Any]:
     return {"options": list(question.options), "multiple": question.multiple, "fields": fields}
 
 
-def _option_reasons(question: Question, chosen: tuple[str, ...]) -> Iterator[str]:
+def _find_option_errors(question: Question, chosen: tuple[str, ...]) -> Iterator[str]:
     if not chosen:
-        yield f"no option was chosen: choose from {_listed(question.options)}."
+        yield f"no option was chosen: choose from {_quote_names(question.options)}."
     if unknown := [option for option in chosen if option not in question.options]:
-        yield f"{_few(unknown)} is not a valid option: choose from {_listed(question.options)}."
+        yield f"{_abbreviate_names(unknown)} is not a valid option: choose from {_quote_names(question.options)}."
     if len(set(chosen)) < len(chosen):
         yield "an option was chosen twice: choose each at most once."
     elif len(chosen) > 1 and not question.multiple:
         yield f"{len(chosen)} options were chosen: choose exactly one."
 
 
-def _comment_reasons(comment: object) -> Iterator[str]:
+def _find_comment_errors(comment: object) -> Iterator[str]:
     if not isinstance(comment, str):
         yield f'"comment" must be a string, got {type(comment).__name__}.'
     elif len(comment) > MAX_COMMENT_CHARS:
         yield f'"comment" has {len(comment)} characters: at most {MAX_COMMENT_CHARS} are allowed.'
     else:
-        yield from (f'"comment" {problem}.' for problem in json_problems(comment))
+        yield from (f'"comment" {problem}.' for problem in find_json_problems(comment))
 
 
-def _form_reasons(
+def _find_form_errors(
     form: Mapping[str, FormField], fields: Mapping[str, Any], *, check_values: bool, check_size: bool
 ) -> Iterator[str]:
-    if problems := json_problems(fields):
+    if problems := find_json_problems(fields):
         yield from (f"the form input {problem}." for problem in problems)
         return
     size = len(json.dumps(fields, ensure_ascii=False).encode())
@@ -496,32 +504,32 @@ def _form_reasons(
         yield f"the form input has {size} bytes as JSON: at most {MAX_INPUT_BYTES} are allowed."
         return
     if unknown := [name for name in fields if name not in form]:
-        names = f"the fields are {_listed(form)}" if form else "this request has no form"
-        yield f"unknown field {_few(unknown)}: {names}."
+        names = f"the fields are {_quote_names(form)}" if form else "this request has no form"
+        yield f"unknown field {_abbreviate_names(unknown)}: {names}."
     if check_values:
         for field in form.values():
-            yield from _value_reasons(field, fields)
+            yield from _find_value_errors(field, fields)
 
 
-def _value_reasons(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
+def _find_value_errors(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
     if field.name in fields:
-        yield from input_reasons(field, fields[field.name])
+        yield from describe_input_errors(field, fields[field.name])
     elif not _has_valid_default(field):
         yield f"field {field.name!r} is required."
 
 
 def _has_valid_default(field: FormField) -> bool:
     """Return whether the field has a valid default. An invalid default only prefills the form."""
-    return field.has_default and next(input_reasons(field, field.value), None) is None
+    return field.has_default and next(describe_input_errors(field, field.value), None) is None
 
 
-def _few(names: Sequence[str], max_names: int = 10) -> str:
+def _abbreviate_names(names: Sequence[str], max_names: int = 10) -> str:
     """Format untrusted names, truncated because the message is stored with the request."""
-    text = ", ".join(shortened(repr(name), 100) for name in names[:max_names])
+    text = ", ".join(shorten_text(repr(name), 100) for name in names[:max_names])
     if len(names) > max_names:
         text += f" and {len(names) - max_names} more"
     return text
 
 
-def _listed(names: Iterable[str]) -> str:
+def _quote_names(names: Iterable[str]) -> str:
     return ", ".join(map(repr, names))

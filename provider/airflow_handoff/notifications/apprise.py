@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat.providers import configure_apprise, require_provider
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.notifications.base import NotifierArguments, NotSent, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
 
@@ -40,7 +40,7 @@ class RequestAppriseMessage(RequestNotifier):
 
     def reached(self, addresses: Collection[str]) -> Mapping[str, Collection[str]]:
         """Return the services for each tag. Tag lists and catch-all tags count as shared addresses."""
-        services = self._services()
+        services = self._load_services()
         numbers = {id(service): str(number) for number, service in enumerate(services)}
         destinations: dict[str, Collection[str]] = dict.fromkeys(addresses, ())
         for tag in filter(_ONE_TAG.fullmatch, addresses):
@@ -50,7 +50,7 @@ class RequestAppriseMessage(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> None:
         """Send one message."""
-        services = self._services()
+        services = self._load_services()
         from apprise import NotifyFormat, NotifyType, OverflowMode
 
         # Services tagged "always" must not receive a signed link.
@@ -62,21 +62,21 @@ class RequestAppriseMessage(RequestNotifier):
             if service.overflow_mode == OverflowMode.UPSTREAM
         ]
         title_limits = [service.title_maxlen for service in limited_services if service.title_maxlen > 0]
-        title = cut(subject, min(title_limits, default=250))
+        title = truncate_at_word(subject, min(title_limits, default=250))
         max_chars = min((service.body_maxlen for service in limited_services), default=sys.maxsize)
         # The hook's notify() does not report whether delivery succeeded.
         is_sent = services.notify(
             # Services without a title field prepend the title to the body.
-            body=self._fitted(letter, context, max_chars - len(title) - 2),
+            body=self._render_within_limit(letter, context, max_chars - len(title) - 2),
             title=title,
             notify_type=NotifyType.INFO,
             body_format=NotifyFormat.TEXT,
             **service_filter,
         )
         if not is_sent:
-            raise NotSent(self._reason(services, **service_filter))
+            raise NotSent(self._explain_failure(services, **service_filter))
 
-    def _services(self) -> Apprise:
+    def _load_services(self) -> Apprise:
         with require_provider("Apprise"):
             from airflow.providers.apprise.hooks.apprise import AppriseHook
             from apprise import Apprise
@@ -85,7 +85,7 @@ class RequestAppriseMessage(RequestNotifier):
         configure_apprise(hook, services)
         return services
 
-    def _reason(self, services: Apprise, tag: str, match_always: bool) -> str:
+    def _explain_failure(self, services: Apprise, tag: str, match_always: bool) -> str:
         if any(True for _ in services.find(tag, match_always=match_always)):
             return (
                 f"Delivery failed for a service of connection {self.apprise_conn_id!r} with the tag {tag!r}."

@@ -11,11 +11,16 @@ from airflow.sdk import BaseNotifier
 
 from airflow_handoff.compat.errors import AirflowNotFoundException
 from airflow_handoff.exceptions import HandoffError, describe_import_error
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import THREADS, RequestState
-from airflow_handoff.notifications.builder import Notification, build_notifications, readers, request_of
-from airflow_handoff.notifications.content import INCOMPLETE
+from airflow_handoff.notifications.builder import (
+    Notification,
+    build_notifications,
+    find_recipients,
+    get_request_state,
+)
+from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -26,7 +31,7 @@ HEARD = "handoff_heard"
 SLACK_MEMBERS = "handoff_slack_members"
 #: Errors whose message is safe to display and needs no traceback.
 EXPLAINED = (HandoffError, AirflowNotFoundException)
-_ROUND = str.maketrans("[]", "()")
+_TO_ROUND_BRACKETS = str.maketrans("[]", "()")
 SUBJECT = "{{ handoff.subject }}"
 TEXT = """\
 {% for line in handoff.news %}
@@ -181,13 +186,13 @@ class RequestNotifier(BaseNotifier):
 
         :raises NotSent: If any delivery failed, after all were attempted.
         """
-        notifications = self._notifications(context)
+        notifications = self._build_notifications(context)
         delivery_errors: dict[str, str | None] = context.get(HEARD, {})  # type: ignore[assignment]
         # The service's ID of the first message sent to each address.
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
         if not notifications:
             self.log.warning("No notification was sent because no assignee has an address.")
-            if readers(context) or not request_of(context).notified:
+            if find_recipients(context) or not get_request_state(context).notified:
                 delivery_errors.setdefault("", "no assignee has an address")
         failures: list[str] = []
         permanent = True
@@ -195,14 +200,14 @@ class RequestNotifier(BaseNotifier):
         destinations = {*self.addresses.values(), *(notification.address for notification in signed)}
         reached = self.reached(destinations) if signed else {}
         for notification in notifications:
-            if self._is_repeat(notification, request_of(context)):
+            if self._is_repeat(notification, get_request_state(context)):
                 continue
             recipient_id = notification.person.id if notification.person else notification.address
             try:
                 if notification.signed:
-                    self._check_alone(notification, signed, reached)
+                    self._check_address_is_personal(notification, signed, reached)
                 in_thread = replace(notification, thread=threads.get(notification.address, ""))
-                if thread_id := self.send(in_thread, self._subject(notification, context), context):
+                if thread_id := self.send(in_thread, self._render_subject(notification, context), context):
                     threads[notification.address] = thread_id
             except Exception as error:
                 failure = self._log_failure(notification, error)
@@ -235,16 +240,16 @@ class RequestNotifier(BaseNotifier):
         is_retry = state.undelivered is not None and notification.event == "asked"
         return gets_every_event and is_retry and state.notified.get(notification.address) == state.digest
 
-    def _subject(self, notification: Notification, context: Context) -> str:
-        subject = self._rendered(self.subject, notification, context).strip()
+    def _render_subject(self, notification: Notification, context: Context) -> str:
+        subject = self._render_for_recipient(self.subject, notification, context).strip()
         if notification.mark:
             # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
-            subject = f"[{notification.mark.translate(_ROUND)}] {subject}"
+            subject = f"[{notification.mark.translate(_TO_ROUND_BRACKETS)}] {subject}"
         if notification.logical_date and self.subject == SUBJECT:
             subject += f" ({notification.logical_date})"
         return subject
 
-    def _notifications(self, context: Context) -> list[Notification]:
+    def _build_notifications(self, context: Context) -> list[Notification]:
         return build_notifications(
             context,
             self.addresses,
@@ -264,7 +269,7 @@ class RequestNotifier(BaseNotifier):
         """Return the destinations of each address, such as an inbox. Shared addresses have none."""
         return {address: (address,) for address in addresses}
 
-    def _check_alone(
+    def _check_address_is_personal(
         self,
         notification: Notification,
         signed: Sequence[Notification],
@@ -306,14 +311,14 @@ class RequestNotifier(BaseNotifier):
         :returns: A thread ID, which later notifications to this address receive as ``letter.thread``.
         """
 
-    def _rendered(
+    def _render_for_recipient(
         self, template: str, notification: Notification, context: Context, *, html: bool = False
     ) -> str:
         env = self.get_template_env(dag=context.get("dag"))
         env = env.overlay(autoescape=html, trim_blocks=True, lstrip_blocks=True)
         return str(env.from_string(template).render({**context, "handoff": notification}))
 
-    def _fitted(self, notification: Notification, context: Context, max_chars: int) -> str:
+    def _render_within_limit(self, notification: Notification, context: Context, max_chars: int) -> str:
         """Render the message in at most *max_chars* characters.
 
         Content is dropped in this order: the run configuration, long tables, the form values with the links
@@ -322,25 +327,30 @@ class RequestNotifier(BaseNotifier):
         if self.text == TEXT:
             notification = notification.for_chat(max_chars)
         notification = replace(notification, conf="")
-        if len(self._rendered(self.text, notification, context)) > max_chars:
+        if len(self._render_for_recipient(self.text, notification, context)) > max_chars:
             notification = notification.summarized()
-        if notification.form and len(self._rendered(self.text, notification, context)) > max_chars:
-            notification = replace(notification, form="", option_links={}, omission=INCOMPLETE)
+        if (
+            notification.form
+            and len(self._render_for_recipient(self.text, notification, context)) > max_chars
+        ):
+            notification = replace(notification, form="", option_links={}, omission=INCOMPLETE_NOTICE)
         without_extra_links = replace(notification, option_links={}, run_page="")
         unsigned = replace(without_extra_links, link=notification.page, signed=False)
         for candidate in (notification, without_extra_links, unsigned):
-            text = self._rendered(self.text, candidate, context)
+            text = self._render_for_recipient(self.text, candidate, context)
             if len(text) > max_chars:
-                shorter = replace(candidate, option_links={}, omission=INCOMPLETE)
-                excess_chars = max(0, len(self._rendered(self.text, shorter, context)) - max_chars)
+                shorter = replace(candidate, option_links={}, omission=INCOMPLETE_NOTICE)
+                excess_chars = max(
+                    0, len(self._render_for_recipient(self.text, shorter, context)) - max_chars
+                )
                 bodies = {"body": notification.body, "body_text": notification.body_text}
                 short_bodies: Any = {
-                    name: cut(body, len(body) - excess_chars)
+                    name: truncate_at_word(body, len(body) - excess_chars)
                     for name, body in bodies.items()
                     if len(body) > excess_chars
                 }
-                text = self._rendered(self.text, replace(shorter, **short_bodies), context)
+                text = self._render_for_recipient(self.text, replace(shorter, **short_bodies), context)
             if len(text) <= max_chars:
                 return text
-        subject = cut(notification.subject, max(1, max_chars - len(notification.page) - 1))
+        subject = truncate_at_word(notification.subject, max(1, max_chars - len(notification.page) - 1))
         return f"{subject}\n{notification.page}"

@@ -14,7 +14,13 @@ from pydantic_core import to_jsonable_python
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff.compat import comms, secrets, settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.approvers import MayAnswer, MayNot, eligibility, open_to, turns
+from airflow_handoff.hitl.approvers import (
+    Eligible,
+    Ineligible,
+    evaluate_eligibility,
+    find_eligible_users,
+    list_assignees_and_delegates,
+)
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, rendering
@@ -29,13 +35,13 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 #: Events that close a request.
-ENDED = ("answered", "timed_out", "cancelled")
+CLOSING_EVENTS = ("answered", "timed_out", "cancelled")
 #: Email clients clip long messages, which would hide the buttons.
-MAX_BODY = 20_000
+MAX_BODY_CHARS = 20_000
 #: A longer table follows the buttons of an email, and is omitted if a message is too long.
 MAX_ROWS = 10
 #: A longer run configuration is omitted.
-MAX_CONF = 4_000
+MAX_CONF_CHARS = 4_000
 
 
 class NothingAsked(HandoffError):
@@ -115,15 +121,17 @@ class Notification:
         if not (body_tables or form_tables):
             return self
         summary = replace(
-            self, body=body, form=form, body_text=markdown.as_text(body, None, aligned=self.aligned)
+            self, body=body, form=form, body_text=markdown.render_text(body, None, aligned=self.aligned)
         )
         if keep_tables:
             return replace(summary, tables=f"{body_tables}\n\n{form_tables}")
-        return replace(summary, omission=self.omission or content.INCOMPLETE)
+        return replace(summary, omission=self.omission or content.INCOMPLETE_NOTICE)
 
     def for_chat(self, most: int) -> Notification:
         """Return a copy for a proportional font, without long tables if a text has over *most* characters."""
-        unaligned = replace(self, aligned=False, body_text=markdown.as_text(self.body, None, aligned=False))
+        unaligned = replace(
+            self, aligned=False, body_text=markdown.render_text(self.body, None, aligned=False)
+        )
         if max(len(unaligned.body_text), len(unaligned.form_text)) > most:
             return unaligned.summarized()
         return unaligned
@@ -131,53 +139,53 @@ class Notification:
     @property
     def tables_html(self) -> str:
         """The long tables as safe HTML."""
-        return markdown.as_html(self.tables)
+        return markdown.render_html(self.tables)
 
     @property
     def tables_text(self) -> str:
         """The long tables as plain text."""
-        return markdown.as_text(self.tables)
+        return markdown.render_text(self.tables)
 
     @property
     def fits_html(self) -> bool:
         """Whether ``body_html`` and ``form_html`` are complete."""
-        return max(len(self.body), len(self.form)) <= MAX_BODY
+        return max(len(self.body), len(self.form)) <= MAX_BODY_CHARS
 
     @property
     def form_html(self) -> str:
         """The form values as safe HTML, truncated if they are long."""
-        return _html(self.form)
+        return _render_truncated_html(self.form)
 
     @property
     def form_text(self) -> str:
         """The form values as plain text."""
-        return markdown.as_text(self.form, None, aligned=self.aligned)
+        return markdown.render_text(self.form, None, aligned=self.aligned)
 
     @property
     def body_html(self) -> str:
         """The body as safe HTML, truncated if it is long."""
-        return _html(self.body)
+        return _render_truncated_html(self.body)
 
     @property
     def conf_html(self) -> str:
         """The configuration of the run as HTML."""
-        return markdown.as_html(self.conf)
+        return markdown.render_html(self.conf)
 
     @property
     def conf_text(self) -> str:
         """The configuration of the run as plain text."""
-        return markdown.as_text(self.conf)
+        return markdown.render_text(self.conf)
 
 
-def _html(source: str) -> str:
-    if len(source) <= MAX_BODY:
-        return markdown.as_html(source)
+def _render_truncated_html(source: str) -> str:
+    if len(source) <= MAX_BODY_CHARS:
+        return markdown.render_html(source)
     # End with a whole line, because part of a number would look like a smaller one.
-    start = source[:MAX_BODY].rpartition("\n|")[0] or source[:MAX_BODY]
-    return f"{markdown.as_html(start)}<p><em>Open the request to read the rest.</em></p>"
+    start = source[:MAX_BODY_CHARS].rpartition("\n|")[0] or source[:MAX_BODY_CHARS]
+    return f"{markdown.render_html(start)}<p><em>Open the request to read the rest.</em></p>"
 
 
-def request_of(context: Context) -> RequestState:
+def get_request_state(context: Context) -> RequestState:
     """Return the current request of the task in *context*.
 
     :raises NothingAsked: If the task has none.
@@ -213,48 +221,52 @@ def request_of(context: Context) -> RequestState:
     )
 
 
-def happened(context: Context) -> Mapping[str, Any]:
+def get_event(context: Context) -> Mapping[str, Any]:
     """Return the ``event`` that a notifier was called for, with its details."""
     event = context.get("handoff")
     return event if isinstance(event, Mapping) else {"event": "asked"}
 
 
-def readers(context: Context, now: datetime | None = None) -> dict[Respondent, str]:
+def find_recipients(context: Context, now: datetime | None = None) -> dict[Respondent, str]:
     """Return the recipients of the event, each with the auth manager's email address if known.
 
     Eligible users are notified once, and then only reminded. The outcome goes to everyone who was notified,
     and to the requester. An approver whose correction was undone is notified, even if not an assignee.
     """
-    state = request_of(context)
-    event = happened(context)["event"]
-    eligible_users = turns(state, now or datetime.now(timezone.utc))
-    if event in ENDED:
-        notified = [user for user in open_to(state) if user.id in state.notified] or list(eligible_users)
-        return {**_starter(context), **dict.fromkeys(_with_overruled(state, notified), "")}
+    state = get_request_state(context)
+    event = get_event(context)["event"]
+    eligible_users = find_eligible_users(state, now or datetime.now(timezone.utc))
+    if event in CLOSING_EVENTS:
+        notified = [
+            user for user in list_assignees_and_delegates(state) if user.id in state.notified
+        ] or list(eligible_users)
+        return {**_find_requester(context), **dict.fromkeys(_add_overruled_approvers(state, notified), "")}
     without_vote = [
-        user for user, delegator in eligible_users.items() if state.vote_of(delegator or user) is None
+        user for user, delegator in eligible_users.items() if state.find_vote(delegator or user) is None
     ]
     not_notified = [
-        user for user in _with_overruled(state, without_vote) if state.notified.get(user.id) != state.digest
+        user
+        for user in _add_overruled_approvers(state, without_vote)
+        if state.notified.get(user.id) != state.digest
     ]
     if event == "reminded" or (event == "escalated" and not not_notified):
         return dict.fromkeys(without_vote, "")
     return dict.fromkeys(not_notified, "")
 
 
-def _with_overruled(state: RequestState, users: Sequence[Respondent]) -> list[Respondent]:
+def _add_overruled_approvers(state: RequestState, users: Sequence[Respondent]) -> list[Respondent]:
     """Add the authors of corrections that another approver has undone."""
-    return [*users, *(user for user in undone.authors(state) if not user.is_one_of(users))]
+    return [*users, *(user for user in undone.list_authors(state) if not user.is_one_of(users))]
 
 
-def _starter(context: Context) -> dict[Respondent, str]:
+def _find_requester(context: Context) -> dict[Respondent, str]:
     name = getattr(context.get("dag_run"), "triggering_user_name", None)
     if not name:
         return {}
-    contacts = plugin_calls.requester_contacts(context["ti"])
+    contacts = plugin_calls.fetch_requester_contacts(context["ti"])
     if len(contacts) != 1:
-        return {Respondent.of(name): ""}
-    return {Respondent.of(contacts[0]): contacts[0]["mail"]}
+        return {Respondent.from_value(name): ""}
+    return {Respondent.from_value(contacts[0]): contacts[0]["mail"]}
 
 
 def build_notifications(
@@ -276,7 +288,7 @@ def build_notifications(
 
     :param addresses: Maps user IDs or names to addresses.
     :param shared: Shared channels, which receive the request page's URL.
-    :param people: The recipients of every event. Defaults to :func:`readers`.
+    :param people: The recipients of every event. Defaults to :func:`find_recipients`.
     :param address_of: Returns the address of a user who is not in *addresses*, or ``None``.
     :param account_emails: Whether to fall back to the email address of a user's FAB account.
     :param signed: Whether to sign links if the operator allows it.
@@ -284,29 +296,31 @@ def build_notifications(
     :raises NothingAsked: If the task has no request.
     :raises airflow_handoff.hitl.delivery.token.NoKey: If a link must be signed and no key is configured.
     """
-    state = request_of(context)
+    state = get_request_state(context)
     now = now or datetime.now(timezone.utc)
     destinations = addresses or {}
     if people is None:
-        email_by_recipient = readers(context, now)
+        email_by_recipient = find_recipients(context, now)
     else:
-        email_by_recipient = dict.fromkeys(map(Respondent.of, people), "")
-    builder = _Builder(context, state, base_url, now)
-    keys = _masked_keys() if signed and state.signed_links else None
+        email_by_recipient = dict.fromkeys(map(Respondent.from_value, people), "")
+    builder = _NotificationBuilder(context, state, base_url, now)
+    keys = _load_masked_keys() if signed and state.signed_links else None
     notifications = [builder.build(person=None, address=channel, keys=None) for channel in shared]
     # Explicit recipients of unsigned notifications do not need an account.
-    deactivated_ids = _left(context, tuple(email_by_recipient)) if keys or people is None else ()
+    deactivated_ids = (
+        _fetch_deactivated_ids(context, tuple(email_by_recipient)) if keys or people is None else ()
+    )
     unlisted = [
         user for user in email_by_recipient if account_emails and not {user.id, user.name} & set(destinations)
     ]
-    emails = _account_emails(context, unlisted)
+    emails = _fetch_account_emails(context, unlisted)
     for recipient, email in email_by_recipient.items():
         if recipient.id in deactivated_ids:
             log.warning(
                 "Not notifying %s because there is no active account with this ID or name.", recipient.name
             )
             continue
-        address = _address(recipient, email, destinations, address_of) or emails.get(recipient.id)
+        address = _find_address(recipient, email, destinations, address_of) or emails.get(recipient.id)
         # Avoid a duplicate if the requester is also an assignee under another name.
         if address and (
             builder.is_open or address not in [notification.address for notification in notifications]
@@ -315,14 +329,14 @@ def build_notifications(
     return notifications
 
 
-def _masked_keys() -> LinkKeys:
-    keys = LinkKeys.parse(secrets.link_keys())
+def _load_masked_keys() -> LinkKeys:
+    keys = LinkKeys.parse(secrets.read_link_keys())
     for key in keys.keys:
-        secrets.mask(key)
+        secrets.mask_in_logs(key)
     return keys
 
 
-def _address(
+def _find_address(
     recipient: Respondent,
     email: str,
     addresses: Mapping[str, str],
@@ -331,52 +345,54 @@ def _address(
     address = addresses.get(recipient.id) or addresses.get(recipient.name)
     if address or not address_of:
         return address
-    return address_of(recipient) or address_of(Respondent.of(email))
+    return address_of(recipient) or address_of(Respondent.from_value(email))
 
 
-def _account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
+def _fetch_account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:
     try:
-        return plugin_calls.email_addresses(context["ti"], recipients)
+        return plugin_calls.fetch_email_addresses(context["ti"], recipients)
     except Exception as error:
         log.debug("Could not look up email addresses: %s", error)
         return {}
 
 
-def _left(context: Context, recipients: Sequence[Respondent]) -> Sequence[str]:
+def _fetch_deactivated_ids(context: Context, recipients: Sequence[Respondent]) -> Sequence[str]:
     if not recipients:
         return ()
     try:
-        return plugin_calls.unavailable_users(context["ti"], recipients)
+        return plugin_calls.fetch_unavailable_users(context["ti"], recipients)
     except Exception as error:
         log.debug("Could not check for deactivated users: %s", error)
         return ()
 
 
-class _Builder:
+class _NotificationBuilder:
     """Builds the notifications for one event."""
 
     def __init__(self, context: Context, state: RequestState, base_url: str | None, now: datetime) -> None:
         from airflow.configuration import conf
 
         self._ti: Any = context["ti"]
-        self._run: Any = context.get("dag_run")
+        self._dag_run: Any = context.get("dag_run")
         self._state = state
-        self._base = base_url or conf.get("api", "base_url", fallback="") or ""
+        self._base_url = base_url or conf.get("api", "base_url", fallback="") or ""
         self._now = now
-        self._event = happened(context)
-        run_type = getattr(self._run, "run_type", None)
-        name = getattr(self._run, "triggering_user_name", None)
-        self._started_by = text.starter(name, getattr(run_type, "value", run_type))
-        run_conf = secrets.redacted(to_jsonable_python(getattr(self._run, "conf", None) or {}, fallback=str))
-        conf_text = rendering.of_value(run_conf, CANONICAL) if run_conf else ""
-        self._conf = conf_text if len(conf_text) <= MAX_CONF else ""
-        self.is_open = self._event["event"] not in ENDED
-        self._body = content.body(state, is_open=self.is_open)
-        self._body_text = markdown.as_text(self._body, None)
-        self._deadline = content.deadline(state, context)
-        self._at_deadline = deadlines.consequence(state, self._deadline)
-        self._logical_date = content.logical_date(self._run)
-        self._form = content.form_values(state, self._event)
+        self._event = get_event(context)
+        run_type = getattr(self._dag_run, "run_type", None)
+        name = getattr(self._dag_run, "triggering_user_name", None)
+        self._started_by = text.describe_run_trigger(name, getattr(run_type, "value", run_type))
+        run_conf = secrets.redact_in_task(
+            to_jsonable_python(getattr(self._dag_run, "conf", None) or {}, fallback=str)
+        )
+        conf_text = rendering.render_value(run_conf, CANONICAL) if run_conf else ""
+        self._conf = conf_text if len(conf_text) <= MAX_CONF_CHARS else ""
+        self.is_open = self._event["event"] not in CLOSING_EVENTS
+        self._body = content.render_body(state, is_open=self.is_open)
+        self._body_text = markdown.render_text(self._body, None)
+        self._deadline = content.compute_deadline(state, context)
+        self._at_deadline = deadlines.describe_timeout(state, self._deadline)
+        self._logical_date = content.format_logical_date(self._dag_run)
+        self._form = content.render_form_values(state, self._event)
         self._note = context.get("handoff_note")
 
     def build(self, person: Respondent | None, address: str, keys: LinkKeys | None) -> Notification:
@@ -389,25 +405,27 @@ class _Builder:
             "task_id": self._ti.task_id,
             "map_index": comms.get_map_index(self._ti),
         }
-        task_page = links.below(self._base, links.task_path(**task_key), urlencode(comms.region(self._ti)))
-        if (iteration := comms.iteration(self._ti)) is not None:
+        task_page = links.join_url(
+            self._base_url, links.build_task_path(**task_key), urlencode(comms.build_region_params(self._ti))
+        )
+        if (iteration := comms.get_iteration(self._ti)) is not None:
             task_key["iteration"] = iteration
-        page = links.answer_page_url(self._base, **task_key)
-        started_at = getattr(self._run, "start_date", None)
-        status: MayAnswer | MayNot = MayAnswer()
+        page = links.build_answer_page_url(self._base_url, **task_key)
+        started_at = getattr(self._dag_run, "start_date", None)
+        status: Eligible | Ineligible = Eligible()
         if person and self.is_open:
-            status = eligibility(state, person, self._now, admitted=True)
-        delegator = status.on_behalf_of if isinstance(status, MayAnswer) else None
-        is_open = self.is_open and isinstance(status, MayAnswer)
+            status = evaluate_eligibility(state, person, self._now, admitted=True)
+        delegator = status.on_behalf_of if isinstance(status, Eligible) else None
+        is_open = self.is_open and isinstance(status, Eligible)
         link = page
         option_links: dict[str, str] = {}
         if keys is not None and person and is_open:
-            link, option_links = self._links(keys, person)
+            link, option_links = self._build_signed_links(keys, person)
         signed = link != page
-        mark, news = self._news(person, status)
+        mark, news = self._describe_event(person, status)
         omission = ""
         if self.is_open:
-            omission = content.omission(state, shows_form=person is not None)
+            omission = content.describe_omission(state, shows_form=person is not None)
         facts = {
             **task_key,
             "try_number": state.try_number,
@@ -452,7 +470,9 @@ class _Builder:
             body_text=self._body_text,
             started_by=self._started_by,
             started_at=started_at,
-            run_page=links.below(self._base, links.run_path(self._ti.dag_id, self._ti.run_id), ""),
+            run_page=links.join_url(
+                self._base_url, links.build_run_path(self._ti.dag_id, self._ti.run_id), ""
+            ),
             task_page=task_page,
             conf=self._conf if person else "",
             form=self._form if person else "",
@@ -460,43 +480,48 @@ class _Builder:
             omission=omission,
         )
 
-    def _links(self, keys: LinkKeys, person: Respondent) -> tuple[str, dict[str, str]]:
+    def _build_signed_links(self, keys: LinkKeys, person: Respondent) -> tuple[str, dict[str, str]]:
         """Return a signed link to the request, and one for each option."""
         question = self._state.question
         options = () if question.multiple else question.options
-        request_link = self._signed(keys, person, option=None)
-        return request_link, {option: self._signed(keys, person, option) for option in options}
+        request_link = self._sign_link(keys, person, option=None)
+        return request_link, {option: self._sign_link(keys, person, option) for option in options}
 
-    def _news(self, person: Respondent | None, status: MayAnswer | MayNot) -> content.Description:
+    def _describe_event(
+        self, person: Respondent | None, status: Eligible | Ineligible
+    ) -> content.Description:
         """Describe the event to one recipient."""
         state = self._state
-        delegator = status.on_behalf_of if isinstance(status, MayAnswer) else None
-        mark, news = content.describe(state, self._event, delegator or person, self._now)
+        delegator = status.on_behalf_of if isinstance(status, Eligible) else None
+        mark, news = content.describe_event(state, self._event, delegator or person, self._now)
         if person is not None:
-            news = (*undone.sentences(state, person, names_rows=not result.is_withheld(state)), *news)
+            news = (
+                *undone.describe_for_author(state, person, names_rows=not result.is_withheld(state)),
+                *news,
+            )
         if person is not None and not self.is_open:
-            news = (*news, *content.final_changes(state, self._event))
+            news = (*news, *content.describe_final_changes(state, self._event))
         if delegator is not None and self._note:
             news = (*news, f"Note: {self._note}")
-        if isinstance(status, MayNot):
+        if isinstance(status, Ineligible):
             news = (*news, status.reason)
         return mark, news
 
-    def _signed(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:
-        expires_at = self._now + timedelta(seconds=settings.number("link_lifetime"))
+    def _sign_link(self, keys: LinkKeys, recipient: Respondent, option: str | None) -> str:
+        expires_at = self._now + timedelta(seconds=settings.get_number("link_lifetime"))
         if self._state.deadline is not None:
             expires_at = min(expires_at, self._state.deadline)
         question = self._state.question
-        token = keys.sign(
+        token = keys.sign_claim(
             LinkClaim(
                 ti_id=str(self._ti.id),
                 digest=self._state.digest or question.digest,
-                person=recipient,
+                user=recipient,
                 expires_at=expires_at,
                 option=option,
-                made_at=self._now,
+                created_at=self._now,
             )
         )
         # Anyone who reads the token in a log could answer with it.
-        secrets.mask(token)
-        return links.signed_link_url(self._base, token)
+        secrets.mask_in_logs(token)
+        return links.build_signed_link_url(self._base_url, token)

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.approvers import at_level, listed
-from airflow_handoff.hitl.fields import display, field_type
+from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
+from airflow_handoff.hitl.fields import display, resolve_field_type
 from airflow_handoff.hitl.presentation import result
-from airflow_handoff.hitl.presentation.text import cut, escaped
-from airflow_handoff.hitl.question import APPROVED, Respondent, without_comment
+from airflow_handoff.hitl.presentation.text import escape_markdown, truncate_at_word
+from airflow_handoff.hitl.question import APPROVED_OUTCOMES, Respondent, drop_comment
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables import authors
-from airflow_handoff.hitl.votes import current_votes, progress
+from airflow_handoff.hitl.votes import compute_progress, list_current_votes
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -23,12 +23,12 @@ if TYPE_CHECKING:
 #: A recipient's locale is unknown, so values follow the language of the message.
 _FORMATS = result.ENGLISH
 MAX_CHANGES = 10
-INCOMPLETE = "This message does not show everything. Open the request to review all of it."
+INCOMPLETE_NOTICE = "This message does not show everything. Open the request to review all of it."
 #: A short label for the subject, and sentences for the message.
 Description = tuple[str, tuple[str, ...]]
 
 
-def deadline(state: RequestState, context: Context) -> datetime | None:
+def compute_deadline(state: RequestState, context: Context) -> datetime | None:
     """Return the response deadline or the Dag run's timeout, whichever is earlier."""
     timeout = getattr(context.get("dag"), "dagrun_timeout", None)
     started_at = getattr(context.get("dag_run"), "start_date", None)
@@ -36,7 +36,7 @@ def deadline(state: RequestState, context: Context) -> datetime | None:
     return min(filter(None, (state.deadline, run_deadline)), default=None)
 
 
-def logical_date(run: Any) -> str:
+def format_logical_date(run: Any) -> str:
     """Format the logical date that distinguishes a scheduled or backfill run from the others."""
     timestamp = getattr(run, "logical_date", None)
     if timestamp is None or getattr(run, "run_type", None) not in ("scheduled", "backfill"):
@@ -46,14 +46,14 @@ def logical_date(run: Any) -> str:
     return f"{timestamp:%Y-%m-%d %H:%M %Z}"
 
 
-def body(state: RequestState, *, is_open: bool) -> str:
+def render_body(state: RequestState, *, is_open: bool) -> str:
     """Return the body in Markdown. A closed request is quoted as it was asked."""
     if is_open or state.result is None or not state.result.edited or result.is_withheld(state):
-        return result.in_messages(state)
+        return result.render_message_body(state)
     return ""  # The form values include the whole result.
 
 
-def omission(state: RequestState, *, shows_form: bool) -> str:
+def describe_omission(state: RequestState, *, shows_form: bool) -> str:
     """Return a sentence if a message does not show everything that an approval releases."""
     if result.is_withheld(state):
         return "This message does not show the result. Open the request to review it."
@@ -61,82 +61,86 @@ def omission(state: RequestState, *, shows_form: bool) -> str:
         parts = {"rows": state.table, "attachments": state.attachments}
         missing_parts = " or ".join(name for name, part in parts.items() if part)
         return f"This message does not include the {missing_parts}. Open the request to review them."
-    if result.only_in_form(state) and not shows_form:
-        return INCOMPLETE
+    if result.list_form_only_keys(state) and not shows_form:
+        return INCOMPLETE_NOTICE
     return ""
 
 
-def form_values(state: RequestState, event: Mapping[str, Any]) -> str:
+def render_form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     """Format the submitted values as Markdown, or the current ones if there is no answer yet."""
     form = state.question.form
     shown_result = state.result
-    values = event.get("values") or display.defaults(form)
+    values = event.get("values") or display.get_default_values(form)
     is_open = "outcome" not in event and event["event"] != "cancelled"
     repeats_result = shown_result is not None and bool(shown_result.edited) and not result.is_withheld(state)
-    omitted = result.editing_fields(state)
-    if is_open and repeats_result and result.only_in_form(state):
+    omitted = result.list_editing_fields(state)
+    if is_open and repeats_result and result.list_form_only_keys(state):
         omitted = set()
-    values = {name: value for name, value in _without_patch(state, values).items() if name not in omitted}
+    values = {
+        name: value for name, value in _drop_patch_and_comment(state, values).items() if name not in omitted
+    }
     if state.callback is not None:
         return ""
-    parts = [display.as_markdown(form, secrets.redacted(values), _FORMATS)]
+    parts = [display.format_as_markdown(form, secrets.redact_in_task(values), _FORMATS)]
     if shown_result and repeats_result and not is_open:
-        parts = [result.rendered(shown_result, _FORMATS), result.table_and_files(state), *parts]
+        parts = [result.render_result(shown_result, _FORMATS), result.render_table_and_files(state), *parts]
     elif repeats_result and omitted:
-        parts.append(_correctable(state, omitted))
-    if any(parts) and event.get("outcome") in APPROVED:
+        parts.append(_describe_correctable_fields(state, omitted))
+    if any(parts) and event.get("outcome") in APPROVED_OUTCOMES:
         parts.insert(0, "### Approved values")
     return "\n\n".join(filter(None, parts))
 
 
-def _correctable(state: RequestState, fields: Collection[str]) -> str:
+def _describe_correctable_fields(state: RequestState, fields: Collection[str]) -> str:
     form = state.question.form
-    names = (name for name in _without_patch(state, form) if name in fields)
-    labels = [escaped(field_type(form[name]).label(name)) for name in names]
+    names = (name for name in _drop_patch_and_comment(state, form) if name in fields)
+    labels = [escape_markdown(resolve_field_type(form[name]).format_label(name)) for name in names]
     return f"You can correct: {', '.join(labels)}."
 
 
-def final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
+def describe_final_changes(state: RequestState, event: Mapping[str, Any]) -> list[str]:
     """List how the approved values differ from the requested ones."""
-    if event.get("outcome") not in APPROVED:
+    if event.get("outcome") not in APPROVED_OUTCOMES:
         return []
     form = state.question.form
-    before = display.original_values(form, current_votes(state))
+    before = display.recover_original_values(form, list_current_votes(state))
     after = event.get("values") or {}
-    changes = display.changes(form, _without_patch(state, before), after, _FORMATS, secrets.redacted)
+    changes = display.format_changes(
+        form, _drop_patch_and_comment(state, before), after, _FORMATS, secrets.redact_in_task
+    )
     if changes and result.is_withheld(state):
         return ["The values were corrected."]
-    return _first([f"Changed {change}" for change in changes])
+    return _truncate_changes([f"Changed {change}" for change in changes])
 
 
-def _without_patch(state: RequestState, values: Mapping[str, Any]) -> dict[str, Any]:
+def _drop_patch_and_comment(state: RequestState, values: Mapping[str, Any]) -> dict[str, Any]:
     """Omit the comment and a table's patch, whose changes the table's summary lists."""
     return {
         name: value
-        for name, value in without_comment(values).items()
+        for name, value in drop_comment(values).items()
         if not (state.table and name in PATCH_FIELDS)
     }
 
 
-def _first(changes: Sequence[str]) -> list[str]:
+def _truncate_changes(changes: Sequence[str]) -> list[str]:
     omitted_count = len(changes) - MAX_CHANGES
-    lines = [cut(change, 500) for change in changes[:MAX_CHANGES]]
+    lines = [truncate_at_word(change, 500) for change in changes[:MAX_CHANGES]]
     if omitted_count > 0:
         lines.append(f"And {omitted_count:,} more.")
     return lines
 
 
-def describe(
+def describe_event(
     state: RequestState, event: Mapping[str, Any], user: Respondent | None, now: datetime
 ) -> Description:
     """Describe an event to *user*, who is the recipient or the recipient's delegator."""
-    if closing := _closing(state, event):
+    if closing := _describe_closing(state, event):
         return closing
-    vote_progress = progress(state, now)
+    vote_progress = compute_progress(state, now)
     progress_lines = (vote_progress.sentence,) if vote_progress and state.votes else ()
     if event["event"] == "reminded":
         return "Reminder", ("This request is still waiting for an answer.", *progress_lines)
-    if escalation := _escalation(state, user):
+    if escalation := _describe_escalation(state, user):
         mark, sentence = escalation
         return mark, (sentence, *progress_lines)
     invalid = state.refused[-1] if state.refused else None
@@ -144,27 +148,27 @@ def describe(
         if result.is_withheld(state):  # A validator's message may quote the result.
             return "Still open", ("Your answer was not accepted: open the request to see why.",)
         return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
-    hidden = result.editing_fields(state) if result.is_withheld(state) else ()
-    changes = authors.described(state, _FORMATS, secrets.redacted, hidden)
+    hidden = result.list_editing_fields(state) if result.is_withheld(state) else ()
+    changes = authors.describe_corrections(state, _FORMATS, secrets.redact_in_task, hidden)
     if changes or state.round > 1:
-        return "Changed", (*_first(changes), *_change_request(state), *progress_lines)
+        return "Changed", (*_truncate_changes(changes), *_quote_change_request(state), *progress_lines)
     return "", progress_lines
 
 
-def _escalation(state: RequestState, user: Respondent | None) -> tuple[str, str] | None:
+def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[str, str] | None:
     """Return the label and the sentence for an escalation, unless *user* was assigned from the start."""
     if state.policy is None or state.level == 0:
         return None
-    eligible = at_level(state.policy, state.level)
-    if not eligible or (user and user.is_one_of(at_level(state.policy, 0))):
+    eligible = list_users_at_level(state.policy, state.level)
+    if not eligible or (user and user.is_one_of(list_users_at_level(state.policy, 0))):
         return None
     if user and user.is_one_of(eligible):
         return "Your turn", "This request was escalated to you."
-    names = listed([assignee.name for assignee in eligible])
+    names = join_with_and([assignee.name for assignee in eligible])
     return "Escalated", f"This request was escalated to {names}."
 
 
-def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:
+def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Description | None:
     summary = event.get("said", "")
     respondent_name = event.get("by")
     comment = event.get("comment")
@@ -190,7 +194,7 @@ def _closing(state: RequestState, event: Mapping[str, Any]) -> Description | Non
     return None
 
 
-def _change_request(state: RequestState) -> tuple[str, ...]:
+def _quote_change_request(state: RequestState) -> tuple[str, ...]:
     """Quote the comment of the rejection that started this round."""
     if state.round <= 1 or not state.earlier:
         return ()
@@ -201,7 +205,7 @@ def _change_request(state: RequestState) -> tuple[str, ...]:
     return (f"{name} asked for changes: {rejection.comment}",)
 
 
-def forwarding_warning(signed: bool) -> list[str]:
+def build_forwarding_warning(signed: bool) -> list[str]:
     """Return the line that a chat message needs if it has a signed link."""
     if not signed:
         return []

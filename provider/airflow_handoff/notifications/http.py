@@ -11,24 +11,24 @@ from urllib.parse import quote, urlsplit
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.hitl.delivery.retry_after import retry_after
+from airflow_handoff.hitl.delivery.retry_after import parse_retry_after
 from airflow_handoff.notifications.base import NotSent
 
 #: The timeout in seconds and the number of attempts for one message. Retries use exponential backoff.
-TIMEOUT = 10.0
-TRIES = 3
+TIMEOUT_SECONDS = 10.0
+MAX_ATTEMPTS = 3
 #: The maximum retry delay in seconds, even with Retry-After, so that other recipients are not blocked.
-MAX_PAUSE = 15.0
+MAX_PAUSE_SECONDS = 15.0
 #: Connection extras that configure Airflow's HTTP hook. All other extras are sent as headers.
-_NO_HEADERS = {
+_HOOK_OPTIONS = {
     *("stream", "cert", "proxies", "proxy", "timeout", "verify", "verify_ssl"),
     *("allow_redirects", "max_redirects", "trust_env", "check_response"),
 }
 #: Characters left unquoted in the path, which may include an already encoded query.
-_IN_ADDRESSES = "/?&=%+:@,;~"
+_SAFE_PATH_CHARS = "/?&=%+:@,;~"
 
 
-def post(
+def post_json(
     conn: Any, body: bytes, build_headers: Callable[[], Mapping[str, str]] = dict, query: Collection[str] = ()
 ) -> None:
     """Post *body*. Redirects are not followed, because they could leak signed links.
@@ -41,15 +41,15 @@ def post(
         import httpx
     except ImportError:
         raise EnvironmentUnfit("Webhooks require httpx. Run `pip install httpx`.") from None
-    url = httpx.URL(_address(conn))
+    url = httpx.URL(_build_url(conn))
     extra = dict(conn.extra_dejson)
     if parameters := {name: extra.pop(name) for name in query if name in extra}:
         url = url.copy_merge_params(parameters)
     if signature := url.params.get("sig"):
-        secrets.mask(signature)
-    secrets.mask(str(url))  # httpx logs the URL of every request.
-    with httpx.Client(**_client_options(extra, url.scheme)) as client:
-        for attempt in range(TRIES):
+        secrets.mask_in_logs(signature)
+    secrets.mask_in_logs(str(url))  # httpx logs the URL of every request.
+    with httpx.Client(**_build_client_options(extra, url.scheme)) as client:
+        for attempt in range(MAX_ATTEMPTS):
             pause_seconds = 2.0**attempt
             try:
                 response = client.post(
@@ -64,28 +64,28 @@ def post(
                 if response.status_code < 500 and response.status_code != 429:
                     break
                 pause_seconds = min(
-                    retry_after(response.headers.get("retry-after")) or pause_seconds, MAX_PAUSE
+                    parse_retry_after(response.headers.get("retry-after")) or pause_seconds, MAX_PAUSE_SECONDS
                 )
-            if attempt < TRIES - 1:
+            if attempt < MAX_ATTEMPTS - 1:
                 time.sleep(pause_seconds)
     raise NotSent(f"The webhook of connection {conn.conn_id} {problem}.")
 
 
-def _client_options(extra: Mapping[str, Any], scheme: str) -> dict[str, Any]:
+def _build_client_options(extra: Mapping[str, Any], scheme: str) -> dict[str, Any]:
     """Translate the extras of Airflow's HTTP hook. In a connection URI, all of them are strings."""
     proxy = extra.get("proxies") or extra.get("proxy")
     if isinstance(proxy, Mapping):
         proxy = proxy.get(scheme)
     return {
-        "headers": {name: str(value) for name, value in extra.items() if name not in _NO_HEADERS},
-        "timeout": float(extra.get("timeout") or TIMEOUT),
+        "headers": {name: str(value) for name, value in extra.items() if name not in _HOOK_OPTIONS},
+        "timeout": float(extra.get("timeout") or TIMEOUT_SECONDS),
         "proxy": proxy,
         "trust_env": str(extra.get("trust_env")).lower() != "false",
-        "verify": _tls(extra),
+        "verify": _create_tls_context(extra),
     }
 
 
-def _tls(extra: Mapping[str, Any]) -> ssl.SSLContext:
+def _create_tls_context(extra: Mapping[str, Any]) -> ssl.SSLContext:
     import httpx
 
     verify = str(extra.get("verify", extra.get("verify_ssl")))
@@ -101,7 +101,7 @@ def _tls(extra: Mapping[str, Any]) -> ssl.SSLContext:
     return context
 
 
-def _address(conn: Any) -> str:
+def _build_url(conn: Any) -> str:
     """Build a connection's URL, interpreting its fields like Airflow's HTTP hook.
 
     In a connection URI, the part after the host becomes the schema field. ``http`` and ``https`` are used as
@@ -110,7 +110,7 @@ def _address(conn: Any) -> str:
     scheme = conn.schema or "https"
     path = ""
     if scheme not in ("http", "https"):
-        path = f"/{quote(scheme.lstrip('/'), safe=_IN_ADDRESSES)}"
+        path = f"/{quote(scheme.lstrip('/'), safe=_SAFE_PATH_CHARS)}"
         scheme = conn.conn_type
     host = conn.host or ""
     if "://" not in host:

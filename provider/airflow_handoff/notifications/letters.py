@@ -5,10 +5,10 @@ from __future__ import annotations
 from airflow_handoff.notifications import builder
 from airflow_handoff.notifications.builder import NothingAsked, Notification
 
-ENDED = builder.ENDED
+ENDED = builder.CLOSING_EVENTS
 Letter = Notification
 letters = builder.build_notifications
-readers = builder.readers
-request_of = builder.request_of
+readers = builder.find_recipients
+request_of = builder.get_request_state
 
 __all__ = ["ENDED", "Letter", "NothingAsked", "Notification", "letters", "readers", "request_of"]

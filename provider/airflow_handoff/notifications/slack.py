@@ -9,11 +9,16 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.compat import secrets
 from airflow_handoff.compat.providers import require_provider
-from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery import slack
-from airflow_handoff.hitl.delivery.slack import MAX_LABEL, MAX_TEXT, plain, section
+from airflow_handoff.hitl.delivery.slack import (
+    MAX_LABEL_CHARS,
+    MAX_TEXT_CHARS,
+    build_plain_text,
+    build_section,
+)
 from airflow_handoff.hitl.presentation.result import is_withheld
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import THREADS, RequestState
 from airflow_handoff.notifications.base import (
@@ -23,8 +28,8 @@ from airflow_handoff.notifications.base import (
     NotSent,
     RequestNotifier,
 )
-from airflow_handoff.notifications.builder import Notification, build_notifications, request_of
-from airflow_handoff.notifications.content import INCOMPLETE, forwarding_warning
+from airflow_handoff.notifications.builder import Notification, build_notifications, get_request_state
+from airflow_handoff.notifications.content import INCOMPLETE_NOTICE, build_forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -47,7 +52,7 @@ _MEMBER = re.compile(r"[UWD][A-Z0-9]+|@\S+")
 #: Unlike most channel names, an ID has a digit in second place.
 _TYPED_MEMBER = re.compile(r"(?:<@)?([UW]\d[A-Z0-9]{7,})(?:\|[^>]*)?>?", re.IGNORECASE)
 #: Errors that sending the same message again cannot fix.
-_PERMANENT = {
+_PERMANENT_ERRORS = {
     *("channel_not_found", "user_not_found", "user_disabled", "cannot_dm_bot", "is_archived"),
     *("invalid_blocks", "msg_blocks_too_long", "msg_too_long", "restricted_action"),
 }
@@ -85,7 +90,7 @@ class RequestSlackMessage(RequestNotifier):
 
     def notify(self, context: Context) -> None:
         """Send the messages, and store with the request which member may answer as which user."""
-        self.addresses = _normalized(self.addresses)
+        self.addresses = _normalize_addresses(self.addresses)
         members: set[tuple[str, str]] = context.get(SLACK_MEMBERS, set())  # type: ignore[assignment]
         if self.interactive:
             members.update((member, str(user)) for user, member in self.addresses.items())
@@ -93,9 +98,9 @@ class RequestSlackMessage(RequestNotifier):
 
     def send(self, letter: Notification, subject: str, context: Context) -> str | None:
         """Post one message, in the thread of the first one to this address."""
-        first_message = self._first_message(letter.thread)
+        first_message = self._parse_thread_id(letter.thread)
         # Only the first message is kept up to date, so replies get no answer buttons.
-        message = self._message(letter, subject, context, answerable=not first_message)
+        message = self._build_message(letter, subject, context, answerable=not first_message)
         # Prevent Slack from fetching the links for a preview.
         message |= {"channel": letter.address, "unfurl_links": False, "unfurl_media": False}
         if first_message:
@@ -105,7 +110,7 @@ class RequestSlackMessage(RequestNotifier):
                 "thread_ts": first_message["ts"],
                 "reply_broadcast": letter.is_open,
             }
-        response = self._call("chat.postMessage", message)
+        response = self._call_api("chat.postMessage", message)
         if letter.thread:
             return letter.thread
         if not response.get("ts"):
@@ -114,9 +119,9 @@ class RequestSlackMessage(RequestNotifier):
 
     def update(self, context: Context) -> None:
         """Rewrite the first message to each address with the current state of the request."""
-        self.addresses = _normalized(self.addresses)
+        self.addresses = _normalize_addresses(self.addresses)
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
-        users = self.people or open_to(request_of(context))
+        users = self.people or list_assignees_and_delegates(get_request_state(context))
         notifications = build_notifications(
             context,
             self.addresses,
@@ -128,60 +133,60 @@ class RequestSlackMessage(RequestNotifier):
         signed = [notification for notification in notifications if notification.signed]
         reached = self.reached(list(self.addresses.values()))
         for notification in notifications:
-            first_message = self._first_message(threads.get(notification.address, ""))
+            first_message = self._parse_thread_id(threads.get(notification.address, ""))
             if not first_message:
                 continue
             try:
                 if notification.signed:
-                    self._check_alone(notification, signed, reached)
-                message = self._message(
-                    notification, self._subject(notification, context), context, answerable=True
+                    self._check_address_is_personal(notification, signed, reached)
+                message = self._build_message(
+                    notification, self._render_subject(notification, context), context, answerable=True
                 )
-                self._call("chat.update", {"blocks": [], **message, **first_message})
+                self._call_api("chat.update", {"blocks": [], **message, **first_message})
             except NotSent as error:
                 self.log.warning("Could not update the message to %s: %s", notification.address, error)
 
-    def _first_message(self, thread: str) -> dict[str, str]:
+    def _parse_thread_id(self, thread: str) -> dict[str, str]:
         conn_id, _, message = thread.rpartition("|")
         if conn_id != self.slack_conn_id:
             return {}
         channel, timestamp = message.split()
         return {"channel": channel, "ts": timestamp}
 
-    def _message(
+    def _build_message(
         self, notification: Notification, subject: str, context: Context, *, answerable: bool
     ) -> dict[str, Any]:
         is_custom = self.text != TEXT
         if len(notification.link) > MAX_LINK or (is_custom and not self.interactive):
-            text = self._fitted(notification, context, MAX_MESSAGE)
-            warning = forwarding_warning(is_custom and notification.signed)
+            text = self._render_within_limit(notification, context, MAX_MESSAGE)
+            warning = build_forwarding_warning(is_custom and notification.signed)
             return {"text": escaped("\n".join([text, *warning]))}
         full_body = notification.body
         if is_custom:
-            body = self._rendered(self.text, notification, context)
-            preview = cut(body, MAX_HEADER)
+            body = self._render_for_recipient(self.text, notification, context)
+            preview = truncate_at_word(body, MAX_HEADER)
         else:
-            notification = notification.for_chat(MAX_TEXT)
+            notification = notification.for_chat(MAX_TEXT_CHARS)
             body = notification.body_text
-            preview = cut(subject, MAX_PREVIEW)
+            preview = truncate_at_word(subject, MAX_PREVIEW)
         *content, actions = blocks(notification, subject)
         if is_custom:
-            content = [section(body)]
+            content = [build_section(body)]
             if notification.mark:
-                content.append(section(notification.mark))
-        state = request_of(context)
+                content.append(build_section(notification.mark))
+        state = get_request_state(context)
         # A truncated request must be read on its page, so that nothing is approved unseen.
-        is_complete = len(body) <= MAX_TEXT and (is_custom or len(subject) <= MAX_HEADER)
+        is_complete = len(body) <= MAX_TEXT_CHARS and (is_custom or len(subject) <= MAX_HEADER)
         is_complete = is_complete and notification.body == full_body
         page_button = actions["elements"][-1]
         if self.interactive and is_complete and _can_answer(state, notification, body):
-            answer_buttons = _answer_buttons(state) if answerable else []
+            answer_buttons = _build_answer_buttons(state) if answerable else []
             actions["elements"] = [*answer_buttons, page_button]
         if len(json.dumps([*content, actions], ensure_ascii=False)) > MAX_BLOCKS:
             actions["elements"] = [page_button]
         return {"text": escaped(preview), "blocks": [*content, actions]}
 
-    def _call(self, method: str, message: dict[str, Any]) -> Any:
+    def _call_api(self, method: str, message: dict[str, Any]) -> Any:
         with require_provider("Slack"):
             from airflow.providers.slack.hooks.slack import SlackHook
             from slack_sdk.errors import SlackApiError
@@ -192,7 +197,7 @@ class RequestSlackMessage(RequestNotifier):
             return hook.call(method, json=message)
         except SlackApiError as error:
             code = str(error.response.get("error") or "an error")[:100]
-            raise NotSent(f"Slack returned {code}", permanent=code in _PERMANENT) from None
+            raise NotSent(f"Slack returned {code}", permanent=code in _PERMANENT_ERRORS) from None
 
 
 def _can_answer(state: RequestState, notification: Notification, body: str) -> bool:
@@ -201,7 +206,7 @@ def _can_answer(state: RequestState, notification: Notification, body: str) -> b
         shows_result = notification.body_text in body or notification.body in body
         if not shows_result or is_withheld(state):
             return False
-    fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redacted)
+    fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redact_in_task)
     return notification.is_open and fits
 
 
@@ -209,12 +214,12 @@ def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     """Build a message with link buttons. Its text is plain, so that user input is never parsed as markup."""
     texts = ("\n".join(letter.news), letter.body_text, letter.form_text)
     omission = letter.omission
-    if not omission and max(map(len, texts)) > MAX_TEXT:
-        omission = INCOMPLETE
+    if not omission and max(map(len, texts)) > MAX_TEXT_CHARS:
+        omission = INCOMPLETE_NOTICE
     facts = [f"Requested by {letter.started_by}"]
     if letter.deadline and letter.is_open:
         facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
-    facts += forwarding_warning(letter.signed)
+    facts += build_forwarding_warning(letter.signed)
     links = [
         (option, url) for option, url in letter.option_links.items() if len(url) <= MAX_LINK and not omission
     ]
@@ -222,19 +227,19 @@ def blocks(letter: Notification, subject: str) -> list[dict[str, Any]]:
     page_label = "Review request" if letter.is_open else "View request"
     links.append((page_label, letter.link))
     return [
-        {"type": "header", "text": plain(subject, MAX_HEADER)},
-        *(section(text) for text in (*texts, omission) if text),
-        {"type": "context", "elements": [plain(fact) for fact in facts]},
+        {"type": "header", "text": build_plain_text(subject, MAX_HEADER)},
+        *(build_section(text) for text in (*texts, omission) if text),
+        {"type": "context", "elements": [build_plain_text(fact) for fact in facts]},
         {
             "type": "actions",
             "elements": [
-                _button(label, f"handoff-{index}", url=url) for index, (label, url) in enumerate(links)
+                _build_button(label, f"handoff-{index}", url=url) for index, (label, url) in enumerate(links)
             ],
         },
     ]
 
 
-def _normalized(addresses: Mapping[str, str]) -> dict[str, str]:
+def _normalize_addresses(addresses: Mapping[str, str]) -> dict[str, str]:
     """Accept member IDs with surrounding spaces, in lower case, or copied from a mention."""
     member_by_user = {}
     for user, address in addresses.items():
@@ -243,11 +248,16 @@ def _normalized(addresses: Mapping[str, str]) -> dict[str, str]:
     return member_by_user
 
 
-def _button(label: str, action_id: str, **fields: str) -> dict[str, Any]:
-    return {"type": "button", "text": plain(label, MAX_LABEL), "action_id": action_id, **fields}
+def _build_button(label: str, action_id: str, **fields: str) -> dict[str, Any]:
+    return {
+        "type": "button",
+        "text": build_plain_text(label, MAX_LABEL_CHARS),
+        "action_id": action_id,
+        **fields,
+    }
 
 
-def _answer_buttons(state: RequestState) -> list[dict[str, Any]]:
+def _build_answer_buttons(state: RequestState) -> list[dict[str, Any]]:
     def encode_value(option: int | None) -> str:
         return slack.Button(
             ti_id=state.ti_id, digest=state.digest, round=state.round, option=option
@@ -255,8 +265,8 @@ def _answer_buttons(state: RequestState) -> list[dict[str, Any]]:
 
     buttons = []
     for index, option in enumerate(state.question.options):
-        action = slack.OPEN_MODAL if slack.needs_modal(state, option) else slack.ANSWER
+        action = slack.OPEN_MODAL_ACTION if slack.needs_modal(state, option) else slack.ANSWER_ACTION
         buttons.append(
-            _button(option, f"{action}-{index}", value=encode_value(index), **_STYLES.get(option, {}))
+            _build_button(option, f"{action}-{index}", value=encode_value(index), **_STYLES.get(option, {}))
         )
-    return [*buttons, _button("Answer with comment", slack.OPEN_MODAL, value=encode_value(None))]
+    return [*buttons, _build_button("Answer with comment", slack.OPEN_MODAL_ACTION, value=encode_value(None))]

@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from airflow_handoff._airflow import mail, plugin_calls
-from airflow_handoff.hitl.presentation.markdown import as_text
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.markdown import render_text
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
-from airflow_handoff.notifications.builder import MAX_BODY, Notification
-from airflow_handoff.notifications.content import INCOMPLETE
+from airflow_handoff.notifications.builder import MAX_BODY_CHARS, Notification
+from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -142,24 +142,26 @@ Nothing happens until you confirm on the page that they open.</p>
 """
 
 
-def _versions(letter: Notification) -> Iterator[Notification]:
+def _iter_shorter_versions(letter: Notification) -> Iterator[Notification]:
     """Yield ever shorter versions of an email. Each has the summary and the buttons before any long table."""
     if len(letter.body) + len(letter.form) < MAX_BYTES:
         yield letter.summarized(keep_tables=True) if letter.is_open else letter
     short = letter.summarized()
     yield short
-    for max_chars in (MAX_BODY // 2, MAX_BODY // 20):
-        body = _start(short.body, max_chars)
-        form = _start(short.form, max_chars)
-        yield replace(short, body=body, body_text=as_text(body), form=form, conf="", omission=INCOMPLETE)
+    for max_chars in (MAX_BODY_CHARS // 2, MAX_BODY_CHARS // 20):
+        body = _truncate_at_line(short.body, max_chars)
+        form = _truncate_at_line(short.form, max_chars)
+        yield replace(
+            short, body=body, body_text=render_text(body), form=form, conf="", omission=INCOMPLETE_NOTICE
+        )
 
 
-def _start(text: str, max_chars: int) -> str:
+def _truncate_at_line(text: str, max_chars: int) -> str:
     """End with a whole line, because part of a number would look like a smaller one."""
     if len(text) <= max_chars:
         return text
     whole_lines, _, _ = text[:max_chars].rpartition("\n")
-    return f"{whole_lines or cut(text, max_chars)}\n\n…"
+    return f"{whole_lines or truncate_at_word(text, max_chars)}\n\n…"
 
 
 class _Subject(UniqueUnstructuredHeader):
@@ -232,13 +234,14 @@ class RequestMail(RequestNotifier):
                 destinations[address] = inboxes
         return destinations
 
-    def _notifications(self, context: Context) -> list[Notification]:
+    def _build_notifications(self, context: Context) -> list[Notification]:
         """Add the earlier requests of the run for the recipients who can answer."""
-        notifications = super()._notifications(context)
+        notifications = super()._build_notifications(context)
         for index, notification in enumerate(notifications):
             if notification.person and notification.is_open:
                 notifications[index] = replace(
-                    notification, earlier=tuple(plugin_calls.earlier(context["ti"], notification.person))
+                    notification,
+                    earlier=tuple(plugin_calls.fetch_earlier_requests(context["ti"], notification.person)),
                 )
         return notifications
 
@@ -259,16 +262,16 @@ class RequestMail(RequestNotifier):
             message["In-Reply-To"] = letter.thread
         # Suppress out-of-office replies (RFC 3834).
         message["Auto-Submitted"] = "auto-generated"
-        for version in _versions(letter):
+        for version in _iter_shorter_versions(letter):
             message.clear_content()
             # A custom template has no place for moved tables.
             text_version = version if self.text in (TEXT, HTML) else letter
             html_version = version if self.html in (TEXT, HTML) else letter
-            message.set_content(self._rendered(self.text, text_version, context))
+            message.set_content(self._render_for_recipient(self.text, text_version, context))
             message.add_alternative(
-                self._rendered(self.html, html_version, context, html=True), subtype="html"
+                self._render_for_recipient(self.html, html_version, context, html=True), subtype="html"
             )
             if len(message.as_bytes()) <= MAX_BYTES:
                 break
-        mail.send(self.smtp_conn_id, message, self.from_email)
+        mail.send_email(self.smtp_conn_id, message, self.from_email)
         return letter.thread or str(message["Message-ID"])

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseHook
 
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import TEXT, NotifierArguments, RequestNotifier
 from airflow_handoff.notifications.builder import Notification
-from airflow_handoff.notifications.content import forwarding_warning
+from airflow_handoff.notifications.content import build_forwarding_warning
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -43,16 +43,16 @@ class RequestTeamsMessage(RequestNotifier):
         """Post one card."""
         if self.text == TEXT:
             letter = letter.for_chat(MAX_CHARS)
-            if len(_card(subject, f"{letter.body_text}\n{letter.form_text}", [])) > MAX_CHARS * 3 // 4:
+            if len(_build_card(subject, f"{letter.body_text}\n{letter.form_text}", [])) > MAX_CHARS * 3 // 4:
                 letter = letter.summarized()
         texts = [*letter.news, letter.body_text, letter.form_text, letter.omission]
         facts = [f"Requested by {letter.started_by}"]
         if letter.deadline and letter.is_open:
             facts.append(f"Due {letter.deadline:%Y-%m-%d %H:%M %Z}. {letter.at_deadline}".strip())
         if self.text != TEXT:
-            texts = [self._rendered(self.text, letter, context)]
+            texts = [self._render_for_recipient(self.text, letter, context)]
             facts = []
-        facts += forwarding_warning(letter.signed)
+        facts += build_forwarding_warning(letter.signed)
         text = "\n\n".join(filter(None, texts))
         max_text_chars = MAX_CHARS
         has_options = len(letter.option_links) <= MAX_OPTIONS and not letter.omission
@@ -61,34 +61,37 @@ class RequestTeamsMessage(RequestNotifier):
         links.append((page_label, letter.link))
 
         while True:
-            lines = [cut(text, max_text_chars)]
+            lines = [truncate_at_word(text, max_text_chars)]
             if len(text) > max_text_chars:
                 lines.append("This text is truncated. Open the request to read all of it.")
-            body = _card(subject, "\n".join([*lines, *facts]), links)
+            body = _build_card(subject, "\n".join([*lines, *facts]), links)
             if len(body) <= MAX_CHARS or max_text_chars <= 1:
                 break
             max_text_chars = max_text_chars * 3 // 4
             links = links[-1:]
-        http.post(BaseHook.get_connection(letter.address), body.encode(), query=_URL_PARAMETERS)
+        http.post_json(BaseHook.get_connection(letter.address), body.encode(), query=_URL_PARAMETERS)
 
 
-def _card(subject: str, text: str, links: list[tuple[str, str]]) -> str:
-    title = _line(cut(subject, 250), size="Large", weight="Bolder")
+def _build_card(subject: str, text: str, links: list[tuple[str, str]]) -> str:
+    title = _build_text_block(truncate_at_word(subject, 250), size="Large", weight="Bolder")
     card = {
         "type": "AdaptiveCard",
         "version": "1.4",
-        "body": [title, *(_line(_spaced(line)) for line in text.splitlines())],
-        "actions": [{"type": "Action.OpenUrl", "title": cut(label, 75), "url": url} for label, url in links],
+        "body": [title, *(_build_text_block(_preserve_spaces(line)) for line in text.splitlines())],
+        "actions": [
+            {"type": "Action.OpenUrl", "title": truncate_at_word(label, 75), "url": url}
+            for label, url in links
+        ],
     }
     attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
     return json.dumps({"type": "message", "attachments": [attachment]})
 
 
-def _spaced(line: str) -> str:
+def _preserve_spaces(line: str) -> str:
     """Keep indentation and empty lines, which Teams would collapse."""
     return re.sub(r"\A +| {2,}|\A\Z", lambda run: "\N{NO-BREAK SPACE}" * max(1, len(run[0])), line)
 
 
-def _line(text: str, **style: str) -> dict[str, Any]:
+def _build_text_block(text: str, **style: str) -> dict[str, Any]:
     """Return a line of text. Unlike a TextBlock, a TextRun is not parsed as Markdown."""
     return {"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text, **style}]}

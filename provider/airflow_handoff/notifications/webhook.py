@@ -14,13 +14,18 @@ from airflow_handoff.hitl.signature import SIGNATURE, TIMESTAMP, sign
 from airflow_handoff.hitl.state import THREADS
 from airflow_handoff.notifications import http
 from airflow_handoff.notifications.base import NotifierArguments, RequestNotifier
-from airflow_handoff.notifications.builder import ENDED, Notification, build_notifications, request_of
+from airflow_handoff.notifications.builder import (
+    CLOSING_EVENTS,
+    Notification,
+    build_notifications,
+    get_request_state,
+)
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
     from typing_extensions import Unpack
 
-MAX_PAUSE = http.MAX_PAUSE  # Part of this module's public API.
+MAX_PAUSE = http.MAX_PAUSE_SECONDS  # Part of this module's public API.
 
 #: The entry in the request's threads from which its message IDs are derived.
 _NAMESPACE = "webhook:namespace"
@@ -52,9 +57,9 @@ class RequestWebhook(RequestNotifier):
         """Return the user's ID, because all users are reached through the same URL."""
         return str(person.id)
 
-    def _notifications(self, context: Context) -> list[Notification]:
+    def _build_notifications(self, context: Context) -> list[Notification]:
         """Fall back to one shared notification if there are no recipients."""
-        notifications = super()._notifications(context)
+        notifications = super()._build_notifications(context)
         return notifications or build_notifications(
             context, shared=[self.webhook_conn_id], base_url=self.base_url
         )
@@ -66,22 +71,22 @@ class RequestWebhook(RequestNotifier):
             raise ValueError(
                 f"Connection {self.webhook_conn_id} needs a password, which is used as the signing secret."
             )
-        message_id = self._message_id(letter, context)
-        text = self._rendered(self.text, letter, context)
+        message_id = self._derive_message_id(letter, context)
+        text = self._render_for_recipient(self.text, letter, context)
         body = json.dumps({"id": message_id, **letter.facts, "title": subject, "message": text}).encode()
 
         def build_headers() -> dict[str, str]:
             now = int(time.time())
             return {"Idempotency-Key": message_id, TIMESTAMP: str(now), SIGNATURE: sign(secret, now, body)}
 
-        http.post(conn, body, build_headers)
+        http.post_json(conn, body, build_headers)
 
-    def _message_id(self, notification: Notification, context: Context) -> str:
+    def _derive_message_id(self, notification: Notification, context: Context) -> str:
         """Return an ID that stays the same when a later process retries the message."""
         threads: dict[str, str] = context.get(THREADS, {})  # type: ignore[assignment]
-        state = request_of(context)
+        state = get_request_state(context)
         stage = (state.round, state.level, state.reminders, len(state.refused), len(state.earlier))
         # A failed reminder or escalation is retried as "asked", so only closing events are distinguished.
-        event = notification.event if notification.event in ENDED else ""
+        event = notification.event if notification.event in CLOSING_EVENTS else ""
         name = (state.ti_id, state.digest, stage, event, self.webhook_conn_id, notification.address)
         return str(uuid5(UUID(threads.setdefault(_NAMESPACE, str(uuid4()))), repr(name)))

@@ -18,9 +18,9 @@ require_airflow("airflow_handoff.operators.callback")
 import json
 
 from airflow_handoff._request import arguments
-from airflow_handoff._request.assignees import people
+from airflow_handoff._request.assignees import parse_users
 from airflow_handoff._request.early_callbacks import EarlyCallbacks
-from airflow_handoff._request.outcomes import Decided
+from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.compat import (
     comms,
@@ -30,11 +30,11 @@ from airflow_handoff.compat.errors import AirflowFailException, AirflowSkipExcep
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.delivery.callback import Address, OnFatal, Post
-from airflow_handoff.hitl.delivery.links import callback_path
+from airflow_handoff.hitl.delivery.links import build_callback_path
 from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.fields import CANONICAL, rendering
 from airflow_handoff.hitl.question import APPROVE, REJECT, Answer, Question
-from airflow_handoff.hitl.state import CallbackSettings, Kind, RequestState
+from airflow_handoff.hitl.state import CallbackSettings, RequestKind, RequestState
 from airflow_handoff.operators.hitl import HITLOperator, HumanRejected
 from airflow_handoff.operators.pagelink import configured_base_url
 
@@ -50,8 +50,8 @@ __all__ = ["CallbackFailed", "ExternalCallbackOperator"]
 
 _ON_FATAL = ("fail", "skip", "hitl_escalate")
 #: Appended to the request body. These strings are part of stored digests.
-_MACHINE = "*Another system answers this, not a person.*"
-_MANUAL = "*Another system answers this; a person may end the wait in its place.*"
+_SYSTEM_ONLY_NOTE = "*Another system answers this, not a person.*"
+_MANUAL_NOTE = "*Another system answers this; a person may end the wait in its place.*"
 
 
 class CallbackFailed(HandoffError, AirflowFailException):
@@ -85,7 +85,7 @@ class ExternalCallbackOperator(HITLOperator):
     :raises InvalidQuestion: If a literal argument is invalid.
     """
 
-    kind: ClassVar[Kind] = "callback"
+    kind: ClassVar[RequestKind] = "callback"
     _queue: EarlyCallbacks | None = None
     template_fields: Sequence[str] = (*HITLOperator.template_fields, "escalate_to", "payload_schema")
 
@@ -108,7 +108,7 @@ class ExternalCallbackOperator(HITLOperator):
         **kwargs: Unpack[CallbackArguments],
     ) -> None:
         unsupported_names = {"options", "params", "defaults", "multiple", "signed_links"}
-        if unsupported := sorted(unsupported_names & self._written(kwargs)):
+        if unsupported := sorted(unsupported_names & self._list_passed_arguments(kwargs)):
             raise InvalidQuestion(f"ExternalCallbackOperator does not accept {', '.join(unsupported)}.")
         if on_fatal not in _ON_FATAL:
             raise InvalidQuestion(f'"on_fatal" must be one of {list(_ON_FATAL)!r}, got {on_fatal!r}.')
@@ -118,11 +118,11 @@ class ExternalCallbackOperator(HITLOperator):
             raise InvalidQuestion('"assigned_users" requires manual=True on a callback.')
         kwargs.setdefault("approval_key", callback_key)
         super().__init__(subject=subject, options=[callback.RECEIVED], **kwargs)
-        self.payload_schema = _schema(payload_schema)
+        self.payload_schema = _parse_payload_schema(payload_schema)
         self.on_fatal = on_fatal
         self.escalate_to = escalate_to
         self.manual = manual
-        self.form = callback.form()
+        self.form = callback.build_form()
 
     # -- Callback URL and secret
 
@@ -130,7 +130,7 @@ class ExternalCallbackOperator(HITLOperator):
         """Return this task's callback address, given the context of any task in the same Dag run."""
         ti = context["ti"]
         key = self.approval_key or self.task_id
-        return Address(ti.dag_id, ti.run_id, key, map_index, comms.common_iteration(ti, self))
+        return Address(ti.dag_id, ti.run_id, key, map_index, comms.get_shared_iteration(ti, self))
 
     def callback_url(self, context: Context, map_index: int = -1) -> str:
         """Return the callback URL, for an upstream task to pass to the external system.
@@ -138,47 +138,49 @@ class ExternalCallbackOperator(HITLOperator):
         :param context: The context of any task in the same Dag run.
         :raises ValueError: If ``[api] base_url`` is not set.
         """
-        return configured_base_url().rstrip("/") + callback_path(self.address(context, map_index))
+        return configured_base_url().rstrip("/") + build_callback_path(self.address(context, map_index))
 
     def callback_secret(self, context: Context, map_index: int = -1) -> str:
         """Return the signing secret, which is valid for this callback only and is masked in logs.
 
         :raises NoKey: If ``[handoff] secret_key`` is not set.
         """
-        return _masked(self.address(context, map_index))
+        return _create_masked_secret(self.address(context, map_index))
 
     # -- waiting
 
-    def _runner(self, context: Context, **extra_kwargs: Any) -> _CallbackRunner:
+    def _create_runner(self, context: Context, **extra_kwargs: Any) -> _CallbackRunner:
         # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
-            setattr(self, name, [*getattr(self, name), self._queue_of(context).discard])
-        runner = _CallbackRunner(self._arguments(context), self, context, self._resumed_state, extra_kwargs)
-        runner.early = partial(self.early, context)
+            setattr(self, name, [*getattr(self, name), self._get_early_callbacks(context).discard])
+        runner = _CallbackRunner(
+            self._build_request_arguments(context), self, context, self._resumed_state, extra_kwargs
+        )
+        runner.consume_early_callbacks = partial(self.early, context)
         return runner
 
-    def _queue_of(self, context: Context) -> EarlyCallbacks:
+    def _get_early_callbacks(self, context: Context) -> EarlyCallbacks:
         if self._queue is None or self._queue.ti is not context["ti"]:
             self._queue = EarlyCallbacks(context["ti"], self.own_address(context), context.get("dag_run"))
         return self._queue
 
     def execute(self, context: Context) -> Any:
         """Consume an early callback, or create the request and suspend the task."""
-        runner = self._runner(context)
+        runner = self._create_runner(context)
         state = self._create_state(runner)
         early_answer = self.early(context, state)
         try:
             if early_answer is None:
-                return runner.ask_unless_answered(state)
+                return runner.open_unless_answered(state)
             return self._handle_callback(runner, state, early_answer)
-        except _CameEarly as arrival:
+        except _EarlyCallbackFound as arrival:
             return self._handle_callback(runner, state, arrival.answer)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Process the callback, or the user's decision on a fatal result."""
-        if not comms.is_running(context):
+        if not comms.is_task_running(context):
             return super().execute_complete(context, event)
-        runner = self._runner(context, **kept)
+        runner = self._create_runner(context, **kept)
         decided = runner.resume(event)
         if decided.state.callback is None:
             return runner.finish(decided)
@@ -186,45 +188,45 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         state = super()._create_state(runner, may_approve=may_approve)
-        timeout = arguments.duration(runner.arguments.response_timeout)
+        timeout = arguments.parse_relative_timeout(runner.arguments.response_timeout)
         settings = CallbackSettings(
             schema_=self.payload_schema,
             manual=self.manual,
             extends=timeout.total_seconds() if timeout else None,
         )
-        note = _MANUAL if self.manual else _MACHINE
+        note = _MANUAL_NOTE if self.manual else _SYSTEM_ONLY_NOTE
         body = "\n\n".join(filter(None, (state.question.body, note)))
         users = state.question.assigned_users
         if not self.manual:
-            users = (callback.SYSTEM,)
+            users = (callback.CALLBACK_RESPONDENT,)
         elif users:  # An empty list allows any user, so it must stay empty.
-            users = (*users, callback.SYSTEM)
+            users = (*users, callback.CALLBACK_RESPONDENT)
         question = state.question.model_copy(
-            update={"body": body, "assigned_users": users, "form": callback.form()}
+            update={"body": body, "assigned_users": users, "form": callback.build_form()}
         )
-        return state.asking(question).model_copy(update={"callback": settings})
+        return state.replace_question(question).model_copy(update={"callback": settings})
 
     def early(self, context: Context, state: RequestState) -> Answer | None:
         """Consume queued callbacks: log the progress updates and return the result, if any."""
         answer = None
-        for post in self._queue_of(context).read_new():
+        for post in self._get_early_callbacks(context).read_new():
             if post["status"] == "progress":
                 self.log.info("Progress at %s: %s", post["at"], post["message"] or "no message")
             elif answer is None:
-                answer = self._usable(state, post)
+                answer = self._validate_early_callback(state, post)
         if answer is not None:
             self.log.info("The callback arrived before the task started waiting.")
         return answer
 
-    def _usable(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
+    def _validate_early_callback(self, state: RequestState, post: Mapping[str, Any]) -> Answer | None:
         """Validate an early callback, because the API server may not have known the schema yet."""
         settings = state.callback or CallbackSettings()
-        if post["status"] == "success" and (errors := settings.payload_reasons(post["payload"])):
+        if post["status"] == "success" and (errors := settings.find_payload_errors(post["payload"])):
             self.log.warning(
                 "Ignoring an early callback that does not match the schema: %s", " ".join(errors)
             )
             return None
-        return _answer(post)
+        return _build_answer(post)
 
     def own_address(self, context: Context) -> Address:
         """Return the callback address of the running task instance."""
@@ -232,47 +234,50 @@ class ExternalCallbackOperator(HITLOperator):
 
     # -- Outcome
 
-    def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
+    def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if state.callback is None:  # A user decided on a fatal result.
             if APPROVE in answer.chosen_options:
                 return "approved", None
             return "rejected", HumanRejected.__name__
-        if callback.post_of(answer.params_input).status == "success":
+        if callback.build_post(answer.params_input).status == "success":
             return "received", None
         if self.on_fatal == "fail":
             return "fatal", CallbackFailed.__name__
         return "fatal", None
 
     def _handle_callback(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Any:
-        post = callback.post_of(answer.params_input)
+        post = callback.build_post(answer.params_input)
         runner.log_progress(state)
         if post.status != "success":
             self.log.warning("The callback reported a fatal result.")
             runner.context["ti"].xcom_push(key="fatal", value=post.payload)
             if self.on_fatal == "hitl_escalate":
-                return self._escalate_to_user(runner, self._escalated(runner, state, post), post)
-        return runner.finish(Decided(state, answer))
+                return self._escalate_to_user(runner, self._build_escalation_state(runner, state, post), post)
+        return runner.finish(DecidedRequest(state, answer))
 
     def _escalate_to_user(self, runner: RequestRunner, state: RequestState, post: Post) -> Any:
         """Escalate a fatal result, unless a user answered before the task was rescheduled."""
-        if not any(recovered.stands and recovered.is_about(state) for recovered in runner.earlier()):
-            self._queue_of(runner.context).keep_fatal(post)
-        return runner.ask_unless_answered(state)
+        if not any(
+            recovered.is_in_row and recovered.matches_question(state)
+            for recovered in runner.fetch_earlier_answers()
+        ):
+            self._get_early_callbacks(runner.context).requeue_fatal(post)
+        return runner.open_unless_answered(state)
 
-    def _release_value(
+    def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         """Return the payload."""
         if state.callback is not None:
-            return callback.post_of(answer.params_input).payload
+            return callback.build_post(answer.params_input).payload
         if state.fatal is not None:
             return json.loads(state.fatal)
         ti = runner.context["ti"]
         # The state of a request from 0.1.0 does not have the payload.
         return ti.xcom_pull(key="fatal", task_ids=self.task_id, map_indexes=comms.get_map_index(ti))
 
-    def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
-        outcome, _ = self._outcome(state, answer)
+    def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+        outcome, _ = self._determine_outcome(state, answer)
         if outcome == "rejected":
             respondent_name = answer.respondent.name if answer.respondent else None
             raise HumanRejected(state.approval_key, respondent_name)
@@ -281,17 +286,17 @@ class ExternalCallbackOperator(HITLOperator):
         if outcome == "fatal":
             raise CallbackFailed(state.approval_key, value)
 
-    def _escalated(self, runner: RequestRunner, state: RequestState, post: Post) -> RequestState:
+    def _build_escalation_state(self, runner: RequestRunner, state: RequestState, post: Post) -> RequestState:
         """Return the approval request for a fatal result. Its body is part of stored digests."""
-        payload_text = rendering.of_value(post.payload, CANONICAL)
+        payload_text = rendering.render_value(post.payload, CANONICAL)
         body = f"{callback.FATAL_PREFIX}\n\n{payload_text}\n\nGo on all the same?"
         question = Question(
             subject=state.question.subject,
             body=body,
             options=(APPROVE, REJECT),
-            assigned_users=people(self.escalate_to),
+            assigned_users=parse_users(self.escalate_to),
         )
-        return state.asking(question).model_copy(
+        return state.replace_question(question).model_copy(
             update={
                 "kind": "approval",
                 "callback": None,
@@ -299,7 +304,7 @@ class ExternalCallbackOperator(HITLOperator):
                 "round": state.round + 1,
                 "progress": (),
                 "channel": None,
-                "deadline": runner.arguments.deadline(),
+                "deadline": runner.arguments.compute_deadline(),
             }
         )
 
@@ -307,17 +312,17 @@ class ExternalCallbackOperator(HITLOperator):
 class _CallbackRunner(RequestRunner):
     """Handles callbacks, which are queued in a Variable until the HITL row exists."""
 
-    early: Callable[[RequestState], Answer | None]
+    consume_early_callbacks: Callable[[RequestState], Answer | None]
 
     def _write_row(self, state: RequestState, params: Mapping[str, Any]) -> tuple[RequestState, bool]:
         row_result = super()._write_row(state, params)
         # A callback may have been queued between the first check and the creation of the row.
-        if state.callback is not None and (early_answer := self.early(state)):
-            raise _CameEarly(early_answer)
+        if state.callback is not None and (early_answer := self.consume_early_callbacks(state)):
+            raise _EarlyCallbackFound(early_answer)
         return row_result
 
 
-class _CameEarly(Exception):
+class _EarlyCallbackFound(Exception):
     """Raised when a callback was queued while the HITL row was being written."""
 
     def __init__(self, answer: Answer) -> None:
@@ -325,24 +330,24 @@ class _CameEarly(Exception):
         self.answer = answer
 
 
-def _masked(address: Address) -> str:
-    secret = callback.secret_of(LinkKeys.parse(secrets.link_keys()), address)
+def _create_masked_secret(address: Address) -> str:
+    secret = callback.create_sender_secret(LinkKeys.parse(secrets.read_link_keys()), address)
     for part in (secret, secret.partition(".")[2]):
-        secrets.mask(part)
+        secrets.mask_in_logs(part)
     return secret
 
 
-def _answer(post: Mapping[str, Any]) -> Answer:
+def _build_answer(post: Mapping[str, Any]) -> Answer:
     return Answer(
         chosen_options=(callback.RECEIVED,),
         params_input={callback.STATUS: post["status"], callback.PAYLOAD: post["payload"]},
-        respondent=callback.SYSTEM,
+        respondent=callback.CALLBACK_RESPONDENT,
         responded_at=datetime.fromisoformat(post["at"]),
         channel="callback",
     )
 
 
-def _schema(schema: Any) -> dict[str, Any]:
+def _parse_payload_schema(schema: Any) -> dict[str, Any]:
     """Convert ``payload_schema`` to a JSON Schema.
 
     :raises InvalidQuestion: If it is neither a valid schema nor a Pydantic model.

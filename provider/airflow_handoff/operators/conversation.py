@@ -17,8 +17,8 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._request import arguments
 from airflow_handoff._request.once import run_once
-from airflow_handoff._request.outcomes import Decided
-from airflow_handoff._request.recovery import RecoveredAnswer, read
+from airflow_handoff._request.outcomes import DecidedRequest
+from airflow_handoff._request.recovery import RecoveredAnswer, parse_recovered_answer
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff._results import modelform
 from airflow_handoff.compat import comms
@@ -33,9 +33,9 @@ from airflow_handoff.operators.taskflow import (
     Computed,
     FunctionOperator,
     Question,
-    call,
-    headline,
-    with_overrides,
+    apply_overrides,
+    call_decorated_function,
+    derive_subject,
 )
 
 if TYPE_CHECKING:
@@ -89,11 +89,11 @@ class Conversation:
     """
 
     operator: AskingFunctionOperator
-    run: RequestRunner
+    runner: RequestRunner
     answered: list[Mapping[str, Any]]
-    known: list[RecoveredAnswer]
+    recovered_answers: list[RecoveredAnswer]
     finish_latest: Callable[[], Any] | None = None
-    done: dict[str, Any] = field(default_factory=dict)
+    once_results: dict[str, Any] = field(default_factory=dict)
     position: int = 0
     suspended: bool = False
     model: type[BaseModel] | None = None
@@ -101,7 +101,7 @@ class Conversation:
     def ask(self, name: str | None, question: Question) -> AskedAnswer:
         """Return the recorded answer, or suspend the task."""
         self.position += 1
-        params = modelform.params_of(question.form)
+        params = modelform.convert_form_to_params(question.form)
         self.model = _find_form_model(question.form)
         identity = {
             "name": name or question.subject,
@@ -121,7 +121,7 @@ class Conversation:
         form: Any = dict(answer.params_input)
         if self.model is not None:
             try:
-                form = modelform.validated(self.model, form)
+                form = modelform.validate_as(self.model, form)
             except ValueError as error:
                 if answer.respondent is None:  # The defaults applied on timeout are invalid.
                     raise HumanTimeout(self.operator.task_id, str(error)) from None
@@ -129,56 +129,58 @@ class Conversation:
                     raise
                 self._ask_again(identity, answer, str(error))
         if is_latest:
-            self.announce()
+            self.finish_latest_request()
         return AskedAnswer(**{**dict(answer), "form": form})
 
     def _ask_now(self, identity: Mapping[str, Any], question: Question) -> None:
         """Suspend the task with the next question, unless its answer was recovered."""
-        runner = self.run
-        state = self.operator.state_of(self.run, question)
-        answer = self._known_answer(state)
+        runner = self.runner
+        state = self.operator.build_question_state(self.runner, question)
+        answer = self._take_recovered_answer(state)
         if answer is None:
-            self._keep(identity)
-            runner.ask(state)
+            self._save_progress(identity)
+            runner.open_and_suspend(state)
         self.answered.append({**identity, "answer": answer.model_dump(mode="json"), "reason": None})
 
-    def _known_answer(self, state: RequestState) -> Answer | None:
-        for recovered in self.known:
-            decision = self.run.evaluate_recovered(state, recovered)
+    def _take_recovered_answer(self, state: RequestState) -> Answer | None:
+        for recovered in self.recovered_answers:
+            decision = self.runner.evaluate_recovered(state, recovered)
             if isinstance(decision, Accepted):
-                self.known.remove(recovered)
-                if recovered.stands:
+                self.recovered_answers.remove(recovered)
+                if recovered.is_in_row:
                     # The earlier answers were already recorded and notified.
-                    self.run.finish(Decided(state, decision.answer))
+                    self.runner.finish(DecidedRequest(state, decision.answer))
                 return decision.answer
         return None
 
     def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
-        resumed_state = self.run.resumed
+        resumed_state = self.runner.resumed_state
         assert resumed_state is not None  # noqa: S101 - recovered answers were already validated by the model
         del self.answered[-1]
         self.finish_latest = None
-        self._keep(identity)
-        self.run.discard_answer(resumed_state, Refused((reason,), answer=answer))
+        self._save_progress(identity)
+        self.runner.discard_answer(resumed_state, Refused((reason,), answer=answer))
 
-    def _keep(self, identity: Mapping[str, Any]) -> None:
+    def _save_progress(self, identity: Mapping[str, Any]) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
         self.suspended = True
-        self.run.extra_kwargs = {"answered": self.answered, "asked": identity}
-        if self.known:  # Omitted if empty, because older workers do not accept this argument.
-            self.run.extra_kwargs["known"] = [recovered.serialize() for recovered in self.known]
-        if self.done:
-            self.run.extra_kwargs["done"] = self.done
+        self.runner.extra_kwargs = {"answered": self.answered, "asked": identity}
+        if self.recovered_answers:  # Omitted if empty, because older workers do not accept this argument.
+            self.runner.extra_kwargs["known"] = [
+                recovered.serialize() for recovered in self.recovered_answers
+            ]
+        if self.once_results:
+            self.runner.extra_kwargs["done"] = self.once_results
 
-    def announce(self) -> None:
+    def finish_latest_request(self) -> None:
         """Record the latest answer and send its notifications, at most once."""
         finish = self.finish_latest
         self.finish_latest = None
         if finish is not None:
             finish()
 
-    def check_ended(self) -> None:
+    def check_replay_complete(self) -> None:
         """Verify the replay after the function has returned.
 
         :raises NotAsking: If the function swallowed the exception that suspends the task.
@@ -236,7 +238,7 @@ def ask(
     :raises HumanTimeout: If the request times out and there are no defaults.
     :raises QuestionsChanged: If an earlier run of the function asked a different question at this position.
     """
-    return _current("ask").ask(
+    return _get_conversation("ask").ask(
         name,
         Question(
             subject=subject,
@@ -262,18 +264,18 @@ def once(name: str, do: Callable[[], Any]) -> Any:
     :returns: The result, converted to JSON types.
     :raises NotAsking: If called outside a ``@task.asking`` function.
     """
-    conversation = _current("once")
-    once_results = conversation.done
+    conversation = _get_conversation("once")
+    once_results = conversation.once_results
     task = conversation.operator
     if name not in once_results:
-        context = conversation.run.context
+        context = conversation.runner.context
         once_results[name] = run_once(
             context, task.retries, name, lambda: to_jsonable_python(do(), fallback=str)
         )
     return once_results[name]
 
 
-def _current(name: str) -> Conversation:
+def _get_conversation(name: str) -> Conversation:
     conversation = _CURRENT.get()
     if conversation is None:
         raise NotAsking(
@@ -296,11 +298,11 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     shallow_copy_attrs: Sequence[str] = ("python_callable",)
 
     def __init__(self, *, python_callable: Callable[..., Any], **kwargs: Any) -> None:
-        passed_names = self._written(kwargs)
+        passed_names = self._list_passed_arguments(kwargs)
         for name in ("options", "form", "params", "multiple", "defaults", "body"):
             if name in passed_names:
                 raise InvalidQuestion(f'"{name}" is an argument of ask(), not of @task.asking.')
-        kwargs.setdefault("subject", headline(python_callable))
+        kwargs.setdefault("subject", derive_subject(python_callable))
         policy = kwargs.get("policy")
         policy_fields = policy.written() if isinstance(policy, ApprovalPolicy) else {}
         settings = {**policy_fields, **kwargs}
@@ -312,8 +314,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
 
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
-        runner = self._runner(context)
-        return self._converse(Conversation(self, runner, [], list(runner.earlier())))
+        runner = self._create_runner(context)
+        return self._run_conversation(Conversation(self, runner, [], list(runner.fetch_earlier_answers())))
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer and replay the function.
@@ -321,9 +323,9 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         :param kept: The replay state: ``answered`` questions, the question ``asked``, recovered ``known``
             answers, and the ``done`` results of :func:`once`.
         """
-        if not comms.is_running(context):
+        if not comms.is_task_running(context):
             return super().execute_complete(context, event)
-        runner = self._runner(context, **kept)
+        runner = self._create_runner(context, **kept)
         finish_latest = None
         try:
             decided = runner.resume(event)
@@ -334,36 +336,38 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
         answered = [*kept.get("answered", ()), {**kept.get("asked", {}), **entry}]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
-        recovered_answers = list(map(read, kept.get("known", ())))
+        recovered_answers = list(map(parse_recovered_answer, kept.get("known", ())))
         once_results = dict(kept.get("done", {}))
-        return self._converse(
+        return self._run_conversation(
             Conversation(self, runner, answered, recovered_answers, finish_latest, once_results)
         )
 
-    def _converse(self, conversation: Conversation) -> Any:
+    def _run_conversation(self, conversation: Conversation) -> Any:
         token = _CURRENT.set(conversation)
         try:
-            value = call(self, conversation.run.context)
+            value = call_decorated_function(self, conversation.runner.context)
         except Exception:
-            conversation.announce()
+            conversation.finish_latest_request()
             raise
         finally:
             _CURRENT.reset(token)
-        conversation.announce()
-        conversation.check_ended()
+        conversation.finish_latest_request()
+        conversation.check_replay_complete()
         return value
 
-    def state_of(self, runner: RequestRunner, question: Question) -> RequestState:
+    def build_question_state(self, runner: RequestRunner, question: Question) -> RequestState:
         """Build the request state for one question."""
         overrides = question.said()
         for name in ("assigned_users", "response_timeout"):
             if overrides[name] is None:
                 del overrides[name]
-        return runner.state_for(with_overrides(self, runner.arguments, overrides))
+        return runner.build_state(apply_overrides(self, runner.arguments, overrides))
 
-    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
-        reasons = super()._answer_errors(runner, state, answer)
+    def _find_answer_errors(
+        self, runner: RequestRunner, state: RequestState, answer: Answer
+    ) -> Sequence[str]:
+        reasons = super()._find_answer_errors(runner, state, answer)
         conversation = _CURRENT.get()
         if reasons or conversation is None or conversation.model is None:
             return reasons
-        return arguments.errors_from(modelform.validated, conversation.model, answer.params_input)
+        return arguments.collect_errors(modelform.validate_as, conversation.model, answer.params_input)

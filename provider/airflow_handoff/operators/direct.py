@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from airflow_handoff._request import arguments
-from airflow_handoff._request.assignees import people
-from airflow_handoff.hitl.events import answer_from
+from airflow_handoff._request.assignees import parse_users
+from airflow_handoff.hitl.events import extract_answer
 from airflow_handoff.hitl.question import Answer, FormField, Question
-from airflow_handoff.hitl.state import Kind, RequestState
+from airflow_handoff.hitl.state import RequestKind, RequestState
 from airflow_handoff.hitl.verdict import Refused, validate_answer
 
 if TYPE_CHECKING:
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
 
 class Operator(Protocol):
-    """What :func:`complete` needs from a ``HITLOperator``."""
+    """What :func:`complete_outside_task` needs from a ``HITLOperator``."""
 
-    kind: ClassVar[Kind]
+    kind: ClassVar[RequestKind]
     task_id: str
     subject: str
     options: Sequence[str]
@@ -41,11 +41,11 @@ class Operator(Protocol):
     def _store_values(self, values: Mapping[str, Any], /) -> None:
         """Copy form values to the task's params."""
 
-    def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any, /) -> None:
+    def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any, /) -> None:
         """Skip the tasks that the answer excludes."""
 
 
-def complete(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
+def complete_outside_task(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
     """Handle *event* like the standard operator, without pushing XComs or suspending.
 
     :raises ValueError: If the answer is invalid, because there is no request to reopen.
@@ -54,18 +54,18 @@ def complete(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
     if "error" in event:
         task.hitl_summary_extra["error_type"] = event["error_type"]
         task.process_trigger_event_error(dict(event))
-    answer = answer_from(event)
+    answer = extract_answer(event)
     task.validate_chosen_options(list(answer.chosen_options))
     task.validate_params_input(answer.params_input)
     # Templates may not have been rendered.
     question = Question(
         subject=str(task.subject),
-        options=tuple(arguments.texts(task.options)),
+        options=tuple(arguments.to_string_list(task.options)),
         multiple=task.multiple,
         form=task.form,
-        assigned_users=people(task.assigned_users),
+        assigned_users=parse_users(task.assigned_users),
     )
-    key = arguments.key(task.approval_key or task.task_id)
+    key = arguments.validate_approval_key(task.approval_key or task.task_id)
     state = RequestState(approval_key=key, kind=task.kind, question=question)
     if answer.params_input:
         verdict = validate_answer(state, answer)
@@ -82,5 +82,5 @@ def complete(task: Operator, context: Context, event: Mapping[str, Any]) -> Any:
     responded_at = answer.responded_at.isoformat() if answer.responded_at else None
     task.hitl_summary_extra.update(result, responded_at=responded_at)
     task._store_values(answer.params_input)
-    task._follow(context, state, answer, result)
+    task._route_downstream(context, state, answer, result)
     return result

@@ -24,7 +24,7 @@ from airflow_handoff._request import (
     skipping,
 )
 from airflow_handoff._request import policy as policies
-from airflow_handoff._request.expansion import mapping_of
+from airflow_handoff._request.expansion import build_task_mapping
 from airflow_handoff._request.outcomes import (
     HumanRejected,
     HumanTimeout,
@@ -35,12 +35,12 @@ from airflow_handoff._request.outcomes import (
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
-from airflow_handoff.compat.params import inherited_names, raise_invalid_value
-from airflow_handoff.compat.structure import ParamsDict, checked_partial
-from airflow_handoff.compat.suspension import unusable_answer
+from airflow_handoff.compat.params import list_inherited_params, raise_invalid_value
+from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
+from airflow_handoff.compat.suspension import find_delivery_error
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
-from airflow_handoff.hitl.delivery.links import required_actions_url
+from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import (
     CONTINUE,
@@ -52,9 +52,9 @@ from airflow_handoff.hitl.policy import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, Question
-from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.hitl.values import describe_schema_errors
 from airflow_handoff.operators import overrides
-from airflow_handoff.operators.mapping import UNKNOWN, known_instances
+from airflow_handoff.operators.mapping import UNKNOWN, iter_instance_arguments
 from airflow_handoff.operators.pagelink import AnswerPageLink, configured_base_url
 from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
@@ -67,7 +67,7 @@ if TYPE_CHECKING:
     from airflow_handoff.compat.structure import MappedOperator, Operator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.question import FormField
-    from airflow_handoff.hitl.state import Kind, RequestState
+    from airflow_handoff.hitl.state import RequestKind, RequestState
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
 
 __all__ = [
@@ -91,11 +91,18 @@ __all__ = [
 
 Notifier = Callable[[Any], Any]
 #: The mapped arguments that affect parse-time validation.
-_MAPPED = (*arguments.CHECKED, "params", "options_mapping", "policy", "fail_on_reject", *FIELDS)
+_CHECKED_MAPPED_ARGUMENTS = (
+    *arguments.CHECKED_ARGUMENTS,
+    "params",
+    "options_mapping",
+    "policy",
+    "fail_on_reject",
+    *FIELDS,
+)
 #: The arguments of the standard operators that only Handoff renders.
-_UNRENDERED = ("options", "defaults", "assigned_users")
+_EXTRA_TEMPLATE_FIELDS = ("options", "defaults", "assigned_users")
 #: The attributes that the runner receives as they are.
-_COPIED = (
+_RUNNER_ATTRIBUTES = (
     *("task_id", "kind", "approval_key", "subject", "body", "options", "defaults", "multiple", "form"),
     *("assigned_users", "response_timeout", "comment_mode", "signed_links", "note_on_run", "retries"),
     "do_xcom_push",
@@ -104,7 +111,7 @@ _COPIED = (
 
 def request_input(*args: Any, **kwargs: Any) -> Any:
     """Call the standard provider's ``request_input``, so that only the import prefix needs to change."""
-    return standard.request_input()(*args, **kwargs)
+    return standard.load_request_input()(*args, **kwargs)
 
 
 class HITLOperator(BaseOperator):
@@ -154,17 +161,17 @@ class HITLOperator(BaseOperator):
         "attachments",
     )
     operator_extra_links: Collection[BaseOperatorLink] = (AnswerPageLink(),)
-    kind: ClassVar[Kind] = "hitl"
+    kind: ClassVar[RequestKind] = "hitl"
     #: The state restored from the resume kwargs.
     _resumed_state: RequestState | None = None
     #: Whether a request has been decided in this process.
     _has_outcome = False
     #: The arguments of the runner that has recovered an answer in this process.
-    _replayed: RequestArguments | None = None
+    _replay_arguments: RequestArguments | None = None
     #: Whether ``execute_complete`` of the approval or branch class is running. A subclass can bypass it.
-    _routing = False
+    _is_routing = False
     #: Whether a subclass has bypassed it, so that the answer skips nothing.
-    _bypassed = False
+    _is_routing_bypassed = False
     # Templates and the results of upstream tasks are rendered before Dag code reads these.
     subject: str
     body: str | None
@@ -268,7 +275,7 @@ class HITLOperator(BaseOperator):
         self.note_on_run = note_on_run
         if not isinstance(signed_links, bool):
             raise InvalidQuestion(f'"signed_links" must be True or False, got {signed_links!r}.')
-        self.notifiers: list[Notifier] = [*policies.notifiers(notifiers)] if notifiers else []
+        self.notifiers: list[Notifier] = [*policies.parse_notifiers(notifiers)] if notifiers else []
         self._set_form(params, self._given_params)  # type: ignore[attr-defined]
         self._withhold_templated_params(self._given_params)  # type: ignore[attr-defined]
         self.hitl_summary_extra: dict[str, Any] = {}
@@ -298,7 +305,7 @@ class HITLOperator(BaseOperator):
         comment: bool | CommentMode | None,
     ) -> None:
         #: The unresolved policy. If ``None``, the first answer decides.
-        self._policy = policies.written(policy, policy_arguments)
+        self._policy = policies.merge_policy(policy, policy_arguments)
         #: The templated fields of the policy.
         self.policy = self._policy.fields if self._policy else {}
         mode = comment
@@ -311,19 +318,19 @@ class HITLOperator(BaseOperator):
 
     def _withhold_templated_params(self, task_param_names: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
-        self._templated = [
+        self._templated_param_names = [
             field.name
             for field in self.form.values()
             if isinstance(field.value, arguments.PartialTemplate)
             or (field.name in task_param_names and arguments.is_template(field.value))
         ]
-        for name in self._templated:
+        for name in self._templated_param_names:
             # The template may refer to the Dag run's param of the same name.
             del self.params[name]
 
     # -- Parse-time validation
 
-    def _written(self, names: Collection[str]) -> set[str]:
+    def _list_passed_arguments(self, names: Collection[str]) -> set[str]:
         """Return the explicitly passed arguments in *names*, ignoring params inherited from the Dag."""
         task_param_names: frozenset[str] = self._given_params  # type: ignore[attr-defined]
         return {name for name in names if name != "params" or task_param_names}
@@ -333,32 +340,35 @@ class HITLOperator(BaseOperator):
         """Start dynamic task mapping. Literal arguments are validated immediately."""
         cls._check_arguments(kwargs)
         if isinstance(kwargs.get("params"), Mapping):
-            kwargs["params"] = arguments.marked(kwargs["params"])
+            kwargs["params"] = arguments.mark_templates(kwargs["params"])
         partial_operator = super().partial(**kwargs)
 
         def check_instances(mapped: Any, final: bool) -> Callable[[MappedOperator], None]:
             instances = [
-                cls._completed(instance) for instance in known_instances(kwargs, mapped, _MAPPED, final=final)
+                cls._add_default_arguments(instance)
+                for instance in iter_instance_arguments(
+                    kwargs, mapped, _CHECKED_MAPPED_ARGUMENTS, final=final
+                )
             ]
             for operator_args in instances:
                 cls._check_arguments(operator_args)
             return lambda task: cls._check_mapped_in_dag(task, instances)
 
-        return checked_partial(partial_operator, check_instances)
+        return add_partial_validation(partial_operator, check_instances)
 
     @classmethod
     def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
         """Validate the literal arguments of a mapped task that are known so far."""
         params = operator_args.get("params")
-        form = arguments.form_fields(params) if isinstance(params, Mapping) else {}
+        form = arguments.build_form_fields(params) if isinstance(params, Mapping) else {}
         policy = operator_args.get("policy")
         policy_arguments = {name: operator_args[name] for name in FIELDS if name in operator_args}
         is_policy_unknown = policy is UNKNOWN or UNKNOWN in policy_arguments.values()
-        merged_policy = None if is_policy_unknown else policies.written(policy, policy_arguments)
+        merged_policy = None if is_policy_unknown else policies.merge_policy(policy, policy_arguments)
         arguments.check_literals(cls.kind, operator_args, form, merged_policy, final=not is_policy_unknown)
 
     @classmethod
-    def _completed(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _add_default_arguments(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
         """Add defaults for arguments passed to neither ``partial`` nor ``expand``."""
         return operator_args
 
@@ -370,7 +380,7 @@ class HITLOperator(BaseOperator):
         """
         for operator_args in instances:
             if operator_args.get("approval_key") is not None:
-                dagchecks.check_key(task, HITLOperator, operator_args["approval_key"])
+                dagchecks.check_key_is_unique(task, HITLOperator, operator_args["approval_key"])
         if cls.kind in ("approval", "branch"):
             dagchecks.warn_about_rejections(task, task.partial_kwargs)
 
@@ -387,17 +397,19 @@ class HITLOperator(BaseOperator):
     def resolve_template_files(self) -> None:
         """Run the checks that need other tasks. Airflow calls this once the Dag is complete."""
         fields = self.template_fields
-        self.template_fields = [name for name in fields if name not in _UNRENDERED]  # Never file names.
+        self.template_fields = [
+            name for name in fields if name not in _EXTRA_TEMPLATE_FIELDS
+        ]  # Never file names.
         try:
             super().resolve_template_files()
         finally:
             self.template_fields = fields
         if self.approval_key is not None:
-            dagchecks.check_key(self, HITLOperator, self.approval_key)
+            dagchecks.check_key_is_unique(self, HITLOperator, self.approval_key)
         if "on_reject" in self.policy:
-            dagchecks.branch_on_reject(self, self.policy["on_reject"])
+            dagchecks.resolve_reject_branch(self, self.policy["on_reject"])
         if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
-            self._earlier_approvals()
+            self._resolve_distinct_from()
         if self.kind in ("approval", "branch"):
             dagchecks.warn_about_rejections(self, {**vars(self), **self.policy})
 
@@ -411,11 +423,13 @@ class HITLOperator(BaseOperator):
         # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
         if type(content) is type(Path()) and self._is_attachment_source(content):
             return content
-        is_extra_field = any(content is getattr(self, name, None) for name in _UNRENDERED)
+        is_extra_field = any(content is getattr(self, name, None) for name in _EXTRA_TEMPLATE_FIELDS)
         if is_extra_field and arguments.is_literal(content):
             environment = self.get_template_env()
             marks = (environment.variable_start_string, environment.block_start_string)
-            if not any(mark in text for mark in marks for text in map(str, arguments.texts(content))):
+            if not any(
+                mark in text for mark in marks for text in map(str, arguments.to_string_list(content))
+            ):
                 return content
         return super().render_template(content, context, *args, **kwargs)
 
@@ -426,35 +440,37 @@ class HITLOperator(BaseOperator):
 
     # -- Execution, delegated to the request runner
 
-    def _runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
+    def _create_runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
-        return RequestRunner(self._arguments(context), self, context, self._resumed_state, extra_kwargs)
+        return RequestRunner(
+            self._build_request_arguments(context), self, context, self._resumed_state, extra_kwargs
+        )
 
-    def _arguments(self, context: Context) -> RequestArguments:
-        """Copy the rendered arguments, before :meth:`_show` overwrites them."""
+    def _build_request_arguments(self, context: Context) -> RequestArguments:
+        """Copy the rendered arguments, before :meth:`_expose_question` overwrites them."""
         from airflow_handoff._request.definition import RequestArguments
 
-        if self._replayed is not None:
-            return self._replayed
+        if self._replay_arguments is not None:
+            return self._replay_arguments
         if self._resumed_state is None:
             self._complete_form(context)
         if self.assigned_users is None and self._has_assignees and self._resumed_state is None:
             raise InvalidQuestion(
                 '"assigned_users" rendered as None. Use an empty list to let any user answer.'
             )
-        groups = mapping_of(self).groups if "distinct_from" in self.policy else ()
-        earlier_tasks = {name: self.dag.get_task(name) for name in self._earlier_approvals()}
+        groups = build_task_mapping(self).groups if "distinct_from" in self.policy else ()
+        earlier_tasks = {name: self.dag.get_task(name) for name in self._resolve_distinct_from()}
         rendered_policy = None
         notifiers = tuple(self.notifiers)
         if self._policy is not None:
             rendered_policy = replace(self._policy, fields=dict(self.policy))
-            notifiers = policies.with_event_notifiers(notifiers, self._policy.called)
+            notifiers = policies.add_event_notifiers(notifiers, self._policy.callables)
         return RequestArguments(
-            **{name: getattr(self, name) for name in _COPIED},
+            **{name: getattr(self, name) for name in _RUNNER_ATTRIBUTES},
             policy=rendered_policy,
             distinct_from={
-                name: bool(groups) and mapping_of(task).groups == groups
+                name: bool(groups) and build_task_mapping(task).groups == groups
                 for name, task in earlier_tasks.items()
             },
             attachments=self.attachments if self._has_attachments else None,
@@ -464,20 +480,20 @@ class HITLOperator(BaseOperator):
 
     def _complete_form(self, context: Context) -> None:
         """Render the defaults, and apply what a subclass has changed."""
-        fields = [self.form[name] for name in self._templated]
-        self.form = {**self.form, **dict(arguments.rendered(self, fields, context))}
-        self.form = overrides.from_params(self, context, self._templated)
-        if self._overrides("serialized_params", HITLOperator):
-            self.form = overrides.from_serialized_params(self)
+        fields = [self.form[name] for name in self._templated_param_names]
+        self.form = {**self.form, **dict(arguments.render_defaults(self, fields, context))}
+        self.form = overrides.read_form_from_params(self, context, self._templated_param_names)
+        if self._is_overridden("serialized_params", HITLOperator):
+            self.form = overrides.read_form_from_serialized_params(self)
 
-    def _overrides(self, name: str, base: type) -> bool:
+    def _is_overridden(self, name: str, base: type) -> bool:
         return getattr(type(self), name) is not getattr(base, name)
 
-    def _earlier_approvals(self) -> list[str]:
-        names = arguments.texts(self.policy.get("distinct_from") or ())
-        return [dagchecks.upstream_task(self, name) for name in names]
+    def _resolve_distinct_from(self) -> list[str]:
+        names = arguments.to_string_list(self.policy.get("distinct_from") or ())
+        return [dagchecks.resolve_upstream_id(self, name) for name in names]
 
-    def _show(self, state: RequestState) -> Mapping[str, Any]:
+    def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
         """Copy the current question to the attributes that notifiers, callbacks and listeners read."""
         question = state.question
         self.current_request = state
@@ -488,37 +504,37 @@ class HITLOperator(BaseOperator):
         self.defaults = None if state.defaults is None else list(state.defaults)
         self.assigned_users = [user.model_dump() for user in question.assigned_users] or None
         self.hitl_summary_extra["timeout_datetime"] = state.deadline.isoformat() if state.deadline else None
-        return self._row_fields()
+        return self._build_row_params()
 
-    def _finish(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+    def _finish_request(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         self._has_outcome = True
-        self._follow(context, state, answer, value)
+        self._route_downstream(context, state, answer, value)
 
-    def _replay(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
+    def _replay_answer(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
         self._resumed_state = state
-        self._replayed = runner.arguments
+        self._replay_arguments = runner.arguments
         return self.execute_complete(runner.context, event, **runner.extra_kwargs)
 
     def _set_form(
         self, params: Mapping[str, Any] | None, task_param_names: Collection[str] | None = None
     ) -> None:
-        self.form = arguments.form_fields(params, task_param_names=task_param_names, dag=self.get_dag())
-        self.params = arguments.default_params(self.form)
+        self.form = arguments.build_form_fields(params, task_param_names=task_param_names, dag=self.get_dag())
+        self.params = arguments.build_default_params(self.form)
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
-        self._replayed = None
-        self._bypassed = False
-        return self._runner(context).begin()
+        self._replay_arguments = None
+        self._is_routing_bypassed = False
+        return self._create_runner(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Resume the task. If Airflow could not deliver the answer, reopen the request."""
         from airflow_handoff.hitl.state import HANDOFF_KEY, RequestState
 
-        self._replayed = None
-        reason = unusable_answer(next_method, next_kwargs)
+        self._replay_arguments = None
+        reason = find_delivery_error(next_method, next_kwargs)
         if reason is not None:
-            self._runner(context).resume_without_kwargs(reason)
+            self._create_runner(context).resume_without_kwargs(reason)
         kwargs = {name: value for name, value in (next_kwargs or {}).items() if name != HANDOFF_KEY}
         if next_method == "execute_complete" and HANDOFF_KEY in (next_kwargs or {}) and "event" not in kwargs:
             # The task was removed from its Dag while it waited. Airflow restores it with its resume method.
@@ -536,13 +552,13 @@ class HITLOperator(BaseOperator):
         :raises ValueError: If called outside a running task with an invalid answer.
         """
         # A subclass that calls HITLOperator.execute_complete directly skips no tasks.
-        self._bypassed = not self._routing
-        self._routing = False
-        if not comms.is_running(context):
+        self._is_routing_bypassed = not self._is_routing
+        self._is_routing = False
+        if not comms.is_task_running(context):
             from airflow_handoff.operators import direct
 
-            return direct.complete(self, context, event)
-        runner = self._runner(context, **kept)
+            return direct.complete_outside_task(self, context, event)
+        runner = self._create_runner(context, **kept)
         decided = runner.resume(event)
         self._store_values(decided.answer.params_input)
         return runner.finish(decided)
@@ -554,9 +570,9 @@ class HITLOperator(BaseOperator):
 
     def post_execute(self, context: Any, result: Any = None) -> None:
         """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
-        if self.kind in ("approval", "branch") and not self._has_outcome and comms.is_running(context):
+        if self.kind in ("approval", "branch") and not self._has_outcome and comms.is_task_running(context):
             skipping.record_items(context)
-            comms.push_plainly(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
+            comms.push_to_database(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
 
     # -- Hooks for the different request kinds
 
@@ -565,13 +581,13 @@ class HITLOperator(BaseOperator):
 
         :raises InvalidQuestion: If the arguments are invalid.
         """
-        return runner.state_for(runner.arguments, may_approve=may_approve)
+        return runner.build_state(runner.arguments, may_approve=may_approve)
 
     def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
         """Return *state* with the question of the next round, and its result if it has one."""
-        from airflow_handoff._request.runner import revised_question
+        from airflow_handoff._request.runner import build_revised_question
 
-        return state.asking(revised_question(state, revision))
+        return state.replace_question(build_revised_question(state, revision))
 
     def _apply_corrections(
         self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]
@@ -579,22 +595,24 @@ class HITLOperator(BaseOperator):
         """Return *state* with the result that these form values would release, if it has one."""
         return state
 
-    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _find_answer_errors(
+        self, runner: RequestRunner, state: RequestState, answer: Answer
+    ) -> Sequence[str]:
         """Run a subclass's validation on an otherwise valid answer and return the errors."""
         try:
-            if self._overrides("validate_chosen_options", HITLOperator):
+            if self._is_overridden("validate_chosen_options", HITLOperator):
                 self.validate_chosen_options(list(answer.chosen_options))
-            if self._overrides("validate_params_input", HITLOperator):
+            if self._is_overridden("validate_params_input", HITLOperator):
                 self.validate_params_input(answer.params_input)
         except ValueError as error:
             return (str(error)[:1000] or type(error).__name__,)
         return ()
 
-    def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
+    def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         """Return the outcome of *answer*, and the error name if it fails the task."""
         return "answered", None
 
-    def _release_value(
+    def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         """Compute the task's return value.
@@ -603,7 +621,7 @@ class HITLOperator(BaseOperator):
         """
         return standard_result
 
-    def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+    def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         """Act on the answer. An override must push *value* before it raises."""
 
     # -- Validation hooks of the standard operators
@@ -613,7 +631,7 @@ class HITLOperator(BaseOperator):
 
         :raises ValueError: If they are invalid.
         """
-        if problems := arguments.literal_option_problems(vars(self)):
+        if problems := arguments.find_literal_option_problems(vars(self)):
             raise InvalidQuestion(" ".join(problems))
 
     def validate_params(self) -> None:
@@ -627,7 +645,7 @@ class HITLOperator(BaseOperator):
 
         :raises ValueError: If they are not a valid answer.
         """
-        if problems := arguments.literal_default_problems(vars(self)):
+        if problems := arguments.find_literal_default_problems(vars(self)):
             raise InvalidQuestion(" ".join(problems))
 
     def validate_chosen_options(self, chosen_options: list[str]) -> None:
@@ -645,12 +663,12 @@ class HITLOperator(BaseOperator):
         :raises ParamValidationError: If a value does not match its field's schema.
         """
         values = {name: value for name, value in params_input.items() if name != COMMENT or name in self.form}
-        undeclared = set(inherited_names(self.get_dag())) - set(self.form)
+        undeclared = set(list_inherited_params(self.get_dag())) - set(self.form)
         if self.form and values and set(values) - undeclared != set(self.form):
             defaults = {name: field.value for name, field in self.form.items()}
             raise ValueError(f"params_input {values} does not match params {defaults}")
         for name in values.keys() & self.form.keys():
-            for reason in value_reasons(self.form[name], values[name]):
+            for reason in describe_schema_errors(self.form[name], values[name]):
                 raise_invalid_value(name, self.form[name].schema, values[name], reason)
 
     def process_trigger_event_error(self, event: dict[str, Any]) -> None:
@@ -666,7 +684,7 @@ class HITLOperator(BaseOperator):
 
     def _call_error_hook(self, event: Mapping[str, Any]) -> None:
         """Call :meth:`process_trigger_event_error` if a subclass overrides it."""
-        if self._overrides("process_trigger_event_error", HITLOperator):
+        if self._is_overridden("process_trigger_event_error", HITLOperator):
             self.process_trigger_event_error(dict(event))
 
     # -- for notifiers and listeners
@@ -674,20 +692,20 @@ class HITLOperator(BaseOperator):
     @property
     def serialized_params(self) -> dict[str, dict[str, Any]]:
         """The form as stored in the HITL row. Override this to change the form."""
-        return self._row_fields()
+        return self._build_row_params()
 
-    def _row_fields(self) -> dict[str, dict[str, Any]]:
+    def _build_row_params(self) -> dict[str, dict[str, Any]]:
         row = {
             name: {
                 "value": field.value,
                 "description": field.description,
-                "schema": arguments.schema_for_airflow_ui(field),
+                "schema": arguments.adapt_schema_for_airflow_ui(field),
                 "source": "task",
             }
             for name, field in self.form.items()
         }
         if self.comment:
-            row.setdefault(COMMENT, arguments.comment_field(self.comment_mode))
+            row.setdefault(COMMENT, arguments.build_comment_field(self.comment_mode))
         return row
 
     @property
@@ -726,7 +744,7 @@ class HITLOperator(BaseOperator):
             raise ValueError(f"options {unknown!r} are not valid options. Expected: {list(self.options)!r}.")
         if unknown := [name for name in fields if name not in self.serialized_params]:
             raise ValueError(f"params {unknown!r} are not valid params. Expected: {list(self.form)!r}.")
-        return required_actions_url(
+        return build_required_actions_url(
             base_url or configured_base_url(),
             dag_id=task_instance.dag_id,
             run_id=task_instance.run_id,
@@ -734,7 +752,7 @@ class HITLOperator(BaseOperator):
             map_index=-1 if task_instance.map_index is None else task_instance.map_index,
             options=chosen,
             params_input=fields,
-            region=comms.region(task_instance),
+            region=comms.build_region_params(task_instance),
         )
 
     @staticmethod
@@ -775,7 +793,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         downstream task: ``"any"``, ``"majority"`` (more than half) or ``"all"``.
     """
 
-    kind: ClassVar[Kind] = "approval"
+    kind: ClassVar[RequestKind] = "approval"
     inherits_from_skipmixin = _can_skip_downstream = True
     _read_by_server = ("approval_key", "ignore_downstream_trigger_rules", "reject_policy")
     FIXED_ARGS: ClassVar[list[str]] = ["options", "multiple"]
@@ -790,7 +808,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         reject_policy: skipping.RejectPolicy = "any",
         **kwargs: Unpack[ApprovalArguments],
     ) -> None:
-        self._check_fixed({**kwargs, "reject_policy": reject_policy})
+        self._check_approval_arguments({**kwargs, "reject_policy": reject_policy})
         self.ignore_downstream_trigger_rules = ignore_downstream_trigger_rules
         self.fail_on_reject = fail_on_reject
         self.reject_policy = reject_policy
@@ -800,11 +818,11 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
 
     @classmethod
     def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
-        cls._check_fixed(operator_args)
+        cls._check_approval_arguments(operator_args)
         super()._check_arguments({**operator_args, "options": [cls.APPROVE, cls.REJECT]})
 
     @classmethod
-    def _check_fixed(cls, operator_args: Mapping[str, Any]) -> None:
+    def _check_approval_arguments(cls, operator_args: Mapping[str, Any]) -> None:
         for name in cls.FIXED_ARGS:
             if name in operator_args:
                 raise ValueError(f"Passing {name} to ApprovalOperator is not allowed.")
@@ -814,10 +832,10 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Like :meth:`HITLOperator.execute_complete`, but also skip or fail on rejection."""
-        self._routing = True
+        self._is_routing = True
         return super().execute_complete(context=context, event=event, **kept)
 
-    def _left_to_decide(self, targets: Sequence[Operator]) -> list[Operator]:
+    def _drop_summarized_tasks(self, targets: Sequence[Operator]) -> list[Operator]:
         """Exclude approval summaries and their downstream tasks, which the summary decides on."""
         summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
         summarized_ids = {task.task_id for task in summaries}
@@ -827,47 +845,51 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
 
     @property
     def _fails_on_reject(self) -> bool:
-        return not self._continues and (self.fail_on_reject or self.policy.get("on_reject") == "fail")
+        return not self._continues_on_reject and (
+            self.fail_on_reject or self.policy.get("on_reject") == "fail"
+        )
 
     @property
-    def _continues(self) -> bool:
+    def _continues_on_reject(self) -> bool:
         """Whether downstream tasks run after either answer."""
-        return self._bypassed or self.policy.get("on_reject") == CONTINUE
+        return self._is_routing_bypassed or self.policy.get("on_reject") == CONTINUE
 
-    def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
+    def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if self.APPROVE in answer.chosen_options:
             return "approved", None
         if self._fails_on_reject:
             return "rejected", HumanRejected.__name__
         return "rejected", None
 
-    def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+    def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
         approved = self.APPROVE in answer.chosen_options
         self.hitl_summary_extra["approved"] = approved
-        if self._continues:
-            skipping.exclude(self, context, value, [], later_tasks=False)
+        if self._continues_on_reject:
+            skipping.exclude_tasks(self, context, value, [], later_tasks=False)
             return
-        branch = dagchecks.branch_on_reject(self, self.policy.get("on_reject"))
+        branch = dagchecks.resolve_reject_branch(self, self.policy.get("on_reject"))
         if approved:
             if branch:
-                skipping.exclude(self, context, value, skipping.next_tasks(self, branch), later_tasks=False)
+                skipping.exclude_tasks(
+                    self, context, value, skipping.select_direct_downstream(self, branch), later_tasks=False
+                )
             return
         if self._fails_on_reject:
-            if comms.is_running(context):
+            if comms.is_task_running(context):
                 comms.push_result(context["ti"], value, self.log)
             respondent_name = answer.respondent.name if answer.respondent else None
             raise HumanRejected(state.approval_key, respondent_name)
         all_levels = self.ignore_downstream_trigger_rules and not branch
         if branch:
             self.log.info("Following %s.", branch)
-            targets = skipping.alternatives(self, branch)
+            targets = skipping.list_other_branches(self, branch)
         else:
-            targets = self._left_to_decide(dagchecks.downstream_of(self, all_levels=all_levels))
-        if not branch and self._overrides("skip", ApprovalOperator):
-            skipping.exclude(self, context, value, [], later_tasks=False)
+            targets = self._drop_summarized_tasks(dagchecks.list_skippable_tasks(self, all_levels=all_levels))
+        if not branch and self._is_overridden("skip", ApprovalOperator):
+            skipping.exclude_tasks(self, context, value, [], later_tasks=False)
             self.skip(ti=context["ti"], tasks=targets)
             return
-        skipping.exclude(self, context, value, targets, self.reject_policy, all_levels=all_levels)
+        skipping.exclude_tasks(self, context, value, targets, self.reject_policy, all_levels=all_levels)
 
 
 class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
@@ -877,7 +899,7 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         task group that contains this task.
     """
 
-    kind: ClassVar[Kind] = "branch"
+    kind: ClassVar[RequestKind] = "branch"
     inherits_from_skipmixin = _can_skip_downstream = True
 
     def __init__(
@@ -907,45 +929,49 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
             options = operator_args.get("options")
             options_mapping = operator_args.get("options_mapping") or {}
             if options is not None and arguments.is_literal(options) and isinstance(options_mapping, Mapping):
-                dagchecks.branch_targets(task, [options_mapping.get(name, name) for name in options])
+                dagchecks.resolve_branch_targets(task, [options_mapping.get(name, name) for name in options])
 
     def resolve_template_files(self) -> None:
         """Also check that each option matches a downstream task."""
         super().resolve_template_files()
         if arguments.is_literal(self.options):
-            self._targets(self.options)
+            self._resolve_branch_targets(self.options)
 
     def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         state = super()._create_state(runner, may_approve=may_approve)
-        self._targets(state.question.options)
+        self._resolve_branch_targets(state.question.options)
         return state
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Like :meth:`HITLOperator.execute_complete`, but also skip the other branches."""
-        self._routing = True
+        self._is_routing = True
         return super().execute_complete(context=context, event=event, **kept)
 
-    def _targets(self, options: Sequence[str]) -> dict[str, list[str]]:
-        return dagchecks.branch_targets(self, [self.options_mapping.get(name, name) for name in options])
+    def _resolve_branch_targets(self, options: Sequence[str]) -> dict[str, list[str]]:
+        return dagchecks.resolve_branch_targets(
+            self, [self.options_mapping.get(name, name) for name in options]
+        )
 
-    def _outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
+    def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         return "branched", None
 
-    def _follow(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
-        chosen = [name for names in self._targets(answer.chosen_options).values() for name in names]
+    def _route_downstream(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
+        chosen = [
+            name for names in self._resolve_branch_targets(answer.chosen_options).values() for name in names
+        ]
         self.hitl_summary_extra["branches_to_execute"] = chosen
         has_own_branching = any(
-            self._overrides(name, HITLBranchOperator) for name in ("do_branch", "skip_all_except")
+            self._is_overridden(name, HITLBranchOperator) for name in ("do_branch", "skip_all_except")
         )
-        if self._bypassed or has_own_branching:
-            skipping.exclude(self, context, value, [], later_tasks=False)
-            if not self._bypassed:
+        if self._is_routing_bypassed or has_own_branching:
+            skipping.exclude_tasks(self, context, value, [], later_tasks=False)
+            if not self._is_routing_bypassed:
                 self.do_branch(
                     context, [self.options_mapping.get(option, option) for option in answer.chosen_options]
                 )
             return
         self.log.info("Following %s.", chosen)
-        skipping.exclude(self, context, value, skipping.alternatives(self, chosen))
+        skipping.exclude_tasks(self, context, value, skipping.list_other_branches(self, chosen))
 
 
 def _check_options_mapping(options: Any, options_mapping: Any) -> None:
@@ -968,7 +994,7 @@ class HITLEntryOperator(HITLOperator):
     On timeout, ``OK`` is chosen if every field has a default. If a field is required, the task fails.
     """
 
-    kind: ClassVar[Kind] = "entry"
+    kind: ClassVar[RequestKind] = "entry"
     OK = "OK"
 
     def __init__(self, **kwargs: Unpack[ChoiceArguments]) -> None:
@@ -978,7 +1004,7 @@ class HITLEntryOperator(HITLOperator):
         super().__init__(**kwargs)
 
     @classmethod
-    def _completed(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _add_default_arguments(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
         return {"options": [cls.OK], **operator_args}
 
 

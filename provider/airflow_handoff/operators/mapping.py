@@ -8,10 +8,10 @@ from typing import Any
 
 UNKNOWN = object()
 #: The maximum number of instances to validate.
-MOST = 10_000
+MAX_CHECKED_INSTANCES = 10_000
 
 
-def known_instances(
+def iter_instance_arguments(
     partial_kwargs: Mapping[str, Any], mapped: Any, names: Collection[str], *, final: bool = True
 ) -> Iterator[dict[str, Any]]:
     """Yield the arguments of each mapped instance, with ``UNKNOWN`` for run-time values.
@@ -28,9 +28,11 @@ def known_instances(
             for name, value in mapped.items()
             if name in names and isinstance(value, (list, tuple))
         }
-        for values in islice(product(*lists.values()), MOST):
+        for values in islice(product(*lists.values()), MAX_CHECKED_INSTANCES):
             yield {**common_kwargs, **dict(zip(lists, values, strict=True))}
     elif isinstance(mapped, (list, tuple)):
-        yield from ({**partial_kwargs, **item} for item in mapped[:MOST] if isinstance(item, Mapping))
+        yield from (
+            {**partial_kwargs, **item} for item in mapped[:MAX_CHECKED_INSTANCES] if isinstance(item, Mapping)
+        )
     elif final:
         yield dict(partial_kwargs)

@@ -1,7 +1,7 @@
 """Read the form of a subclass that changes ``self.params`` or overrides ``serialized_params``.
 
 The standard operators keep their form in ``params``. Handoff keeps only the defaults there; see
-:func:`airflow_handoff._request.arguments.default_params`.
+:func:`airflow_handoff._request.arguments.build_default_params`.
 """
 
 from __future__ import annotations
@@ -35,10 +35,12 @@ class Operator(Protocol):
         """Return the task's Dag."""
 
 
-def from_params(task: Operator, context: Context, templated: Collection[str]) -> dict[str, FormField]:
+def read_form_from_params(
+    task: Operator, context: Context, templated: Collection[str]
+) -> dict[str, FormField]:
     """Return the form with the changes that Dag code has made to ``params`` since the constructor ran."""
     conf = getattr(context.get("dag_run"), "conf", None) or {}
-    current_form = arguments.form_fields(task.params, task_param_names=task.form, dag=task.get_dag())
+    current_form = arguments.build_form_fields(task.params, task_param_names=task.form, dag=task.get_dag())
     form = {
         name: field
         for name, field in task.form.items()
@@ -53,7 +55,7 @@ def from_params(task: Operator, context: Context, templated: Collection[str]) ->
     return form
 
 
-def from_serialized_params(task: Operator) -> dict[str, FormField]:
+def read_form_from_serialized_params(task: Operator) -> dict[str, FormField]:
     """Return the form that ``serialized_params`` describes, while ``params`` has the complete fields."""
     defaults = task.params
     declared_form = task.form

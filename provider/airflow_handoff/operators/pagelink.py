@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk import BaseOperatorLink
 
 from airflow_handoff.compat import comms
-from airflow_handoff.hitl.delivery.links import answer_page_url
+from airflow_handoff.hitl.delivery.links import build_answer_page_url
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator
@@ -33,13 +33,13 @@ class AnswerPageLink(BaseOperatorLink):
         base_url = conf.get("api", "base_url", fallback=None)
         if not base_url:
             return ""
-        return answer_page_url(
+        return build_answer_page_url(
             base_url,
             dag_id=ti_key.dag_id,
             run_id=ti_key.run_id,
             task_id=ti_key.task_id,
             map_index=-1 if ti_key.map_index is None else ti_key.map_index,
-            iteration=comms.iteration(ti_key),
+            iteration=comms.get_iteration(ti_key),
         )
 
 

@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 
 from airflow.sdk import BaseOperator  # noqa: E402
 
-from airflow_handoff._airflow.supervisor.config import configured  # noqa: E402
-from airflow_handoff._airflow.supervisor.replies import Reply, failure  # noqa: E402
+from airflow_handoff._airflow.supervisor.config import read_json_option  # noqa: E402
+from airflow_handoff._airflow.supervisor.replies import Reply, build_error_reply  # noqa: E402
 from airflow_handoff._schema.keys import Call  # noqa: E402
 from airflow_handoff.compat import comms, decimals  # noqa: E402
 from airflow_handoff.compat.errors import (  # noqa: E402
@@ -31,17 +31,17 @@ from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowRescheduleException,
     AirflowSkipException,
 )
-from airflow_handoff.compat.suspension import FAIL_METHOD, resume_delay, suspend_task, wait_for  # noqa: E402
+from airflow_handoff.compat.suspension import FAIL_METHOD, defer_to_trigger, get_resume_delay, suspend_task  # noqa: E402
 from airflow_handoff.compat.taskflow import DecoratedOperator, TaskDecorator, task_decorator_factory  # noqa: E402
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
     InvalidArguments,
     bind_arguments,
     check_accepts_arguments,
-    check_names,
+    check_argument_names,
 )
 from airflow_handoff.coordinators.launch import CoordinatorMisconfigured, prepare_safely  # noqa: E402
 from airflow_handoff.exceptions import LaunchError  # noqa: E402
-from airflow_handoff.suggestions import did_you_mean  # noqa: E402
+from airflow_handoff.suggestions import format_suggestion  # noqa: E402
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -49,20 +49,20 @@ if TYPE_CHECKING:
 
     from airflow_handoff._airflow.supervisor.bridge import TaskBridge
     from airflow_handoff.coordinators.base import SubprocessCoordinator
-    from airflow_handoff.coordinators.run import Ended, Run
+    from airflow_handoff.coordinators.run import Run, RunResult
     from airflow_handoff.operators.keywords import OperatorArguments
 
 #: The configuration options in which runtime names are looked up, in order.
 PLACES = (("handoff", "runtimes"), ("sdk", "coordinators"))
-_BUILT_IN = tuple(
+_BUILT_IN_COORDINATORS = tuple(
     f"airflow_handoff.coordinators.{name}"
     for name in ("ExecutableCoordinator", "JavaCoordinator", "NodeCoordinator", "PythonCoordinator")
 )
 #: Keys that Airflow's serializer reserves in a task's result.
-_MARKED = ("__classname__", "__id__")
+_RESERVED_KEYS = ("__classname__", "__id__")
 #: The keys of a coordinator's ``extra`` with which KubernetesExecutor selects the pod of a stub task.
 _POD_OPTIONS = ("pod_template_file", "worker_container_repository", "worker_container_tag")
-_NOTHING: Any = object()
+_NO_RESULT: Any = object()
 
 
 class ProgramFailed(AirflowException):
@@ -103,12 +103,12 @@ class ExternalRuntimeOperator(BaseOperator):
         self.runtime_kwargs = dict(runtime_kwargs or {})
         self.arguments = arguments if arguments is None else dict(arguments)
         if isinstance(arguments, Mapping):
-            check_names(list(arguments))
+            check_argument_names(list(arguments))
             self._check_accepts_arguments(arguments)
 
     def execute(self, context: Context) -> Any:
         """Run the program."""
-        return self._run(context, None)
+        return self._run_program(context, None)
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """
@@ -118,13 +118,13 @@ class ExternalRuntimeOperator(BaseOperator):
         """
         if next_method == FAIL_METHOD:
             return super().resume_execution(next_method, next_kwargs, context)
-        return self._run(context, (next_method, next_kwargs or {}))
+        return self._run_program(context, (next_method, next_kwargs or {}))
 
     def on_kill(self) -> None:
         """Terminate the program and its descendants, which makes ``execute`` raise."""
         run: Run | None = self.__dict__.get("_running")
         if run is not None:
-            run.kill("The task was terminated while the program was running.")
+            run.request_stop("The task was terminated while the program was running.")
 
     def _check_accepts_arguments(self, names: Collection[str]) -> None:
         """Check at parse time that the program can receive arguments."""
@@ -141,13 +141,13 @@ class ExternalRuntimeOperator(BaseOperator):
             return  # The program may also exist only on workers.
         check_accepts_arguments(runtime, names, launch)
 
-    def _arguments(self, context: Context) -> Mapping[str, Any]:
+    def _collect_arguments(self, context: Context) -> Mapping[str, Any]:
         return self.arguments or {}
 
-    def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
+    def _bind_arguments(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
         return bind_arguments(arguments)
 
-    def _run(self, context: Context, resumed: tuple[str, Mapping[str, Any]] | None) -> Any:
+    def _run_program(self, context: Context, resumed: tuple[str, Mapping[str, Any]] | None) -> Any:
         from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
@@ -155,48 +155,48 @@ class ExternalRuntimeOperator(BaseOperator):
         try:
             with Run(final=False) as run:
                 self.__dict__["_running"] = run
-                outcome = self._serve(run, capture, context, resumed)
+                outcome = self._serve_program(run, capture, context, resumed)
         except LaunchError as error:
             raise ProgramFailed(str(error)) from error
         finally:
             self.__dict__.pop("_running", None)
         if outcome.report is None or outcome.report.state != "success":
             capture.push_result()
-        return self._conclude(outcome, capture)
+        return self._convert_outcome(outcome, capture)
 
-    def _serve(
+    def _serve_program(
         self,
         run: Run,
         capture: _ResultCapture,
         context: Context,
         resumed: tuple[str, Mapping[str, Any]] | None,
-    ) -> Ended:
-        from airflow_handoff._airflow.supervisor.bridge import startup_details
+    ) -> RunResult:
+        from airflow_handoff._airflow.supervisor.bridge import build_startup_details
         from airflow_handoff.coordinators.supervisor import AirflowSupervisor
-        from airflow_handoff.coordinators.telemetry import ProgramRun
+        from airflow_handoff.coordinators.telemetry import RunTelemetry
 
         ti: Any = context["ti"]
         runtime = resolve_runtime(self.runtime, self.runtime_kwargs)
         self._warn_about_ignored_pod_options()
-        arguments = self._arguments(context)
-        bindings = self._bindings(arguments)
+        arguments = self._collect_arguments(context)
+        bindings = self._bind_arguments(arguments)
         bundle = getattr(ti, "bundle_instance", None)
-        telemetry = ProgramRun(runtime.settings.name, ti)
+        telemetry = RunTelemetry(runtime.settings.name, ti)
         state = "failed"
         try:
             prepared = prepare_safely(
                 lambda: runtime.prepare(ti, bundle_info=bundle, arguments=tuple(arguments))
             )
-            run.launch(runtime.settings, prepared, telemetry.launching)
+            run.launch(runtime.settings, prepared, telemetry.record_launch)
             outcome = run.serve(
                 AirflowSupervisor(capture, telemetry),
-                lambda: startup_details(ti, resumed=resumed, bindings=bindings),
+                lambda: build_startup_details(ti, resume_call=resumed, bindings=bindings),
             )
-            outcome = run.failing_if_removed(outcome, ti.task_id)
+            outcome = run.fail_if_task_missing(outcome, ti.task_id)
             if outcome.report is not None:
                 state = outcome.report.state
         finally:
-            telemetry.ended(run.host.exit_code, state)
+            telemetry.record_exit(run.host.exit_code, state)
         return outcome
 
     def _warn_about_ignored_pod_options(self) -> None:
@@ -204,7 +204,7 @@ class ExternalRuntimeOperator(BaseOperator):
         in_default_pod = os.environ.get("AIRFLOW_IS_K8S_EXECUTOR_POD") and not self.executor_config
         if not in_default_pod or not isinstance(self.runtime, str):
             return
-        spec, _ = _spec(self.runtime)
+        spec, _ = _find_runtime_spec(self.runtime)
         extra = spec.get("extra")
         if isinstance(extra, Mapping) and (ignored := [name for name in _POD_OPTIONS if name in extra]):
             self.log.warning(
@@ -214,16 +214,16 @@ class ExternalRuntimeOperator(BaseOperator):
                 ", ".join(ignored),
             )
 
-    def _conclude(self, outcome: Ended, capture: _ResultCapture) -> Any:
+    def _convert_outcome(self, outcome: RunResult, capture: _ResultCapture) -> Any:
         """Convert the program's outcome into the equivalent return value or Airflow exception."""
-        from airflow_handoff._airflow.supervisor.bridge import ending
+        from airflow_handoff._airflow.supervisor.bridge import amend_terminal_message
 
         report = outcome.report
         body = outcome.body or {}
         if report is None:
             raise ProgramFailed(outcome.failure or "The program ended without a result.")
         message_type = type(report).__name__
-        ending(body)
+        amend_terminal_message(body)
         if message_type == "SucceedTask":
             return capture.return_value()
         if message_type == "RetryTask":
@@ -231,8 +231,8 @@ class ExternalRuntimeOperator(BaseOperator):
                 f"The task will be retried: {body.get('retry_reason') or 'the program gave no reason'}"
             )
         if message_type == "RescheduleTask":
-            earliest_date = datetime.now(timezone.utc) + resume_delay(rescheduled=True)
-            raise AirflowRescheduleException(max(_as_datetime(body["reschedule_date"]), earliest_date))  # type: ignore[no-untyped-call]
+            earliest_date = datetime.now(timezone.utc) + get_resume_delay(rescheduled=True)
+            raise AirflowRescheduleException(max(_parse_datetime(body["reschedule_date"]), earliest_date))  # type: ignore[no-untyped-call]
         if message_type in ("DeferTask", "AwaitInputTask"):
             self._suspend(message_type, report, body, capture.bridge)
         if body.get("state") == "failed":
@@ -240,12 +240,14 @@ class ExternalRuntimeOperator(BaseOperator):
         raise AirflowSkipException(f"The program reported {body.get('state')}.")
 
     def _suspend(self, message_type: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
-        from airflow_handoff._airflow.supervisor.bridge import revived
+        from airflow_handoff._airflow.supervisor.bridge import deserialize_value
 
         method = str(report.next_method)
         if message_type == "DeferTask":
-            trigger_kwargs = revived(body.get("trigger_kwargs")) or {}
-            wait_for(report.classpath, trigger_kwargs, method_name=method, timeout=report.trigger_timeout)
+            trigger_kwargs = deserialize_value(body.get("trigger_kwargs")) or {}
+            defer_to_trigger(
+                report.classpath, trigger_kwargs, method_name=method, timeout=report.trigger_timeout
+            )
 
         def build_trigger() -> Any:
             from airflow_handoff.triggers.hitl import HITLTrigger
@@ -267,7 +269,7 @@ class ExternalRuntimeOperator(BaseOperator):
         suspend_task(self, trigger=build_trigger, method_name=method, kwargs={}, timeout=timeout)
 
 
-def _as_datetime(value: object) -> datetime:
+def _parse_datetime(value: object) -> datetime:
     if isinstance(value, datetime):
         return value
     return datetime.fromisoformat(str(value).replace("Z", "+00:00"))
@@ -281,12 +283,12 @@ class _ResultCapture:
         self._context = context
         self._task = ti.task
         self.bridge = bridge
-        self.emit = bridge.emit
-        self.parse = bridge.parse
-        self.result = _NOTHING
+        self.emit = bridge.log_message
+        self.parse = bridge.parse_request
+        self.result = _NO_RESULT
         index = getattr(ti, "map_index", None)
-        self._where = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id")}
-        self._where["map_index"] = -1 if index is None else index
+        self._instance_key = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id")}
+        self._instance_key["map_index"] = -1 if index is None else index
         #: Airflow takes the length of a result that other tasks expand over only from a return value.
         self._is_expanded_over = comms.is_expanded_over(ti)
 
@@ -294,61 +296,61 @@ class _ResultCapture:
         """Handle a request. Errors are returned as replies."""
         message_type = type(model).__name__
         if message_type == "GetXCom" and model.key == Call.PARAMS:
-            from airflow_handoff._airflow.supervisor.bridge import encoded
+            from airflow_handoff._airflow.supervisor.bridge import serialize_value
 
-            value = {"params": encoded(self._context["params"])}
+            value = {"params": serialize_value(self._context["params"])}
             return Reply({"type": "XComResult", "key": model.key, "value": value})
         if message_type in ("SetXCom", "GetXCom", "DeleteXCom") and self._is_result(model):
             is_captured = self._is_expanded_over or not self._task.do_xcom_push
-            if message_type == "SetXCom" and (is_captured or _returnable(model.value)):
+            if message_type == "SetXCom" and (is_captured or _can_return_unchanged(model.value)):
                 self.result = model.value
                 return Reply()
             self.push_result(request_id)
             if message_type == "SetXCom" and (error := self._push_outputs(model.value, request_id)):
                 return error
-        return self.bridge.answer(model, request_id, carrier)
+        return self.bridge.answer_request(model, request_id, carrier)
 
     def _push_outputs(self, result: Any, request_id: int) -> Reply | None:
         """Apply ``multiple_outputs`` to a result that the operator cannot return, and return any error."""
         if not self._task.multiple_outputs:
             return None
-        if not isinstance(result, dict) or any(reserved_key in result for reserved_key in _MARKED):
-            return failure("a task with multiple_outputs must return a map", 422)
-        replies = (self._push(key, value, request_id) for key, value in result.items())
+        if not isinstance(result, dict) or any(reserved_key in result for reserved_key in _RESERVED_KEYS):
+            return build_error_reply("a task with multiple_outputs must return a map", 422)
+        replies = (self._push_xcom(key, value, request_id) for key, value in result.items())
         return next((reply for reply in replies if reply.error), None)
 
-    def _push(self, key: str, value: Any, request_id: int) -> Reply:
-        body = {"type": "SetXCom", "key": key, "value": value, **self._where}
-        return self.bridge.answer(self.parse(body), request_id, None)
+    def _push_xcom(self, key: str, value: Any, request_id: int) -> Reply:
+        body = {"type": "SetXCom", "key": key, "value": value, **self._instance_key}
+        return self.bridge.answer_request(self.parse(body), request_id, None)
 
     def _is_result(self, model: Any) -> bool:
         index = -1 if model.map_index is None else model.map_index
-        instance_key = {**{name: getattr(model, name) for name in self._where}, "map_index": index}
-        return model.key == "return_value" and instance_key == self._where
+        instance_key = {**{name: getattr(model, name) for name in self._instance_key}, "map_index": index}
+        return model.key == "return_value" and instance_key == self._instance_key
 
     def return_value(self) -> Any:
         """Return the captured value in a form that Airflow can serialize."""
-        from airflow_handoff._airflow.supervisor.bridge import revived
+        from airflow_handoff._airflow.supervisor.bridge import deserialize_value
 
-        if self._is_expanded_over and not _returnable(self.result):
-            return decimals.preserved(revived(self.result))
-        return None if self.result is _NOTHING else self.result
+        if self._is_expanded_over and not _can_return_unchanged(self.result):
+            return decimals.preserve_digits(deserialize_value(self.result))
+        return None if self.result is _NO_RESULT else self.result
 
     def push_result(self, request_id: int = 0) -> None:
         """Push the captured value as an XCom instead of returning it from the operator."""
-        if self.result is not _NOTHING:
+        if self.result is not _NO_RESULT:
             result = self.result
-            self.result = _NOTHING
-            self._push("return_value", result, request_id)
+            self.result = _NO_RESULT
+            self._push_xcom("return_value", result, request_id)
 
 
-def _returnable(value: object) -> bool:
+def _can_return_unchanged(value: object) -> bool:
     """Return whether a Python task can return the value unchanged."""
     stack = [value]
     while stack:
         item = stack.pop()
         if isinstance(item, dict):
-            if any(reserved_key in item for reserved_key in _MARKED):
+            if any(reserved_key in item for reserved_key in _RESERVED_KEYS):
                 return False
             stack.extend(item.values())
         elif isinstance(item, (list, tuple)):
@@ -372,7 +374,7 @@ class RuntimeFunctionOperator(DecoratedOperator, ExternalRuntimeOperator):
         """Run the program instead of the function."""
         return ExternalRuntimeOperator.execute(self, context)
 
-    def _arguments(self, context: Context) -> Mapping[str, Any]:
+    def _collect_arguments(self, context: Context) -> Mapping[str, Any]:
         """Return the arguments that ``@task`` would pass. Airflow has validated them at parse time."""
         signature = inspect.signature(self.python_callable)
         bound = signature.bind_partial(*self.op_args, **self.op_kwargs)
@@ -397,16 +399,16 @@ def check_function(function: Callable[..., Any]) -> None:
                 f"{function.__name__} takes {str(parameter).partition(':')[0]}, but programs have a "
                 "fixed list of parameters. Declare each one by name."
             )
-    check_names(list(parameters))
+    check_argument_names(list(parameters))
     code = getattr(function, "__code__", None)
-    if code is not None and any(_does_something(instruction) for instruction in dis.get_instructions(code)):
+    if code is not None and any(_has_effect(instruction) for instruction in dis.get_instructions(code)):
         raise InvalidArguments(
             f"{function.__name__} has a body, which would never run because the program implements the "
             "task. Replace the body with `...`."
         )
 
 
-def _does_something(instruction: dis.Instruction) -> bool:
+def _has_effect(instruction: dis.Instruction) -> bool:
     if instruction.opname in ("LOAD_CONST", "RETURN_CONST"):
         return instruction.argval is not None
     return instruction.opname not in ("RESUME", "NOP", "RETURN_VALUE", "CACHE", "COPY_FREE_VARS")
@@ -430,8 +432,8 @@ def resolve_runtime(runtime: Any, kwargs: Mapping[str, Any]) -> Any:
     """
     if not isinstance(runtime, str):
         return runtime
-    spec, origin = _spec(runtime)
-    cls = _load(str(spec.get("classpath", "")), origin)
+    spec, origin = _find_runtime_spec(runtime)
+    cls = _load_coordinator_class(str(spec.get("classpath", "")), origin)
     coordinator_kwargs = {**dict(spec.get("kwargs") or {}), **kwargs}
     try:
         coordinator = cls(**coordinator_kwargs)
@@ -445,10 +447,10 @@ def resolve_runtime(runtime: Any, kwargs: Mapping[str, Any]) -> Any:
     return coordinator
 
 
-def _spec(name: str) -> tuple[Mapping[str, Any], str]:
+def _find_runtime_spec(name: str) -> tuple[Mapping[str, Any], str]:
     names: list[str] = []
     for section, option in PLACES:
-        spec_by_name = configured(section, option)
+        spec_by_name = read_json_option(section, option)
         if not isinstance(spec_by_name, Mapping):
             raise CoordinatorMisconfigured(f"[{section}] {option} must be a mapping of names")
         if name in spec_by_name:
@@ -460,22 +462,22 @@ def _spec(name: str) -> tuple[Mapping[str, Any], str]:
         names += spec_by_name
     if "." in name:
         return {"classpath": name}, f"the runtime is {name!r}"
-    hint = did_you_mean(name, names, or_list=True) or "; both are empty"
+    hint = format_suggestion(name, names, list_choices=True) or "; both are empty"
     raise CoordinatorMisconfigured(
         f"Runtime {name!r} is not in [handoff] runtimes or [sdk] coordinators{hint}"
     )
 
 
-def _load(classpath: str, origin: str) -> Any:
+def _load_coordinator_class(classpath: str, origin: str) -> Any:
     module, _, name = classpath.rpartition(".")
     try:
         cls = getattr(importlib.import_module(module), name)
     except (ImportError, ValueError) as error:
         raise CoordinatorMisconfigured(
-            f"{origin}, which cannot be imported ({error}){did_you_mean(classpath, _BUILT_IN)}"
+            f"{origin}, which cannot be imported ({error}){format_suggestion(classpath, _BUILT_IN_COORDINATORS)}"
         ) from error
     except AttributeError as error:
         raise CoordinatorMisconfigured(
-            f"{origin}, but the module has no {name!r}{did_you_mean(classpath, _BUILT_IN)}"
+            f"{origin}, but the module has no {name!r}{format_suggestion(classpath, _BUILT_IN_COORDINATORS)}"
         ) from error
     return cls

@@ -12,7 +12,7 @@ from airflow_handoff._request.outcomes import HumanRejected
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.question import APPROVED
+from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -74,17 +74,19 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         """
         ti = context["ti"]
         skipping.record_items(context)
-        task_ids = [dagchecks.upstream_task(self, name) for name in self.of] or sorted(self.upstream_task_ids)
+        task_ids = [dagchecks.resolve_upstream_id(self, name) for name in self.of] or sorted(
+            self.upstream_task_ids
+        )
         outcomes = [
             record.get("outcome")
             for name in task_ids
-            for record in comms.pull_of_all_indexes(ti, keys.XCom.OUTCOME, name)
+            for record in comms.pull_from_all_indexes(ti, keys.XCom.OUTCOME, name)
         ]
         instance_count = comms.count_instances(ti, task_ids) if task_ids else 0
         total = max(instance_count, len(outcomes))
-        approved = sum(1 for outcome in outcomes if outcome in APPROVED)
+        approved = sum(1 for outcome in outcomes if outcome in APPROVED_OUTCOMES)
         rejected = sum(1 for outcome in outcomes if outcome == "rejected")
-        is_approved = total > 0 and approved >= self._needed(total)
+        is_approved = total > 0 and approved >= self._count_needed_approvals(total)
         result = {
             "approved": approved,
             "rejected": rejected,
@@ -98,10 +100,12 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         if self.on_reject == "fail":
             comms.push_result(ti, result, self.log)
             raise HumanRejected(self.task_id, f"A count of {approved} of {total}")
-        skipping.exclude(self, context, result, dagchecks.downstream_of(self, all_levels=False), "any")
+        skipping.exclude_tasks(
+            self, context, result, dagchecks.list_skippable_tasks(self, all_levels=False), "any"
+        )
         return result
 
-    def _needed(self, total: int) -> int:
+    def _count_needed_approvals(self, total: int) -> int:
         if isinstance(self.require, int):
             return self.require
         return {"any": 1, "majority": total // 2 + 1, "all": total}[self.require]

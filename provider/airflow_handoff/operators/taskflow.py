@@ -16,18 +16,18 @@ from airflow.sdk import Param
 from pydantic import BaseModel
 
 from airflow_handoff._request import arguments, dagchecks
-from airflow_handoff._request.expansion import matcher_of
+from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._results import held, modelform
 from airflow_handoff._results.held import HeldResult, ResultChanged, StoredProposal
 from airflow_handoff._results.options import ResultOptions
 from airflow_handoff._schema import keys
-from airflow_handoff.compat.structure import MappedOperator, checking_mapped
+from airflow_handoff.compat.structure import MappedOperator, add_mapped_task_check
 from airflow_handoff.compat.taskflow import DecoratedOperator, task_decorator_factory
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.presentation.result import ENGLISH, editing_fields, rendered
+from airflow_handoff.hitl.presentation.result import ENGLISH, list_editing_fields, render_result
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
@@ -53,13 +53,17 @@ RESULT_KEY = keys.XCom.PENDING_RESULT
 DIFF_KEY = held.DIFF_KEY
 #: The XCom that lists the rows that were excluded from a table.
 EXCLUDED_KEY = held.EXCLUDED_KEY
-_KEEP: Any = object()
-_EXCHANGED = (
+_UNSET: Any = object()
+_RESULT_CHANGED_NOTICE = (
     f"Asked again: the result that waited for approval (XCom {RESULT_KEY}) was changed after it had been "
     "shown."
 )
-_NOT_REVISED = "Asked again: the revision did not replace the result, so it is computed and shown anew."
-_FORM_TWICE = '"form" and "params" both describe the form. Move the fields from "params" into "form".'
+_NOT_REVISED_NOTICE = (
+    "Asked again: the revision did not replace the result, so it is computed and shown anew."
+)
+_FORM_AND_PARAMS_ERROR = (
+    '"form" and "params" both describe the form. Move the fields from "params" into "form".'
+)
 
 
 class Computed:
@@ -92,22 +96,22 @@ class Question:
     :param attachments: Files for approvers to review, by name.
     """
 
-    subject: str = _KEEP
-    body: str | None = _KEEP
-    options: Sequence[str] = _KEEP
-    form: Form | None = _KEEP
-    assigned_users: types.Users | None = _KEEP
-    defaults: types.Texts | None = _KEEP
-    multiple: bool = _KEEP
-    response_timeout: types.Timeout | None = _KEEP
-    result: Any = _KEEP
-    before: Any = _KEEP
-    attachments: types.Attachments | None = _KEEP
+    subject: str = _UNSET
+    body: str | None = _UNSET
+    options: Sequence[str] = _UNSET
+    form: Form | None = _UNSET
+    assigned_users: types.Users | None = _UNSET
+    defaults: types.Texts | None = _UNSET
+    multiple: bool = _UNSET
+    response_timeout: types.Timeout | None = _UNSET
+    result: Any = _UNSET
+    before: Any = _UNSET
+    attachments: types.Attachments | None = _UNSET
 
     def said(self) -> dict[str, Any]:
         """Return the fields that are set, by name."""
         values = {field.name: getattr(self, field.name) for field in fields(self)}
-        return {name: value for name, value in values.items() if value is not _KEEP}
+        return {name: value for name, value in values.items() if value is not _UNSET}
 
     def changing(self, asked: AskedQuestion) -> AskedQuestion:
         """Apply this result of ``revise`` to *asked*.
@@ -121,7 +125,9 @@ class Question:
                 f'"revise" can change only the content of a request, not {", ".join(sorted(unsupported))}.'
             )
         if "form" in overrides:
-            overrides["form"] = arguments.form_fields(modelform.params_of(overrides["form"]))
+            overrides["form"] = arguments.build_form_fields(
+                modelform.convert_form_to_params(overrides["form"])
+            )
         if "options" in overrides:
             overrides["options"] = tuple(overrides["options"])
         return asked.model_copy(update=overrides)
@@ -144,13 +150,13 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         self, *, python_callable: Callable[..., Any], form: Form | None = None, **kwargs: Any
     ) -> None:
         if form is not None:
-            if "params" in self._written(kwargs):
-                raise InvalidQuestion(_FORM_TWICE)
-            kwargs["params"] = modelform.params_of(form)
+            if "params" in self._list_passed_arguments(kwargs):
+                raise InvalidQuestion(_FORM_AND_PARAMS_ERROR)
+            kwargs["params"] = modelform.convert_form_to_params(form)
             object.__setattr__(self, "_given_params", frozenset(kwargs["params"]))
         self.form_model = form if modelform.is_model(form) else None
         self._register_models(python_callable, {**vars(self), "form": form})
-        kwargs.setdefault("subject", headline(python_callable))
+        kwargs.setdefault("subject", derive_subject(python_callable))
         if self.needs_options:
             kwargs.setdefault("options", Computed())
         super().__init__(python_callable=python_callable, **kwargs)
@@ -162,23 +168,29 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             modelform.register_model(form)
 
     def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        return self._state_of(runner, self._question_of(runner, call(self, runner.context)), may_approve)
+        return self._build_question_state(
+            runner,
+            self._convert_to_question(runner, call_decorated_function(self, runner.context)),
+            may_approve,
+        )
 
-    def _state_of(self, runner: RequestRunner, question: Question, may_approve: bool) -> RequestState:
+    def _build_question_state(
+        self, runner: RequestRunner, question: Question, may_approve: bool
+    ) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
         overrides = {name: value for name, value in question.said().items() if name != "result"}
         if overrides.pop("before", None) is not None:
             raise InvalidQuestion('"before" is supported only by @task.approval.')
         if "form" in overrides:
             self._check_form(overrides["form"])
-        request_args = with_overrides(self, runner.arguments, overrides)
+        request_args = apply_overrides(self, runner.arguments, overrides)
         if isinstance(request_args.options, Computed):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
-        return runner.state_for(request_args, may_approve=may_approve)
+        return runner.build_state(request_args, may_approve=may_approve)
 
-    def _question_of(self, runner: RequestRunner, value: Any) -> Question:
+    def _convert_to_question(self, runner: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
 
         :raises InvalidQuestion: If it is neither a string nor a question.
@@ -190,7 +202,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
                 subject=value.subject,
                 body=value.body,
                 options=value.options,
-                form=params_of_fields(value.form),
+                form=convert_fields_to_params(value.form),
                 assigned_users=[user.model_dump() for user in value.assigned_users] or None,
                 multiple=value.multiple,
             )
@@ -212,18 +224,23 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
                 "with initial values."
             )
 
-    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
-        reasons = super()._answer_errors(runner, state, answer)
+    def _find_answer_errors(
+        self, runner: RequestRunner, state: RequestState, answer: Answer
+    ) -> Sequence[str]:
+        reasons = super()._find_answer_errors(runner, state, answer)
         if reasons or self.form_model is None:
             return reasons
-        return arguments.errors_from(modelform.validated, self.form_model, answer.params_input)
+        return arguments.collect_errors(modelform.validate_as, self.form_model, answer.params_input)
 
-    def _release_value(
+    def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         if self.form_model is None:
             return standard_result
-        return {**standard_result, "params_input": modelform.validated(self.form_model, answer.params_input)}
+        return {
+            **standard_result,
+            "params_input": modelform.validate_as(self.form_model, answer.params_input),
+        }
 
 
 class HITLFunctionOperator(FunctionOperator, HITLOperator):
@@ -241,7 +258,7 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
 
     def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         state = super()._create_state(runner, may_approve=may_approve)
-        self._targets(state.question.options)
+        self._resolve_branch_targets(state.question.options)
         return state
 
 
@@ -250,10 +267,10 @@ class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
 
     custom_operator_name: str = "@task.hitl_entry"
 
-    def _release_value(
+    def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
-        value = super()._release_value(runner, state, answer, standard_result)
+        value = super()._build_return_value(runner, state, answer, standard_result)
         if self.form_model is not None and list(state.question.options) == [self.OK]:
             return value["params_input"]
         return value
@@ -301,26 +318,26 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         self.not_secret = not_secret
         self.sum_columns = sum_columns
         self.sum_by = sum_by
-        self._result_options(python_callable)  # Report invalid arguments when the Dag is parsed.
+        self._build_result_options(python_callable)  # Report invalid arguments when the Dag is parsed.
         super().__init__(python_callable=python_callable, **kwargs)
         _check_on_reject(self.policy.get("on_reject"))
-        hint = return_annotation(python_callable)
+        hint = resolve_return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
 
     @classmethod
     def _register_models(cls, function: Callable[..., Any], operator_args: Mapping[str, Any]) -> None:
         super()._register_models(function, operator_args)
-        if modelform.is_model(hint := return_annotation(function)):
+        if modelform.is_model(hint := resolve_return_annotation(function)):
             modelform.register_model(hint)
-        modelform.register_rows(hint)
+        modelform.register_row_classes(hint)
 
     @property
-    def _continues(self) -> bool:
+    def _continues_on_reject(self) -> bool:
         return False  # Downstream tasks would run without a result.
 
-    def _result_options(self, function: Callable[..., Any]) -> ResultOptions:
+    def _build_result_options(self, function: Callable[..., Any]) -> ResultOptions:
         return ResultOptions(
-            hint=return_annotation(function),
+            hint=resolve_return_annotation(function),
             edit=self.edit,
             markdown=self.markdown,
             row_key=self.row_key,
@@ -330,17 +347,17 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             sum_by=self.sum_by,
         )
 
-    def _held_result(self, runner: RequestRunner) -> HeldResult:
+    def _get_held_result(self, runner: RequestRunner) -> HeldResult:
         if not isinstance(runner.held_result, HeldResult):
-            options = self._result_options(self.python_callable)
+            options = self._build_result_options(self.python_callable)
             runner.held_result = HeldResult(options, runner, has_multiple_outputs=bool(self.multiple_outputs))
         return runner.held_result
 
     def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
         _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
-        value = call(self, runner.context)
+        value = call_decorated_function(self, runner.context)
         if isinstance(value, (Question, AskedQuestion)):
-            question_fields = self._question_of(runner, value).said()
+            question_fields = self._convert_to_question(runner, value).said()
         else:
             question_fields = {"result": value}
         if "result" not in question_fields:  # The body is the result.
@@ -348,7 +365,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             if "body" in question_fields:
                 question_fields["body"] = None
         question, stored_proposal = self._store_proposal(runner, question_fields)
-        return stored_proposal.bound(self._state_of(runner, question, may_approve))
+        return stored_proposal.attach_to_request(self._build_question_state(runner, question, may_approve))
 
     def _store_proposal(
         self, runner: RequestRunner, question_fields: Mapping[str, Any]
@@ -365,11 +382,13 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 "so that downstream tasks can deserialize the result."
             )
         body = question_fields.get("body", runner.arguments.body)
-        stored_proposal = self._held_result(runner).store(result, question_fields.get("before"), body)
+        stored_proposal = self._get_held_result(runner).store_proposal(
+            result, question_fields.get("before"), body
+        )
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
         if self.edit or stored_proposal.proposal.table:
-            overrides["form"] = _form_for(runner, question_fields, stored_proposal)
-        shown_result = stored_proposal.shown
+            overrides["form"] = _build_review_form(runner, question_fields, stored_proposal)
+        shown_result = stored_proposal.shown_result
         is_text = isinstance(result, str)
         if (
             shown_result is None
@@ -383,53 +402,55 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 f"The result has more than {MAX_CHARS:,} characters, which is the most that approvers can be "
                 'shown. Return less, or summarize it in "body".'
             )
-        overrides["body"] = result if is_text else rendered(shown_result, ENGLISH)
+        overrides["body"] = result if is_text else render_result(shown_result, ENGLISH)
         return Question(**overrides), stored_proposal
 
     def _apply_corrections(
         self, runner: RequestRunner, state: RequestState, values: Mapping[str, Any]
     ) -> RequestState:
-        return self._held_result(runner).store_corrections(state, values)
+        return self._get_held_result(runner).store_corrections(state, values)
 
-    def _answer_errors(self, runner: RequestRunner, state: RequestState, answer: Answer) -> Sequence[str]:
+    def _find_answer_errors(
+        self, runner: RequestRunner, state: RequestState, answer: Answer
+    ) -> Sequence[str]:
         if self.APPROVE not in answer.chosen_options:  # A rejection needs no valid form.
             return ()
-        reasons = super()._answer_errors(runner, state, answer)
-        return reasons or self._held_result(runner).errors(state, answer.params_input)
+        reasons = super()._find_answer_errors(runner, state, answer)
+        return reasons or self._get_held_result(runner).find_approval_errors(state, answer.params_input)
 
     def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: Any) -> RequestState:
         """Replace the result too, so that the rejected one is never released.
 
         :raises InvalidQuestion: If *revision* does not provide a new result.
         """
-        held_result = self._held_result(runner)
+        held_result = self._get_held_result(runner)
         is_partial = isinstance(revision, Question)
         changes = revision.said() if is_partial else {}
-        result = changes.pop("result", _KEEP)
-        before = changes.pop("before", _KEEP)
+        result = changes.pop("result", _UNSET)
+        before = changes.pop("before", _UNSET)
         if is_partial:
             revision = Question(**changes)
         new_question = super()._apply_revision(runner, state, revision).question
         if not is_partial:
             changes["body"] = new_question.body
-        if result is _KEEP:
-            rejected_result = held_result.stored()
+        if result is _UNSET:
+            rejected_result = held_result.read_stored_result()
             if rejected_result is None:
-                return state.asking(new_question, held=digest.of_value(None))
+                return state.replace_question(new_question, held=digest.hash_value(None))
             self._check_body_is_result(state, rejected_result, changes.get("body"))
             result = new_question.body
         if "form" not in changes:
-            result_fields = {*held_result.fields, *editing_fields(state)}
+            result_fields = {*held_result.fields, *list_editing_fields(state)}
             own_fields = {
                 name: field for name, field in new_question.form.items() if name not in result_fields
             }
-            changes["form"] = params_of_fields(own_fields)
-        if before is _KEEP:
-            before = held_result.stored(keys.XCom.BEFORE) if state.files else None
+            changes["form"] = convert_fields_to_params(own_fields)
+        if before is _UNSET:
+            before = held_result.read_stored_result(keys.XCom.BEFORE) if state.files else None
         question_fields = {"body": runner.arguments.body, **changes, "result": result, "before": before}
         review_question, stored_proposal = self._store_proposal(runner, question_fields)
         question = Question(body=review_question.body, form=review_question.form).changing(new_question)
-        return stored_proposal.bound(state.asking(question))
+        return stored_proposal.attach_to_request(state.replace_question(question))
 
     def _check_body_is_result(self, state: RequestState, rejected: Any, new_body: str | None) -> None:
         was_body = isinstance(rejected, str) and (state.question.body or "").endswith(rejected)
@@ -439,7 +460,9 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 "result would be released. Return airflow_handoff.decorators.Question(result=...)."
             )
 
-    def _ask_anew(self, runner: RequestRunner, state: RequestState, answer: Answer, reason: str) -> NoReturn:
+    def _recompute_and_reopen(
+        self, runner: RequestRunner, state: RequestState, answer: Answer, reason: str
+    ) -> NoReturn:
         """Run the function again and reopen the request, because the stored result was not the one shown."""
         new_state = self._create_state(runner)
         notice = f"**{reason}**"
@@ -454,32 +477,32 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         }
         if new_state.result is not None:
             retained["result"] = new_state.result.model_copy(update={"notice": notice})
-        new_state = new_state.model_copy(update=retained).asking(question)
+        new_state = new_state.model_copy(update=retained).replace_question(question)
         runner.discard_answer(new_state, Refused((reason,), answer=answer))
 
-    def _release_value(
+    def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]
     ) -> Any:
         if self.APPROVE not in answer.chosen_options:
             return None  # A rejected result is never passed downstream.
-        held_result = self._held_result(runner)
+        held_result = self._get_held_result(runner)
         try:
-            release = held_result.approved(state, answer)
+            release = held_result.compute_approved_release(state, answer)
         except ResultChanged:
-            self._ask_anew(runner, state, answer, _EXCHANGED)
+            self._recompute_and_reopen(runner, state, answer, _RESULT_CHANGED_NOTICE)
         if release.result is not None and state.result_round < state.round:
-            self._ask_anew(runner, state, answer, _NOT_REVISED)
-        return held_result.publish(state, answer, release)
+            self._recompute_and_reopen(runner, state, answer, _NOT_REVISED_NOTICE)
+        return held_result.publish_release(state, answer, release)
 
 
-def _form_for(
+def _build_review_form(
     runner: RequestRunner, question_fields: Mapping[str, Any], stored_proposal: StoredProposal
 ) -> dict[str, Any]:
     """Return the fields that correct the result, followed by the request's own."""
     if "form" in question_fields:
-        own_params = modelform.params_of(question_fields["form"])
+        own_params = modelform.convert_form_to_params(question_fields["form"])
     else:
-        own_params = params_of_fields(runner.arguments.form)
+        own_params = convert_fields_to_params(runner.arguments.form)
     editable = stored_proposal.proposal.fields
     table = stored_proposal.proposal.table
     duplicates = own_params.keys() & editable.keys()
@@ -489,7 +512,7 @@ def _form_for(
         raise InvalidQuestion(
             f"{sorted(duplicates)!r} are fields of both the form and the result. Rename the form fields."
         )
-    patch_params = table.form() if table else {}
+    patch_params = table.build_patch_params() if table else {}
     return {**editable, **patch_params, **own_params}
 
 
@@ -501,7 +524,9 @@ def _check_on_reject(on_reject: object) -> None:
         )
 
 
-def decorator(operator_class: Any, function: Callable[..., Any] | None, arguments: Mapping[str, Any]) -> Any:
+def create_decorator(
+    operator_class: Any, function: Callable[..., Any] | None, arguments: Mapping[str, Any]
+) -> Any:
     """Return a task decorator for *operator_class*, or the decorated *function*.
 
     :raises InvalidQuestion: If both ``form`` and ``params`` are set. This is checked here because a mapped
@@ -509,7 +534,7 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     """
     has_form_and_params = arguments.get("form") is not None and arguments.get("params")
     if has_form_and_params and issubclass(operator_class, FunctionOperator):
-        raise InvalidQuestion(_FORM_TWICE)
+        raise InvalidQuestion(_FORM_AND_PARAMS_ERROR)
     task_decorator: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
@@ -519,11 +544,13 @@ def decorator(operator_class: Any, function: Callable[..., Any] | None, argument
     if issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
         _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
     if function is None:
-        return lambda decorated_function: checking_mapped(task_decorator(decorated_function), _check_mapped)
-    return checking_mapped(task_decorator, _check_mapped)
+        return lambda decorated_function: add_mapped_task_check(
+            task_decorator(decorated_function), _check_mapped_task
+        )
+    return add_mapped_task_check(task_decorator, _check_mapped_task)
 
 
-def _check_mapped(task: Any) -> None:
+def _check_mapped_task(task: Any) -> None:
     task.operator_class._register_models(task.python_callable, task.partial_kwargs)
     if issubclass(task.operator_class, (ApprovalOperator, HITLBranchOperator)):
         dagchecks.warn_about_rejections(task, task.partial_kwargs)
@@ -537,12 +564,14 @@ def _skips_by_index(task: MappedOperator) -> bool:
     Before 0.3, a rejection also listed tasks that expand over the approved results. In a run that was started
     then, the scheduler would skip the item that moves to the rejected index.
     """
-    matcher = matcher_of(task)
-    names = {child.task_id for child in dagchecks.downstream_of(task, all_levels=False)}
-    return any(matcher.mapping_of(name).axes for name in names - matcher.absent(names, has_result=False))
+    matcher = build_index_matcher(task)
+    names = {child.task_id for child in dagchecks.list_skippable_tasks(task, all_levels=False)}
+    return any(
+        matcher.get_mapping(name).axes for name in names - matcher.find_absent_tasks(names, has_result=False)
+    )
 
 
-def call(operator: Any, context: Context) -> Any:
+def call_decorated_function(operator: Any, context: Context) -> Any:
     """Call the decorated function, passing context values by parameter name as ``@task`` does."""
     parameters = inspect.signature(operator.python_callable).parameters
     takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
@@ -555,7 +584,7 @@ def call(operator: Any, context: Context) -> Any:
     return asyncio.run(value) if inspect.iscoroutine(value) else value
 
 
-def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Param]:
+def convert_fields_to_params(form: Mapping[str, FormField]) -> dict[str, Param]:
     """Convert form fields back to params."""
     params = {}
     for name, field in form.items():
@@ -566,7 +595,7 @@ def params_of_fields(form: Mapping[str, FormField]) -> dict[str, Param]:
     return params
 
 
-def with_overrides(
+def apply_overrides(
     operator: HITLOperator, request_args: RequestArguments, overrides: Mapping[str, Any]
 ) -> RequestArguments:
     """Return the arguments with computed values. ``approve_if`` can read them from the operator."""
@@ -574,14 +603,16 @@ def with_overrides(
     if isinstance(values.get("defaults"), str):
         values["defaults"] = [values["defaults"]]
     if "form" in values:
-        values["form"] = arguments.form_fields(modelform.params_of(values["form"]), dag=operator.get_dag())
-        operator.params = arguments.default_params(values["form"])
+        values["form"] = arguments.build_form_fields(
+            modelform.convert_form_to_params(values["form"]), dag=operator.get_dag()
+        )
+        operator.params = arguments.build_default_params(values["form"])
     for name, value in values.items():
         setattr(operator, name, value)
     return replace(request_args, **values)
 
 
-def headline(function: Callable[..., Any]) -> str:
+def derive_subject(function: Callable[..., Any]) -> str:
     """Return the first line of a function's docstring, or a title derived from its name."""
     text = (inspect.getdoc(function) or "").strip()
     if text:
@@ -589,7 +620,7 @@ def headline(function: Callable[..., Any]) -> str:
     return function.__name__.replace("_", " ").capitalize()
 
 
-def return_annotation(function: Callable[..., Any]) -> Any:
+def resolve_return_annotation(function: Callable[..., Any]) -> Any:
     """Return a function's resolved return annotation without ``| Question``, or ``None``."""
     try:
         # The annotations of the parameters are left out, because they may not be resolvable.

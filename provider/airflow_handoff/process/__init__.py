@@ -5,7 +5,7 @@ A :class:`~airflow_handoff.process.host.Host` runs one runtime under a watchdog 
 to a receiver.
 """
 
-from airflow_handoff.process.environment import Environment, allowed_environment
+from airflow_handoff.process.environment import Environment, build_allowed_environment
 from airflow_handoff.process.host import Host, Phase, Receiver
 
-__all__ = ["Environment", "Host", "Phase", "Receiver", "allowed_environment"]
+__all__ = ["Environment", "Host", "Phase", "Receiver", "build_allowed_environment"]

@@ -13,7 +13,7 @@ from airflow_handoff.exceptions import LaunchError
 #: Environment variables that the watchdog's own interpreter may need to start.
 _WATCHDOG_ENV = ("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH", "PATH", "SYSTEMROOT")
 #: Imports the watchdog without its package. Running it as a script would compile it every time.
-_BOOT = "import sys; sys.path.append(sys.argv[1]); import watchdog; watchdog.main()"
+_BOOT_SCRIPT = "import sys; sys.path.append(sys.argv[1]); import watchdog; watchdog.main()"
 
 
 class WatchdogBoot:
@@ -28,14 +28,14 @@ class WatchdogBoot:
     def __init__(self) -> None:
         with contextlib.ExitStack() as cleanup:
             try:
-                self._start(cleanup)
+                self._start_process(cleanup)
             except OSError as error:
                 fix = "check the worker's limits on processes, memory and file descriptors"
                 reason = f"cannot start the watchdog process: {error.strerror or error}"
                 raise LaunchError(reason, fix=fix) from error
-            self._opened = cleanup.pop_all()
+            self._cleanup = cleanup.pop_all()
 
-    def _start(self, cleanup: contextlib.ExitStack) -> None:
+    def _start_process(self, cleanup: contextlib.ExitStack) -> None:
         with contextlib.ExitStack() as child_ends:
             self.control, child_control = socket.socketpair()
             cleanup.callback(self.control.close)
@@ -48,24 +48,24 @@ class WatchdogBoot:
                 pipes.append((read_fd, write_fd))
             (self.stdout, out_write), (self.stderr, err_write) = pipes
             self.process = subprocess.Popen(  # noqa: S603  -- our own script
-                [sys.executable, "-I", "-S", "-c", _BOOT, os.path.dirname(__file__)],
+                [sys.executable, "-I", "-S", "-c", _BOOT_SCRIPT, os.path.dirname(__file__)],
                 stdin=child_control.fileno(),
                 stdout=out_write,
                 stderr=err_write,
                 env={name: os.environ[name] for name in _WATCHDOG_ENV if name in os.environ},
                 start_new_session=True,
             )
-        cleanup.callback(self._end)
+        cleanup.callback(self._kill_process)
 
-    def _end(self) -> None:
+    def _kill_process(self) -> None:
         """Kill and reap a watchdog that has not launched anything."""
         self.process.kill()
         self.process.wait()
 
-    def keep(self) -> None:
+    def transfer_ownership(self) -> None:
         """Transfer ownership of the process and file descriptors to the caller."""
-        self._opened.pop_all()
+        self._cleanup.pop_all()
 
     def discard(self) -> None:
         """Terminate the unused watchdog."""
-        self._opened.close()
+        self._cleanup.close()

@@ -23,7 +23,7 @@ ALWAYS_PASSED = (
     *("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "AWS_CA_BUNDLE"),
 )
 #: These can contain API keys, so they are passed only if listed in ``pass_env``.
-_KEYS = "OTEL_*_HEADERS"
+_OTEL_HEADERS_PATTERN = "OTEL_*_HEADERS"
 
 
 class Environment(msgspec.Struct, frozen=True):
@@ -31,14 +31,14 @@ class Environment(msgspec.Struct, frozen=True):
     The environment of a runtime.
 
     :param values: The variables that the runtime receives.
-    :param withheld: The sorted names of host variables that it does not receive.
+    :param withheld_names: The sorted names of host variables that it does not receive.
     """
 
     values: Mapping[str, str]
-    withheld: tuple[str, ...]
+    withheld_names: tuple[str, ...]
 
 
-def allowed_environment(
+def build_allowed_environment(
     host: Mapping[str, str], *, pass_env: Iterable[str] = (), env: Mapping[str, str] | None = None
 ) -> Environment:
     """
@@ -55,7 +55,7 @@ def allowed_environment(
     values: dict[str, str] = {}
     withheld_names: list[str] = []
     for name, value in host.items():
-        may_contain_keys = fnmatch.fnmatchcase(name, _KEYS)
+        may_contain_keys = fnmatch.fnmatchcase(name, _OTEL_HEADERS_PATTERN)
         allowed_patterns = configured_patterns if may_contain_keys else wildcard_patterns
         if name in exact_names or any(fnmatch.fnmatchcase(name, pattern) for pattern in allowed_patterns):
             values[name] = value

@@ -20,21 +20,23 @@ from airflow_handoff.exceptions import LaunchError
 from airflow_handoff.process import leftovers, watchdog
 from airflow_handoff.process.boot import WatchdogBoot
 from airflow_handoff.process.listeners import Listeners
-from airflow_handoff.process.peers import Address, Connection, unread
+from airflow_handoff.process.peers import Address, Connection, count_unread_bytes
 
 #: The maximum number of bytes per read.
-CHUNK = 1 << 16
+READ_CHUNK_BYTES = 1 << 16
 #: Seconds between SIGTERM and SIGKILL for processes that outlive the runtime.
-LEFTOVER_GRACE = 0.2
+LEFTOVER_GRACE_SECONDS = 0.2
 #: Seconds of inactivity after which an open channel is closed once all processes have exited.
-DRAIN_IDLE_TIMEOUT = 0.5
+DRAIN_IDLE_SECONDS = 0.5
 #: The maximum number of seconds to drain the channels after all processes have exited.
-DRAIN_LIMIT = 30.0
+MAX_DRAIN_SECONDS = 30.0
 #: The maximum duration of one wait, because selectors do not accept an infinite timeout.
-LONGEST_WAIT = 60.0
+MAX_WAIT_SECONDS = 60.0
 #: The number of bytes of startup output to include in a :class:`LaunchError`.
-STARTUP_OUTPUT_LIMIT = 2000
-_NO_SDK = "check that the program uses an Airflow language SDK (run plain commands with BashOperator)"
+MAX_STARTUP_OUTPUT_BYTES = 2000
+_MISSING_SDK_ADVICE = (
+    "check that the program uses an Airflow language SDK (run plain commands with BashOperator)"
+)
 
 
 class Phase(enum.Enum):
@@ -50,19 +52,19 @@ class Phase(enum.Enum):
 class Receiver(Protocol):
     """Receives the output of a runtime. Empty data signals EOF on a channel."""
 
-    def connected(self) -> None:
+    def handle_connect(self) -> None:
         """Handle both channels becoming connected."""
 
-    def comm(self, data: bytes) -> None:
+    def receive_comm(self, data: bytes) -> None:
         """Handle data from the comm channel."""
 
-    def logs(self, data: bytes) -> None:
+    def receive_logs(self, data: bytes) -> None:
         """Handle data from the log channel."""
 
-    def stdout(self, data: bytes) -> None:
+    def receive_stdout(self, data: bytes) -> None:
         """Handle data from standard output."""
 
-    def stderr(self, data: bytes) -> None:
+    def receive_stderr(self, data: bytes) -> None:
         """Handle data from standard error."""
 
 
@@ -70,7 +72,7 @@ class Host:
     """
     Manages one runtime, its watchdog and its four channels. This class is not thread-safe.
 
-    The constructor starts the watchdog. Call :meth:`launch`, then :meth:`step` until :attr:`phase` is
+    The constructor starts the watchdog. Call :meth:`launch`, then :meth:`handle_events` until :attr:`phase` is
     ``ENDED``. Always call :meth:`close`.
 
     :param receiver: Receives the runtime's output.
@@ -89,13 +91,13 @@ class Host:
         self._comm: socket.socket | None = None
         self._outbox: deque[memoryview] = deque()
         self._startup_output = b""
-        self._stops = self._gone = 0
-        self._closed = 0
-        self._writing = self._ever_connected = False
+        self._stops_requested = self._stops_completed = 0
+        self._close_count = 0
+        self._is_writing = self._ever_connected = False
         self._watchdog_lost = False
-        self._tree = leftovers.new_name()
+        self._tree_name = leftovers.generate_tree_name()
         self._pidfd: int | None = None
-        self._startup_limit = float("inf")
+        self._startup_deadline = float("inf")
         self._quiet_since = 0.0
         self._tree_gone_at: float | None = None
         with contextlib.ExitStack() as cleanup:
@@ -103,34 +105,34 @@ class Host:
             boot = WatchdogBoot()
             cleanup.callback(boot.discard)
             try:
-                self._make_ready(cleanup)
+                self._open_sockets(cleanup)
             except OSError as error:
                 fix = "check the worker's limit on file descriptors"
                 reason = f"cannot open sockets for the program: {error.strerror or error}"
                 raise LaunchError(reason, fix=fix) from error
             cleanup.pop_all()  # from here on it is closed by close()
-        self._adopt(boot)
+        self._adopt_watchdog(boot)
 
     # -- startup
 
-    def _make_ready(self, cleanup: contextlib.ExitStack) -> None:
+    def _open_sockets(self, cleanup: contextlib.ExitStack) -> None:
         self._wake_read, self._wake_write = socket.socketpair()
         for wake_socket in (self._wake_read, self._wake_write):
             cleanup.callback(wake_socket.close)
             wake_socket.setblocking(False)
-        self._selector.register(self._wake_read, selectors.EVENT_READ, self._woken)
+        self._selector.register(self._wake_read, selectors.EVENT_READ, self._clear_wakeup)
         self.listeners = Listeners(self._selector)
         cleanup.callback(self.listeners.close)
 
-    def _adopt(self, boot: WatchdogBoot) -> None:
-        boot.keep()
+    def _adopt_watchdog(self, boot: WatchdogBoot) -> None:
+        boot.transfer_ownership()
         self._watchdog = boot.process
         self._control = boot.control
-        self._inbox = bytearray()
+        self._control_buffer = bytearray()
         self._control.setblocking(False)
         self._selector.register(self._control, selectors.EVENT_READ, self._read_control)
-        self._open("stdout", boot.stdout, self._receiver.stdout)
-        self._open("stderr", boot.stderr, self._receiver.stderr)
+        self._open_channel("stdout", boot.stdout, self._receiver.receive_stdout)
+        self._open_channel("stderr", boot.stderr, self._receiver.receive_stderr)
 
     @property
     def pid(self) -> int:
@@ -157,39 +159,42 @@ class Host:
         :param startup_timeout: Seconds to wait for both channels to connect.
         :param slow_fix: The advice to include in a startup timeout error.
         """
-        addresses = (f"--comm={self.listeners.address('comm')}", f"--logs={self.listeners.address('logs')}")
+        addresses = (
+            f"--comm={self.listeners.get_address('comm')}",
+            f"--logs={self.listeners.get_address('logs')}",
+        )
         self._command = [*command, *addresses]
         self.phase = Phase.BOOTING
         self._startup_timeout_reason = f"the runtime did not connect within {startup_timeout:g} s"
         self._slow_fix = slow_fix
-        self._startup_limit = time.monotonic() + startup_timeout
-        tagged_environment = {**environment, leftovers.VARIABLE: self._tree}
+        self._startup_deadline = time.monotonic() + startup_timeout
+        tagged_environment = {**environment, leftovers.TREE_VARIABLE: self._tree_name}
         self._send_control((watchdog.LAUNCH, self._command, tagged_environment, directory))
 
     # -- event loop
 
-    def step(self, timeout: float) -> None:
+    def handle_events(self, timeout: float) -> None:
         """Handle pending events, waiting up to ``timeout`` seconds, which may be infinite."""
         if self.phase is Phase.BOOTING:
-            timeout = min(timeout, self.listeners.timeout, self._startup_limit - time.monotonic())
+            timeout = min(timeout, self.listeners.timeout, self._startup_deadline - time.monotonic())
         elif self.phase is Phase.DRAINING:
-            timeout = min(timeout, DRAIN_IDLE_TIMEOUT)
-        close_count = self._closed
-        for key, _ in self._selector.select(min(max(timeout, 0), LONGEST_WAIT)):
+            timeout = min(timeout, DRAIN_IDLE_SECONDS)
+        close_count = self._close_count
+        for key, _ in self._selector.select(min(max(timeout, 0), MAX_WAIT_SECONDS)):
             # An earlier handler in this iteration may have closed the channel.
-            if close_count == self._closed or self._is_open(key):
+            if close_count == self._close_count or self._is_open(key):
                 key.data()
         if self.phase is Phase.BOOTING:
-            self._check_start()
+            self._advance_startup()
         if self.phase is Phase.DRAINING:
-            self._check_end()
+            self._finish_if_drained()
 
     def _is_open(self, key: selectors.SelectorKey) -> bool:
         current_key = self._selector.get_map().get(key.fd)
         return current_key is not None and current_key.data is key.data
 
     def wake(self) -> None:
-        """Make a waiting :meth:`step` return; safe in a signal handler and from other threads."""
+        """Make a waiting :meth:`handle_events` return; safe in a signal handler and from other threads."""
         with contextlib.suppress(OSError):
             self._wake_write.send(b"!")
 
@@ -200,7 +205,7 @@ class Host:
         Reading pauses while data is buffered, so a runtime that never reads its replies cannot exhaust
         memory.
         """
-        if self.phase in (Phase.DRAINING, Phase.ENDED) or (self._comm is None and self._connected):
+        if self.phase in (Phase.DRAINING, Phase.ENDED) or (self._comm is None and self._is_past_startup):
             return
         if self._comm is None or self._outbox:
             self._outbox.append(memoryview(data))
@@ -213,9 +218,9 @@ class Host:
             return
         if sent_bytes < len(data):
             self._outbox.append(memoryview(data)[sent_bytes:])
-            self._flush()
+            self._flush_outbox()
 
-    def unread(self) -> int | None:
+    def count_unread_bytes(self) -> int | None:
         """Return the number of bytes that the runtime has not read yet, or None if unknown."""
         if self._comm is None:
             return None
@@ -226,9 +231,9 @@ class Host:
             local = self._comm.getsockname()
         except OSError:
             return None
-        return unread(Connection(Address(*remote[:2]), Address(*local[:2])))
+        return count_unread_bytes(Connection(Address(*remote[:2]), Address(*local[:2])))
 
-    def hang_up(self) -> None:
+    def close_comm(self) -> None:
         """Close the comm channel and discard buffered data, leaving the runtime running."""
         self._close_channel("comm")
 
@@ -236,12 +241,12 @@ class Host:
         """
         Send SIGTERM to the process tree, then SIGKILL after ``grace`` seconds.
 
-        Use :meth:`step` to wait.
+        Use :meth:`handle_events` to wait.
         """
         if self.phase is Phase.PREPARED:
             self.phase = Phase.ENDED
         if self.phase is not Phase.ENDED:
-            self._stops += 1
+            self._stops_requested += 1
             self._send_control((watchdog.STOP, grace))
 
     def close(self) -> None:
@@ -258,7 +263,7 @@ class Host:
         self._wake_write.close()
         with contextlib.suppress(OSError), self._control as control:
             control.shutdown(socket.SHUT_RDWR)  # close() is not enough if another thread has forked.
-        timeout = watchdog.ORPHAN_GRACE + watchdog.KILL_TIMEOUT + 5
+        timeout = watchdog.ORPHAN_GRACE_SECONDS + watchdog.KILL_TIMEOUT_SECONDS + 5
         with contextlib.suppress(AttributeError, OSError):  # A pidfd avoids the polling delay of wait().
             watchdog_pidfd = os.pidfd_open(self._watchdog.pid)
             poll = select.poll()
@@ -292,48 +297,48 @@ class Host:
         if not data:
             self._on_watchdog_lost()
             return
-        self._inbox += data
-        while len(self._inbox) > 4:
-            end = 4 + int.from_bytes(self._inbox[:4], "big")
-            if len(self._inbox) < end:
+        self._control_buffer += data
+        while len(self._control_buffer) > 4:
+            end = 4 + int.from_bytes(self._control_buffer[:4], "big")
+            if len(self._control_buffer) < end:
                 return
-            message = marshal.loads(bytes(self._inbox[4:end]))  # noqa: S302  -- written by our own watchdog
-            del self._inbox[:end]
+            message = marshal.loads(bytes(self._control_buffer[4:end]))  # noqa: S302  -- written by our own watchdog
+            del self._control_buffer[:end]
             self._handle_control(message)
 
     def _handle_control(self, message: tuple[Any, ...]) -> None:
         kind = message[0]
         if kind == watchdog.STARTED:
             self.runtime_pid = message[1]
-            self.listeners.expect(root=self.pid, runtime=message[1])
-            self._watch(message[1])
+            self.listeners.trust_process_tree(root=self.pid, runtime=message[1])
+            self._watch_runtime_exit(message[1])
         elif kind == watchdog.REFUSED:
             reason = f"{self._command[0]!r} cannot be run: {message[2]}"
-            self._fail(reason, fix="check the command and its permissions")
-            self._stops = self._gone = 1
-            self._drain(None)
+            self._record_launch_failure(reason, fix="check the command and its permissions")
+            self._stops_requested = self._stops_completed = 1
+            self._start_draining(None)
         elif kind == watchdog.EXITED:
-            self._drain(message[1])
+            self._start_draining(message[1])
         elif kind == watchdog.GONE:
-            self._gone += 1
+            self._stops_completed += 1
             if message[1]:  # A process in an uninterruptible system call survived SIGKILL.
-                self._drain(-signal.SIGKILL)
+                self._start_draining(-signal.SIGKILL)
 
-    def _watch(self, pid: int) -> None:
+    def _watch_runtime_exit(self, pid: int) -> None:
         # The watchdog does not reap the runtime, so the PID cannot have been reused. The watchdog normally
         # reports the exit, and this descriptor covers the case in which it is killed.
         with contextlib.suppress(AttributeError, OSError):
             self._pidfd = os.pidfd_open(pid)
-            self._selector.register(self._pidfd, selectors.EVENT_READ, self._runtime_ended)
+            self._selector.register(self._pidfd, selectors.EVENT_READ, self._on_runtime_exit)
 
-    def _runtime_ended(self) -> None:
+    def _on_runtime_exit(self) -> None:
         if self._pidfd is not None:
-            self._closed += 1
+            self._close_count += 1
             self._selector.unregister(self._pidfd)
             os.close(self._pidfd)
             self._pidfd = None
         if self._watchdog_lost:
-            self._drain(-signal.SIGKILL)
+            self._start_draining(-signal.SIGKILL)
 
     def _on_watchdog_lost(self) -> None:
         # The watchdog was killed, or exited after a failed launch. The runtime receives its parent-death
@@ -346,36 +351,42 @@ class Host:
         if self.runtime_pid is not None:
             with contextlib.suppress(OSError):
                 os.killpg(self.runtime_pid, signal.SIGKILL)
-            leftovers.end(self._tree)
-        self._gone = self._stops = max(self._stops, 1)
+            leftovers.kill_tree(self._tree_name)
+        self._stops_completed = self._stops_requested = max(self._stops_requested, 1)
         if self._pidfd is None or self.runtime_pid is None:
             if self.phase is Phase.BOOTING and self.runtime_pid is None and self.failure is None:
-                self._fail("the watchdog process exited before it started the runtime")
+                self._record_launch_failure("the watchdog process exited before it started the runtime")
             exit_code = None if self.runtime_pid is None else -signal.SIGKILL
-            self._drain(exit_code)
+            self._start_draining(exit_code)
 
     # -- channels
 
-    def _open(self, name: str, source: int | socket.socket, on_data: Callable[[bytes], None]) -> None:
+    def _open_channel(self, name: str, source: int | socket.socket, on_data: Callable[[bytes], None]) -> None:
         self._channels[name] = source
         if isinstance(source, int):
             os.set_blocking(source, False)
         else:
             source.setblocking(False)
-        self._selector.register(source, selectors.EVENT_READ, lambda: self._read(name, source, on_data))
+        self._selector.register(
+            source, selectors.EVENT_READ, lambda: self._read_channel(name, source, on_data)
+        )
 
-    def _read(self, name: str, source: int | socket.socket, on_data: Callable[[bytes], None]) -> None:
+    def _read_channel(self, name: str, source: int | socket.socket, on_data: Callable[[bytes], None]) -> None:
         if name == "comm" and self._outbox:
-            self._flush()
+            self._flush_outbox()
             return
         try:
-            data = os.read(source, CHUNK) if isinstance(source, int) else source.recv(CHUNK)
+            data = (
+                os.read(source, READ_CHUNK_BYTES)
+                if isinstance(source, int)
+                else source.recv(READ_CHUNK_BYTES)
+            )
         except (BlockingIOError, InterruptedError):
             return
         except OSError:  # Treat a connection reset as EOF.
             data = b""
         if not self._ever_connected and name in ("stdout", "stderr"):
-            self._startup_output = (self._startup_output + data)[-STARTUP_OUTPUT_LIMIT:]
+            self._startup_output = (self._startup_output + data)[-MAX_STARTUP_OUTPUT_BYTES:]
         if not data:
             self._close_channel(name)
         on_data(data)
@@ -386,7 +397,7 @@ class Host:
         source = self._channels.pop(name, None)
         if source is None:
             return
-        self._closed += 1
+        self._close_count += 1
         with contextlib.suppress(KeyError, ValueError):
             self._selector.unregister(source)
         if isinstance(source, int):
@@ -397,7 +408,7 @@ class Host:
             self._comm = None
             self._outbox.clear()
 
-    def _flush(self) -> None:
+    def _flush_outbox(self) -> None:
         assert self._comm is not None  # noqa: S101  -- callers checked
         try:
             while self._outbox:
@@ -410,85 +421,90 @@ class Host:
             pass
         except OSError:  # The next read detects the closed connection.
             self._outbox.clear()
-        if self._writing != bool(self._outbox):
-            self._writing = bool(self._outbox)
-            events = selectors.EVENT_WRITE if self._writing else selectors.EVENT_READ
+        if self._is_writing != bool(self._outbox):
+            self._is_writing = bool(self._outbox)
+            events = selectors.EVENT_WRITE if self._is_writing else selectors.EVENT_READ
             self._selector.modify(self._comm, events, self._selector.get_key(self._comm).data)
 
-    def _woken(self) -> None:
+    def _clear_wakeup(self) -> None:
         with contextlib.suppress(OSError):
             self._wake_read.recv(4096)
 
     # -- start and end
 
     @property
-    def _connected(self) -> bool:
+    def _is_past_startup(self) -> bool:
         return self.phase not in (Phase.PREPARED, Phase.BOOTING)
 
-    def _check_start(self) -> None:
-        connections = self.listeners.admit()
+    def _advance_startup(self) -> None:
+        connections = self.listeners.take_verified_channels()
         if connections is not None:
             self._comm = connections["comm"]
-            self._closed += 1
+            self._close_count += 1
             self.listeners.close()
             self.phase = Phase.RUNNING
             self._ever_connected = True
-            self._open("comm", connections["comm"], self._receiver.comm)
-            self._open("logs", connections["logs"], self._receiver.logs)
+            self._open_channel("comm", connections["comm"], self._receiver.receive_comm)
+            self._open_channel("logs", connections["logs"], self._receiver.receive_logs)
             if self._outbox:
-                self._flush()
-            self._receiver.connected()
-        elif time.monotonic() >= self._startup_limit and self.failure is None:
-            self._fail(self._startup_timeout_reason + self.listeners.half, self._suggest_startup_fix())
-            self.stop(LEFTOVER_GRACE)
+                self._flush_outbox()
+            self._receiver.handle_connect()
+        elif time.monotonic() >= self._startup_deadline and self.failure is None:
+            self._record_launch_failure(
+                self._startup_timeout_reason + self.listeners.missing_channel_hint,
+                self._suggest_startup_fix(),
+            )
+            self.stop(LEFTOVER_GRACE_SECONDS)
 
     def _suggest_startup_fix(self) -> str:
-        if self.listeners.half:  # One channel connected, so the program does use an SDK.
+        if self.listeners.missing_channel_hint:  # One channel connected, so the program does use an SDK.
             return self._slow_fix
         if self._slow_fix:
-            return f"{_NO_SDK}, or {self._slow_fix}"
-        return _NO_SDK
+            return f"{_MISSING_SDK_ADVICE}, or {self._slow_fix}"
+        return _MISSING_SDK_ADVICE
 
-    def _fail(self, reason: str, fix: str = "") -> None:
+    def _record_launch_failure(self, reason: str, fix: str = "") -> None:
         if self.failure is None:
             self._fix = fix
-            self.failure = LaunchError(reason, said=self.said, fix=fix)
+            self.failure = LaunchError(reason, said=self.startup_text, fix=fix)
 
     @property
-    def said(self) -> str:
+    def startup_text(self) -> str:
         """The last output that the runtime printed before it connected."""
         return self._startup_output.decode("utf-8", "replace").strip()
 
-    def _drain(self, exit_code: int | None) -> None:
+    def _start_draining(self, exit_code: int | None) -> None:
         if self.phase in (Phase.DRAINING, Phase.ENDED):
             return
         if self.phase is Phase.BOOTING and exit_code is not None:
             cause = f"with exit code {exit_code}"
             if exit_code < 0:
                 cause = f"by signal {-exit_code}"
-            fix = _NO_SDK if exit_code == 0 else ""
-            self._fail(f"the runtime ended {cause} before it connected{self.listeners.half}", fix)
+            fix = _MISSING_SDK_ADVICE if exit_code == 0 else ""
+            self._record_launch_failure(
+                f"the runtime ended {cause} before it connected{self.listeners.missing_channel_hint}", fix
+            )
         self.exit_code = exit_code
         self.exited_at = self._quiet_since = time.monotonic()
         self.phase = Phase.DRAINING
-        self._closed += 1
+        self._close_count += 1
         self.listeners.close()
         if not self._watchdog_lost:
-            self.stop(LEFTOVER_GRACE)
+            self.stop(LEFTOVER_GRACE_SECONDS)
 
-    def _check_end(self) -> None:
-        if self._gone < self._stops:
+    def _finish_if_drained(self) -> None:
+        if self._stops_completed < self._stops_requested:
             return
         now = time.monotonic()
         if self._tree_gone_at is None:
             self._tree_gone_at = now
         # A process outside the tree could keep a channel open and write to it indefinitely.
-        is_idle = now - self._quiet_since >= DRAIN_IDLE_TIMEOUT
-        is_overdue = now - self._tree_gone_at >= DRAIN_LIMIT
+        is_idle = now - self._quiet_since >= DRAIN_IDLE_SECONDS
+        is_overdue = now - self._tree_gone_at >= MAX_DRAIN_SECONDS
         if self._channels and not is_idle and not is_overdue:
             return
         for name in list(self._channels):
             self._close_channel(name)
         if self.failure is not None:  # Rebuild the error now that all output has been read.
-            self.failure = LaunchError(self.failure.reason, said=self.said, fix=self._fix)
+            self.failure = LaunchError(self.failure.reason, said=self.startup_text, fix=self._fix)
         self.phase = Phase.ENDED

@@ -3,7 +3,7 @@ Find a runtime's orphaned processes by an inherited environment variable.
 
 The watchdog normally adopts and terminates orphans. If it is killed, they are reparented to init and can only
 be identified by their environment. The host then terminates them. If the host is also killed,
-:func:`abandoned` lists them.
+:func:`find_abandoned_processes` lists them.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ import time
 import uuid
 
 #: The environment variable that identifies the process tree.
-VARIABLE = "HANDOFF_TREE"
+TREE_VARIABLE = "HANDOFF_TREE"
 #: Seconds to wait for processes that survive SIGKILL in an uninterruptible system call.
-KILL_TIMEOUT = 5.0
+KILL_TIMEOUT_SECONDS = 5.0
 
 
-def new_name() -> str:
+def generate_tree_name() -> str:
     """Return a unique process tree name that includes the PID and start time of this process."""
-    return f"{os.getpid()}-{_start_time(os.getpid())}-{uuid.uuid4().hex}"
+    return f"{os.getpid()}-{_read_start_time(os.getpid())}-{uuid.uuid4().hex}"
 
 
-def _start_time(pid: int) -> str:
+def _read_start_time(pid: int) -> str:
     """Return the start time of a process in clock ticks, or an empty string if unavailable."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
@@ -35,18 +35,18 @@ def _start_time(pid: int) -> str:
         return ""
 
 
-def find(tree_name: str) -> list[int]:
+def find_tree_pids(tree_name: str) -> list[int]:
     """Return the PIDs of the running processes in a tree. This requires /proc."""
-    assignment = f"{VARIABLE}={tree_name}".encode()
+    assignment = f"{TREE_VARIABLE}={tree_name}".encode()
     pids = []
     with contextlib.suppress(OSError):
         for entry in os.listdir("/proc"):
-            if entry.isdigit() and int(entry) != os.getpid() and assignment in _environment(entry):
+            if entry.isdigit() and int(entry) != os.getpid() and assignment in _read_environment(entry):
                 pids.append(int(entry))
     return pids
 
 
-def _environment(pid: str) -> list[bytes]:
+def _read_environment(pid: str) -> list[bytes]:
     try:
         with open(f"/proc/{pid}/environ", "rb") as file:
             return file.read().split(b"\0")
@@ -54,22 +54,22 @@ def _environment(pid: str) -> list[bytes]:
         return []
 
 
-def abandoned() -> dict[int, str]:
+def find_abandoned_processes() -> dict[int, str]:
     """Return the PID and command of each process whose host has exited. This requires /proc."""
     commands_by_pid = {}
-    prefix = f"{VARIABLE}=".encode()
+    prefix = f"{TREE_VARIABLE}=".encode()
     with contextlib.suppress(OSError):
         for pid in filter(str.isdigit, os.listdir("/proc")):
-            assignment = next((entry for entry in _environment(pid) if entry.startswith(prefix)), b"")
+            assignment = next((entry for entry in _read_environment(pid) if entry.startswith(prefix)), b"")
             tree_name = assignment.removeprefix(prefix).decode(errors="replace")
             host_pid, _, suffix = tree_name.partition("-")
             host_start_time = suffix.partition("-")[0]
-            if host_pid.isdigit() and _start_time(int(host_pid)) != host_start_time:
-                commands_by_pid[int(pid)] = _command(pid)
+            if host_pid.isdigit() and _read_start_time(int(host_pid)) != host_start_time:
+                commands_by_pid[int(pid)] = _read_command(pid)
     return commands_by_pid
 
 
-def _command(pid: str) -> str:
+def _read_command(pid: str) -> str:
     try:
         with open(f"/proc/{pid}/comm", encoding="utf-8", errors="replace") as file:
             return file.read().strip()
@@ -77,14 +77,14 @@ def _command(pid: str) -> str:
         return "already exited"
 
 
-def end(tree_name: str) -> list[int]:
+def kill_tree(tree_name: str) -> list[int]:
     """Kill the remaining processes in a tree and return any survivors."""
-    deadline = time.monotonic() + KILL_TIMEOUT
-    running_pids = find(tree_name)
+    deadline = time.monotonic() + KILL_TIMEOUT_SECONDS
+    running_pids = find_tree_pids(tree_name)
     while running_pids and time.monotonic() < deadline:
         for pid in running_pids:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
         time.sleep(0.005)
-        running_pids = find(tree_name)
+        running_pids = find_tree_pids(tree_name)
     return running_pids

@@ -10,23 +10,28 @@ import time
 
 import msgspec
 
-from airflow_handoff.process.peers import Connection, address, owned_by_process, owned_by_tree
+from airflow_handoff.process.peers import (
+    Connection,
+    filter_owned_by_process,
+    filter_owned_by_tree,
+    normalize_address,
+)
 
-NAMES = ("comm", "logs")
+CHANNEL_NAMES = ("comm", "logs")
 #: Seconds between ownership checks of pending connections.
-POLL_INTERVAL = 0.01
+POLL_INTERVAL_SECONDS = 0.01
 #: Seconds after which a connection from outside the process tree is dropped.
-VERIFY_TIMEOUT = 2.0
+VERIFY_TIMEOUT_SECONDS = 2.0
 #: The maximum number of pending connections. The oldest is dropped first.
-MAX_PENDING = 64
+MAX_PENDING_CONNECTIONS = 64
 
 
-class Unverified(msgspec.Struct, frozen=True):
+class PendingConnection(msgspec.Struct, frozen=True):
     """A connection whose owner is not established yet."""
 
-    listener: str
+    channel: str
     conn: socket.socket
-    seen_as: Connection
+    endpoints: Connection
     accepted_at: float
 
 
@@ -38,101 +43,105 @@ class Listeners:
     """
 
     def __init__(self, selector: selectors.BaseSelector) -> None:
-        self.dropped = 0
+        self.dropped_count = 0
         self._selector = selector
         self._accepted: dict[str, socket.socket] = {}
-        self._waiting: list[Unverified] = []
-        self._root: int | None = None
-        self._runtime: int | None = None
+        self._pending: list[PendingConnection] = []
+        self._root_pid: int | None = None
+        self._runtime_pid: int | None = None
         self._next_poll = 0.0
-        self._listeners = {name: self._listen(name) for name in NAMES}
+        self._listeners = {name: self._open_listener(name) for name in CHANNEL_NAMES}
         self._addresses = {name: listener.getsockname() for name, listener in self._listeners.items()}
 
-    def _listen(self, name: str) -> socket.socket:
+    def _open_listener(self, name: str) -> socket.socket:
         listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         listener.bind(("127.0.0.1", 0))
         listener.listen(128)
         listener.setblocking(False)
-        self._selector.register(listener, selectors.EVENT_READ, lambda: self._accept(name, listener))
+        self._selector.register(
+            listener, selectors.EVENT_READ, lambda: self._accept_connections(name, listener)
+        )
         return listener
 
-    def address(self, name: str) -> str:
+    def get_address(self, name: str) -> str:
         """Return the address of a listener, as ``HOST:PORT``."""
         host, port = self._addresses[name]
         return f"{host}:{port}"
 
-    def expect(self, *, root: int, runtime: int) -> None:
+    def trust_process_tree(self, *, root: int, runtime: int) -> None:
         """
         Set the process tree whose connections are accepted.
 
         :param root: The PID of the root of the tree.
         :param runtime: The PID of the process that is most likely to connect.
         """
-        self._root = root
-        self._runtime = runtime
+        self._root_pid = root
+        self._runtime_pid = runtime
 
     @property
     def timeout(self) -> float:
         """Seconds until the next ownership check."""
-        return POLL_INTERVAL if self._waiting else float("inf")
+        return POLL_INTERVAL_SECONDS if self._pending else float("inf")
 
     @property
-    def half(self) -> str:
+    def missing_channel_hint(self) -> str:
         """An error suffix that names the missing channel if only one is connected."""
-        missing = [name for name in NAMES if name not in self._accepted]
+        missing = [name for name in CHANNEL_NAMES if name not in self._accepted]
         return f": --{missing[0]} is missing" if len(missing) == 1 else ""
 
-    def _accept(self, name: str, listener: socket.socket) -> None:
-        for _ in range(MAX_PENDING):
+    def _accept_connections(self, name: str, listener: socket.socket) -> None:
+        for _ in range(MAX_PENDING_CONNECTIONS):
             try:
                 conn, peer = listener.accept()
             except OSError as error:  # There are no more connections, or the peer has disconnected.
                 if error.errno in (errno.EMFILE, errno.ENFILE):  # the listener stays readable: do not spin
-                    time.sleep(POLL_INTERVAL)
+                    time.sleep(POLL_INTERVAL_SECONDS)
                 return
-            endpoints = Connection(address(peer) or address(("", 0)), address(conn.getsockname()))  # type: ignore[arg-type]
-            self._waiting.append(Unverified(name, conn, endpoints, time.monotonic()))
+            endpoints = Connection(
+                normalize_address(peer) or normalize_address(("", 0)), normalize_address(conn.getsockname())
+            )  # type: ignore[arg-type]
+            self._pending.append(PendingConnection(name, conn, endpoints, time.monotonic()))
             # A check takes about 10 ms, so give the other channel a moment to connect first.
-            has_both_channels = {*self._accepted, *(pending.listener for pending in self._waiting)} == set(
-                NAMES
+            has_both_channels = {*self._accepted, *(pending.channel for pending in self._pending)} == set(
+                CHANNEL_NAMES
             )
-            self._next_poll = 0.0 if has_both_channels else time.monotonic() + POLL_INTERVAL
-            if len(self._waiting) > MAX_PENDING:
-                self._drop(self._waiting[0])
+            self._next_poll = 0.0 if has_both_channels else time.monotonic() + POLL_INTERVAL_SECONDS
+            if len(self._pending) > MAX_PENDING_CONNECTIONS:
+                self._drop_connection(self._pending[0])
 
-    def _drop(self, candidate: Unverified) -> None:
-        self._waiting.remove(candidate)
+    def _drop_connection(self, candidate: PendingConnection) -> None:
+        self._pending.remove(candidate)
         candidate.conn.close()
-        self.dropped += 1
+        self.dropped_count += 1
 
-    def admit(self) -> dict[str, socket.socket] | None:
+    def take_verified_channels(self) -> dict[str, socket.socket] | None:
         """Verify pending connections, and return both channels once they are connected."""
         now = time.monotonic()
-        if self._root is not None and self._waiting and now >= self._next_poll:
-            self._verify_pending(self._root)
-            self._next_poll = time.monotonic() + POLL_INTERVAL
-            for candidate in list(self._waiting):
-                if now - candidate.accepted_at > VERIFY_TIMEOUT:
-                    self._drop(candidate)
-        if len(self._accepted) < len(NAMES):
+        if self._root_pid is not None and self._pending and now >= self._next_poll:
+            self._verify_pending(self._root_pid)
+            self._next_poll = time.monotonic() + POLL_INTERVAL_SECONDS
+            for candidate in list(self._pending):
+                if now - candidate.accepted_at > VERIFY_TIMEOUT_SECONDS:
+                    self._drop_connection(candidate)
+        if len(self._accepted) < len(CHANNEL_NAMES):
             return None
         accepted = self._accepted
         self._accepted = {}
         return accepted
 
     def _verify_pending(self, root_pid: int) -> None:
-        pending_endpoints = {candidate.seen_as for candidate in self._waiting}
+        pending_endpoints = {candidate.endpoints for candidate in self._pending}
         owned_endpoints: set[Connection] = set()
-        if self._runtime:
-            owned_endpoints = owned_by_process(self._runtime, pending_endpoints)
+        if self._runtime_pid:
+            owned_endpoints = filter_owned_by_process(self._runtime_pid, pending_endpoints)
         if not owned_endpoints:
-            owned_endpoints = owned_by_tree(root_pid, pending_endpoints)
-        for candidate in list(self._waiting):
-            if candidate.seen_as not in owned_endpoints or candidate.listener in self._accepted:
+            owned_endpoints = filter_owned_by_tree(root_pid, pending_endpoints)
+        for candidate in list(self._pending):
+            if candidate.endpoints not in owned_endpoints or candidate.channel in self._accepted:
                 continue
-            self._waiting.remove(candidate)
+            self._pending.remove(candidate)
             candidate.conn.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._accepted[candidate.listener] = candidate.conn
+            self._accepted[candidate.channel] = candidate.conn
 
     def close(self) -> None:
         """Close the listeners and all pending connections."""
@@ -140,9 +149,9 @@ class Listeners:
             with contextlib.suppress(KeyError, ValueError):
                 self._selector.unregister(listener)
             listener.close()
-        for candidate in self._waiting:
+        for candidate in self._pending:
             candidate.conn.close()
         for conn in self._accepted.values():
             conn.close()
-        self._waiting.clear()
+        self._pending.clear()
         self._accepted.clear()

@@ -25,7 +25,7 @@ class Connection(NamedTuple):
     remote: Address
 
 
-def address(value: object) -> Address | None:
+def normalize_address(value: object) -> Address | None:
     """
     Normalize a socket address.
 
@@ -50,17 +50,17 @@ def address(value: object) -> Address | None:
     return Address(host, port)
 
 
-def owned_by_process(pid: int, candidates: Set[Connection]) -> set[Connection]:
+def filter_owned_by_process(pid: int, candidates: Set[Connection]) -> set[Connection]:
     """Return the given connections that a process owns, or an empty set if it has exited."""
     try:
         open_sockets = psutil.Process(pid).net_connections(kind="tcp")
     except (psutil.Error, OSError):
         return set()
-    endpoints = {(address(entry.laddr), address(entry.raddr)) for entry in open_sockets}
+    endpoints = {(normalize_address(entry.laddr), normalize_address(entry.raddr)) for entry in open_sockets}
     return {connection for connection in candidates if connection in endpoints}
 
 
-def owned_by_tree(root: int, candidates: Set[Connection]) -> set[Connection]:
+def filter_owned_by_tree(root: int, candidates: Set[Connection]) -> set[Connection]:
     """
     Return the given connections that descendants of ``root`` own.
 
@@ -74,25 +74,25 @@ def owned_by_tree(root: int, candidates: Set[Connection]) -> set[Connection]:
     for process in descendants:
         if owned_connections == candidates:
             break
-        owned_connections |= owned_by_process(process.pid, candidates)
+        owned_connections |= filter_owned_by_process(process.pid, candidates)
     return owned_connections
 
 
 # -- sock_diag(7), because psutil does not report queue lengths
 
-_SOCK_DIAG = 4
-_BY_FAMILY = 20
-_REQUEST = 1
+_NETLINK_SOCK_DIAG = 4
+_SOCK_DIAG_BY_FAMILY = 20
+_NLM_F_REQUEST = 1
 #: nlmsghdr: length, type, flags, sequence, port.
 _HEADER = struct.Struct("=IHHII")
 #: inet_diag_req_v2: family, protocol, extensions, padding, states; then inet_diag_sockid with no cookie.
 _DIAG_REQUEST = struct.Struct("=BBBBI 4s16s16sIII")
 #: The ports and the receive queue length in inet_diag_msg.
 _DIAG_REPLY = struct.Struct("=4x4s48xI")
-_ANY = 0xFFFFFFFF
+_MATCH_ANY = 0xFFFFFFFF
 
 
-def unread(connection: Connection) -> int | None:
+def count_unread_bytes(connection: Connection) -> int | None:
     """
     Return the number of unread bytes in a connection's receive queue.
 
@@ -102,15 +102,17 @@ def unread(connection: Connection) -> int | None:
     try:
         hosts = (socket.inet_aton(end.host) for end in connection)
         body = _DIAG_REQUEST.pack(
-            socket.AF_INET, socket.IPPROTO_TCP, 0, 0, _ANY, ports, *hosts, 0, _ANY, _ANY
+            socket.AF_INET, socket.IPPROTO_TCP, 0, 0, _MATCH_ANY, ports, *hosts, 0, _MATCH_ANY, _MATCH_ANY
         )
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
             kernel.settimeout(1)  # The kernel normally replies before send() returns.
-            kernel.send(_HEADER.pack(_HEADER.size + len(body), _BY_FAMILY, _REQUEST, 1, 0) + body)
+            kernel.send(
+                _HEADER.pack(_HEADER.size + len(body), _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 1, 0) + body
+            )
             reply = kernel.recv(8192)
     except (OSError, AttributeError):
         return None
-    if _HEADER.unpack_from(reply)[1] != _BY_FAMILY:  # An error, such as an unknown connection.
+    if _HEADER.unpack_from(reply)[1] != _SOCK_DIAG_BY_FAMILY:  # An error, such as an unknown connection.
         return None
     reply_ports, queue_length = _DIAG_REPLY.unpack_from(reply, _HEADER.size)
     # If the connection has closed, the kernel may return a socket that listens on its port instead.

@@ -29,24 +29,24 @@ REFUSED = 4
 EXITED = 5
 GONE = 6
 
-HOST = 0
+HOST_FD = 0
 #: Seconds between SIGTERM and SIGKILL after the host has died.
-ORPHAN_GRACE = 0.5
+ORPHAN_GRACE_SECONDS = 0.5
 #: Seconds to wait for processes that survive SIGKILL in an uninterruptible system call.
-KILL_TIMEOUT = 5.0
+KILL_TIMEOUT_SECONDS = 5.0
 _SET_DEATH_SIGNAL = 1
 _SET_CHILD_SUBREAPER = 36
-_TERM = 15
-_KILL = 9
+_SIGTERM = 15
+_SIGKILL = 9
 #: The runtime's process group, once it has started.
-_GROUPS: set[int] = set()
+_RUNTIME_GROUP_IDS: set[int] = set()
 
 
-def send(message: tuple[Any, ...]) -> None:
+def send_to_host(message: tuple[Any, ...]) -> None:
     """Send a message to the host. A closed connection is detected when reading."""
     data = marshal.dumps(message)
     try:
-        os.write(HOST, len(data).to_bytes(4, "big") + data)
+        os.write(HOST_FD, len(data).to_bytes(4, "big") + data)
     except OSError:
         pass
 
@@ -56,15 +56,15 @@ class Inbox:
 
     def __init__(self) -> None:
         self._data = b""
-        self.ended = False
+        self.is_closed = False
 
     def read(self) -> None:
         """Read the available data, blocking if there is none."""
-        data = os.read(HOST, 1 << 20)
-        self.ended = not data
+        data = os.read(HOST_FD, 1 << 20)
+        self.is_closed = not data
         self._data += data
 
-    def take(self) -> Any:
+    def pop_message(self) -> Any:
         """Return the next complete message or None."""
         end = 4 + int.from_bytes(self._data[:4], "big")
         if len(self._data) < max(end, 5):
@@ -90,7 +90,7 @@ def load_prctl() -> Callable[..., object]:
         return ctypes.CDLL(None).prctl
 
 
-def start(
+def start_runtime(
     prctl: Callable[..., object], command: list[str], environment: dict[str, str], directory: str | None
 ) -> int:
     """
@@ -113,7 +113,7 @@ def start(
         return pid
     try:
         os.setsid()
-        prctl(_SET_DEATH_SIGNAL, _KILL, 0, 0, 0)
+        prctl(_SET_DEATH_SIGNAL, _SIGKILL, 0, 0, 0)
         if os.getppid() != watchdog_pid:  # the watchdog died before the death signal was set
             os._exit(1)
         for signal_number in range(1, _signal.NSIG):
@@ -133,11 +133,11 @@ def start(
     os._exit(127)
 
 
-def parents() -> dict[int, int]:
+def read_parent_pids() -> dict[int, int]:
     """Return the parent PID of every running process."""
     parent_pids: dict[int, int] = {}
     if not os.path.isdir("/proc/self"):
-        return parents_from_ps()
+        return read_parent_pids_from_ps()
     for name in os.listdir("/proc"):
         if not name.isdigit():
             continue
@@ -151,7 +151,7 @@ def parents() -> dict[int, int]:
     return parent_pids
 
 
-def parents_from_ps() -> dict[int, int]:
+def read_parent_pids_from_ps() -> dict[int, int]:
     """
     Return the parent PIDs on systems without /proc, such as macOS.
 
@@ -163,14 +163,14 @@ def parents_from_ps() -> dict[int, int]:
     for pid, parent, group, state in rows:
         if pid == ps_pid or state.startswith("Z"):
             continue
-        if int(group) in _GROUPS:
+        if int(group) in _RUNTIME_GROUP_IDS:
             parent_pids[int(pid)] = os.getpid()
         else:
             parent_pids[int(pid)] = int(parent)
     return parent_pids
 
 
-def exit_code(pid: int) -> int | None:
+def peek_exit_code(pid: int) -> int | None:
     """Return the exit code of a child if it has exited, without reaping it if possible."""
     if not hasattr(os, "waitid"):  # macOS before Python 3.13
         exited_pid, wait_status = os.waitpid(pid, os.WNOHANG)
@@ -183,7 +183,7 @@ def exit_code(pid: int) -> int | None:
     return -status.si_status
 
 
-def is_alone() -> bool:
+def has_only_zombie_children() -> bool:
     """
     Quickly check whether all children are zombies, returning False if this cannot be determined.
 
@@ -203,16 +203,16 @@ def is_alone() -> bool:
     return first_listing == second_listing
 
 
-def tree() -> list[int]:
+def list_descendants() -> list[int]:
     """
     Return all running descendants of the watchdog.
 
     Zombies can be skipped because their children have been reparented to the watchdog.
     """
-    if is_alone():
+    if has_only_zombie_children():
         return []
     children: dict[int, list[int]] = {}
-    for pid, parent in parents().items():
+    for pid, parent in read_parent_pids().items():
         children.setdefault(parent, []).append(pid)
     descendants: list[int] = []
     queue = [os.getpid()]
@@ -223,7 +223,7 @@ def tree() -> list[int]:
     return descendants
 
 
-def signal_all(pids: list[int], signal_number: int) -> None:
+def signal_processes(pids: list[int], signal_number: int) -> None:
     """Send a signal to each process that still exists."""
     for pid in pids:
         try:
@@ -232,10 +232,10 @@ def signal_all(pids: list[int], signal_number: int) -> None:
             pass
 
 
-def clear(grace: float, on_poll: Callable[[], None]) -> list[int]:
+def terminate_descendants(grace: float, on_poll: Callable[[], None]) -> list[int]:
     """Send SIGTERM to all descendants, then SIGKILL after ``grace`` seconds, and return any survivors."""
-    running_pids = tree()
-    signal_all(running_pids, _TERM)
+    running_pids = list_descendants()
+    signal_processes(running_pids, _SIGTERM)
     if running_pids and grace > 0:
         deadline = time.monotonic() + grace
         pause_seconds = 0.002
@@ -243,13 +243,13 @@ def clear(grace: float, on_poll: Callable[[], None]) -> list[int]:
             time.sleep(pause_seconds)
             pause_seconds = min(pause_seconds * 2, 0.05)
             on_poll()
-            running_pids = tree()
-    deadline = time.monotonic() + KILL_TIMEOUT
+            running_pids = list_descendants()
+    deadline = time.monotonic() + KILL_TIMEOUT_SECONDS
     while running_pids and time.monotonic() < deadline:
-        signal_all(running_pids, _KILL)
+        signal_processes(running_pids, _SIGKILL)
         time.sleep(0.002)
         on_poll()
-        running_pids = tree()
+        running_pids = list_descendants()
     return running_pids
 
 
@@ -257,25 +257,25 @@ class Watchdog:
     """The watchdog's state after the runtime was started."""
 
     def __init__(self, runtime_pid: int) -> None:
-        self.runtime = runtime_pid
-        self.exited = False
+        self.runtime_pid = runtime_pid
+        self.has_reported_exit = False
 
-    def reap(self) -> None:
+    def reap_children(self) -> None:
         """
         Report the runtime's exit once, and reap adopted processes.
 
         The runtime remains a zombie so that its PID cannot be reused while the host is running.
         """
-        if not self.exited and (code := exit_code(self.runtime)) is not None:
-            self.exited = True
-            send((EXITED, code))
+        if not self.has_reported_exit and (code := peek_exit_code(self.runtime_pid)) is not None:
+            self.has_reported_exit = True
+            send_to_host((EXITED, code))
         try:
             with open(f"/proc/self/task/{os.getpid()}/children", "rb") as file:
                 children = [int(pid) for pid in file.read().split()]
         except OSError:
             return
         for pid in children:
-            if pid != self.runtime:
+            if pid != self.runtime_pid:
                 try:
                     os.waitpid(pid, os.WNOHANG)
                 except OSError:
@@ -292,18 +292,18 @@ class Watchdog:
         _signal.signal(_signal.SIGCHLD, lambda *_: None)
         _signal.set_wakeup_fd(wake_write_fd, warn_on_full_buffer=False)
         poll = select.poll()
-        poll.register(HOST, select.POLLIN)
+        poll.register(HOST_FD, select.POLLIN)
         poll.register(wake_read_fd, select.POLLIN)
-        self.reap()
-        while not inbox.ended:
-            while (message := inbox.take()) is not None:
+        self.reap_children()
+        while not inbox.is_closed:
+            while (message := inbox.pop_message()) is not None:
                 if message[0] == STOP:
-                    survivors = clear(grace=message[1], on_poll=self.reap)
-                    send((GONE, len(survivors)))
+                    survivors = terminate_descendants(grace=message[1], on_poll=self.reap_children)
+                    send_to_host((GONE, len(survivors)))
             for descriptor, _ in poll.poll():
                 if descriptor == wake_read_fd:
                     os.read(wake_read_fd, 4096)
-                    self.reap()
+                    self.reap_children()
                 else:
                     inbox.read()
 
@@ -318,23 +318,23 @@ def main() -> None:
     prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     inbox = Inbox()
     message = None
-    while message is None and not inbox.ended:
+    while message is None and not inbox.is_closed:
         inbox.read()
-        message = inbox.take()
+        message = inbox.pop_message()
     if message is None:
         return
     try:
-        runtime_pid = start(prctl, *message[1:])
+        runtime_pid = start_runtime(prctl, *message[1:])
     except OSError as error:
-        send((REFUSED, error.errno or 0, error.strerror or str(error)))
+        send_to_host((REFUSED, error.errno or 0, error.strerror or str(error)))
         return
-    _GROUPS.add(runtime_pid)
-    send((STARTED, runtime_pid))
+    _RUNTIME_GROUP_IDS.add(runtime_pid)
+    send_to_host((STARTED, runtime_pid))
     devnull = os.open(os.devnull, os.O_WRONLY)
     os.dup2(devnull, 1)
     os.dup2(devnull, 2)
     try:
         Watchdog(runtime_pid).serve(inbox)
     finally:
-        clear(ORPHAN_GRACE, lambda: None)
+        terminate_descendants(ORPHAN_GRACE_SECONDS, lambda: None)
         os._exit(0)  # Skip interpreter cleanup, because the host may be waiting.

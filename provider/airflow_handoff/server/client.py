@@ -13,15 +13,15 @@ from urllib.parse import quote, urlencode
 
 from starlette.types import ASGIApp, Message, Scope
 
-from airflow_handoff.server.exchanges import BufferedResponse, hold
-from airflow_handoff.server.scope import VALIDATED
+from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
+from airflow_handoff.server.scope import VALIDATED_KEY
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 #: The headers that describe the caller's body or the response that it wants. All others are forwarded,
 #: because an auth manager can identify the user by any header that a proxy sets.
-_NOT_FORWARDED = (b"accept", b"content-", b"expect", b"if-", b"range", b"transfer-encoding")
+_DROPPED_HEADER_PREFIXES = (b"accept", b"content-", b"expect", b"if-", b"range", b"transfer-encoding")
 
 
 @dataclass(frozen=True)
@@ -36,20 +36,22 @@ class AirflowClient:
         """The path of ``[api] base_url``."""
         return str(self.scope.get("root_path", ""))
 
-    async def call(
+    async def call_api(
         self,
         *path: str,
         query: Mapping[str, str] | Sequence[tuple[str, str]] = (),
         patch: Mapping[str, Any] | None = None,
-        apart: bool = False,
+        in_second_loop: bool = False,
     ) -> BufferedResponse:
         """Send a GET below ``/api/v2`` as the caller, or a PATCH that has already been validated.
 
-        :param apart: Whether to use a separate event loop, because the call may block its loop.
+        :param in_second_loop: Whether to use a separate event loop, because the call may block its loop.
         """
         body = b"" if patch is None else json.dumps(patch).encode()
         headers = [
-            header for header in self.scope["headers"] if not header[0].lower().startswith(_NOT_FORWARDED)
+            header
+            for header in self.scope["headers"]
+            if not header[0].lower().startswith(_DROPPED_HEADER_PREFIXES)
         ]
         headers.append((b"accept", b"application/json"))
         if body:
@@ -63,13 +65,13 @@ class AirflowClient:
             "raw_path": quote(full_path, safe="/~:@!$&'()*+,;=").encode(),
             "query_string": urlencode(query).encode(),
             "headers": headers,
-            VALIDATED: bool(body),
+            VALIDATED_KEY: bool(body),
         }
-        if apart:
-            return await run_apart(self._reply(scope, body))
-        return await self._reply(scope, body)
+        if in_second_loop:
+            return await run_in_second_loop(self._call_app(scope, body))
+        return await self._call_app(scope, body)
 
-    async def _reply(self, scope: Scope, body: bytes) -> BufferedResponse:
+    async def _call_app(self, scope: Scope, body: bytes) -> BufferedResponse:
         requests = [{"type": "http.request", "body": body}]
         response = BufferedResponse(500, (), b"")
         complete = asyncio.Event()
@@ -87,29 +89,29 @@ class AirflowClient:
             complete.set()
 
         try:
-            await self.app(scope, receive, hold(store_response))
+            await self.app(scope, receive, buffer_response(store_response))
         except Exception:
             log.exception("Internal call to Airflow's API failed: %s %s", scope["method"], scope["path"])
             return BufferedResponse(500, (), b"")
         return response
 
 
-_starting = threading.Lock()
+_loop_lock = threading.Lock()
 _loop: asyncio.AbstractEventLoop | None = None
 
 
-async def run_apart(coroutine: Coroutine[Any, Any, T]) -> T:
+async def run_in_second_loop(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run *coroutine* in a second event loop, with the caller's context variables.
 
     Up to Airflow 3.3, audit log entries are committed on the event loop. On SQLite, the commit can wait for
     another request's transaction that needs the same loop to finish, which deadlocks until one times out.
     """
-    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, _second_loop()))
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, _get_second_loop()))
 
 
-def _second_loop() -> asyncio.AbstractEventLoop:
+def _get_second_loop() -> asyncio.AbstractEventLoop:
     global _loop
-    with _starting:
+    with _loop_lock:
         if _loop is None or _loop.is_closed():
             _loop = asyncio.new_event_loop()
             threading.Thread(target=_loop.run_forever, name="handoff-apart", daemon=True).start()

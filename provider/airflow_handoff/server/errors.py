@@ -18,7 +18,14 @@ from airflow_handoff.exceptions import HandoffError
 log = logging.getLogger(__name__)
 
 #: The default error code for each HTTP status.
-CODES = {400: "invalid", 403: "forbidden", 404: "unknown", 409: "closed", 425: "busy", 429: "too_many"}
+_DEFAULT_ERROR_CODES = {
+    400: "invalid",
+    403: "forbidden",
+    404: "unknown",
+    409: "closed",
+    425: "busy",
+    429: "too_many",
+}
 
 
 class ApiError(HandoffError):
@@ -42,9 +49,9 @@ class ApiError(HandoffError):
     ) -> None:
         super().__init__(detail)
         self.status = status
-        self.code = code or CODES.get(status, "airflow")
+        self.code = code or _DEFAULT_ERROR_CODES.get(status, "airflow")
         self.detail = detail
-        self.facts = extra_fields
+        self.extra_fields = extra_fields
         self.retry_after = retry_after
 
 
@@ -56,24 +63,24 @@ class ProblemResponse(JSONResponse):
         super().__init__({"detail": detail, **extra_fields}, status, headers)
 
     @classmethod
-    def of(cls, error: ApiError) -> ProblemResponse:
+    def from_error(cls, error: ApiError) -> ProblemResponse:
         """Build the response for an error."""
-        return cls(error.status, error.detail, error.retry_after, **error.facts)
+        return cls(error.status, error.detail, error.retry_after, **error.extra_fields)
 
     def render(self, content: Any) -> bytes:
         """Encode the body."""
         return json.dumps(content).encode()
 
 
-def handle_errors(app: FastAPI) -> None:
+def register_error_handlers(app: FastAPI) -> None:
     """Register handlers that convert Handoff's errors to JSON responses."""
     app.add_exception_handler(ApiError, _handle_api_error)
-    app.add_exception_handler(HandoffError, _unreadable)
-    app.add_exception_handler(RequestValidationError, _malformed)
-    handle_database_errors(app, _handle_api_error)
+    app.add_exception_handler(HandoffError, _handle_unreadable_request)
+    app.add_exception_handler(RequestValidationError, _handle_invalid_input)
+    register_database_error_handlers(app, _handle_api_error)
 
 
-def handle_database_errors(app: FastAPI, respond: Callable[[Any, ApiError], Any]) -> None:
+def register_database_error_handlers(app: FastAPI, respond: Callable[[Any, ApiError], Any]) -> None:
     """Report an unreachable or overloaded database as 503, through the handler for :class:`ApiError`."""
 
     async def handle_unavailable(request: Any, error: Exception) -> Any:
@@ -90,15 +97,15 @@ def handle_database_errors(app: FastAPI, respond: Callable[[Any, ApiError], Any]
 
 
 async def _handle_api_error(_request: object, error: Any) -> ProblemResponse:
-    return ProblemResponse.of(error)
+    return ProblemResponse.from_error(error)
 
 
-async def _malformed(_request: object, error: Any) -> ProblemResponse:
+async def _handle_invalid_input(_request: object, error: Any) -> ProblemResponse:
     # Omit the input, which may be large or contain non-JSON values such as NaN.
     problems = [{name: problem[name] for name in ("type", "loc", "msg")} for problem in error.errors()]
     return ProblemResponse(422, problems)
 
 
-async def _unreadable(_request: object, error: Exception) -> ProblemResponse:
+async def _handle_unreadable_request(_request: object, error: Exception) -> ProblemResponse:
     log.error("Could not load a request: %s", error)
     return ProblemResponse(503, str(error))

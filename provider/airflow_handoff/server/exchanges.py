@@ -15,8 +15,8 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 log = logging.getLogger(__name__)
-ANY = range(1000)
-_OF_THE_BODY = (b"content-type", b"content-length", b"content-encoding")
+ALL_STATUSES = range(1000)
+_BODY_HEADERS = (b"content-type", b"content-length", b"content-encoding")
 
 
 @dataclass(frozen=True)
@@ -27,7 +27,7 @@ class BufferedResponse:
     headers: tuple[tuple[bytes, bytes], ...]
     body: bytes = field(repr=False)
 
-    def json(self) -> Any:
+    def parse_json(self) -> Any:
         """Parse the body as JSON. Return ``None`` if it is invalid."""
         is_compressed = any(
             name.lower() == b"content-encoding" and value == b"gzip" for name, value in self.headers
@@ -38,10 +38,10 @@ class BufferedResponse:
         except ValueError:
             return None
 
-    def with_json(self, content: Any, status: int = 0) -> BufferedResponse:
+    def replace_json(self, content: Any, status: int = 0) -> BufferedResponse:
         """Return a copy with a new JSON body and, optionally, a new status."""
         body = json.dumps(content).encode()
-        headers = [header for header in self.headers if header[0].lower() not in _OF_THE_BODY]
+        headers = [header for header in self.headers if header[0].lower() not in _BODY_HEADERS]
         headers += [(b"content-type", b"application/json"), (b"content-length", str(len(body)).encode())]
         return BufferedResponse(status or self.status, tuple(headers), body)
 
@@ -51,12 +51,12 @@ class Exchange:
     """A request to an Airflow endpoint, and its response."""
 
     request: Request
-    began: datetime
-    sent: bytes
-    reply: BufferedResponse
+    received_at: datetime
+    request_body: bytes
+    response: BufferedResponse
 
 
-async def change(
+async def transform_response(
     transform: Callable[[Exchange], BufferedResponse],
     statuses: Container[int],
     app: ASGIApp,
@@ -90,12 +90,12 @@ async def change(
         )
         await send({"type": "http.response.body", "body": response.body})
 
-    await app(scope, receive_and_record, hold(send_transformed, statuses, send))
+    await app(scope, receive_and_record, buffer_response(send_transformed, statuses, send))
 
 
-def hold(
+def buffer_response(
     on_response: Callable[[BufferedResponse], Awaitable[None]],
-    statuses: Container[int] = ANY,
+    statuses: Container[int] = ALL_STATUSES,
     send: Send | None = None,
 ) -> Send:
     """Return a replacement for *send* that passes complete responses of these *statuses* to *on_response*."""

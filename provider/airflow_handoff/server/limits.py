@@ -16,14 +16,14 @@ from airflow_handoff.server.errors import ProblemResponse
 #: Allows 64 KiB of form input plus a comment, even if the client escapes characters.
 MAX_BODY_BYTES = 256 * 1024
 #: Tokens in a full bucket, and seconds until one is refilled.
-BURST = 30
-EVERY = 2.0
+BUCKET_TOKENS = 30
+REFILL_SECONDS = 2.0
 #: Callers with a bucket; the least recent one is dropped first.
-CALLERS = 4_096
-_TOO_LARGE = f"The request body must not exceed {MAX_BODY_BYTES} bytes."
+MAX_CALLERS = 4_096
+_TOO_LARGE_MESSAGE = f"The request body must not exceed {MAX_BODY_BYTES} bytes."
 
 
-class Limits:
+class RequestLimitsMiddleware:
     """Blocks oversized bodies, and URLs with a NUL character, which databases cannot handle."""
 
     def __init__(self, app: ASGIApp) -> None:
@@ -39,7 +39,7 @@ class Limits:
             return
         length = dict(scope["headers"]).get(b"content-length", b"0")
         if not length.isdigit() or int(length) > MAX_BODY_BYTES:
-            await ProblemResponse(413, _TOO_LARGE)(scope, receive, send)
+            await ProblemResponse(413, _TOO_LARGE_MESSAGE)(scope, receive, send)
             return
         received_bytes = 0
 
@@ -48,30 +48,30 @@ class Limits:
             message = await receive()
             received_bytes += len(message.get("body", b""))
             if received_bytes > MAX_BODY_BYTES:
-                raise HTTPException(413, _TOO_LARGE)
+                raise HTTPException(413, _TOO_LARGE_MESSAGE)
             return message
 
         await self.app(scope, receive_within_limit, send)
 
 
-class Rate:
+class RateLimiter:
     """A token bucket for each caller."""
 
     def __init__(self) -> None:
         #: The remaining tokens of each caller, and when they were counted.
-        self._left: LruCache[str, tuple[float, float]] = LruCache(CALLERS)
+        self._buckets: LruCache[str, tuple[float, float]] = LruCache(MAX_CALLERS)
         self._lock = threading.Lock()
 
-    def wait(self, caller: str) -> float:
+    def take_token(self, caller: str) -> float:
         """Take one token and return 0, or return the seconds until there is one."""
         with self._lock:
             now = time.monotonic()
-            tokens, counted_at = self._left.get(caller) or (float(BURST), now)
-            tokens = min(float(BURST), tokens + (now - counted_at) / EVERY)
+            tokens, counted_at = self._buckets.get(caller) or (float(BUCKET_TOKENS), now)
+            tokens = min(float(BUCKET_TOKENS), tokens + (now - counted_at) / REFILL_SECONDS)
             if tokens < 1:
-                self._left.put(caller, (tokens, now))
-                return (1 - tokens) * EVERY
-            self._left.put(caller, (tokens - 1, now))
+                self._buckets.put(caller, (tokens, now))
+                return (1 - tokens) * REFILL_SECONDS
+            self._buckets.put(caller, (tokens - 1, now))
             return 0.0
 
 
@@ -82,16 +82,16 @@ class WriteLimiter:
     """
 
     def __init__(self, max_concurrent: int = 1) -> None:
-        self.at_once = max_concurrent
+        self.max_concurrent = max_concurrent
         self._semaphores: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = (
             WeakKeyDictionary()
         )
 
-    def _semaphore(self) -> asyncio.Semaphore:
-        return self._semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(self.at_once))
+    def _get_semaphore(self) -> asyncio.Semaphore:
+        return self._semaphores.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(self.max_concurrent))
 
     async def __aenter__(self) -> None:
-        await self._semaphore().acquire()
+        await self._get_semaphore().acquire()
 
     async def __aexit__(self, *_error: object) -> None:
-        self._semaphore().release()
+        self._get_semaphore().release()

@@ -20,18 +20,18 @@ from pydantic import (
 from airflow_handoff.hitl import export
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import MAX_COMMENT_CHARS
-from airflow_handoff.hitl.state import Kind
+from airflow_handoff.hitl.state import RequestKind
 from airflow_handoff.hitl.votes import VoteProgress
 
-_RUN = {"dag_id": "expenses", "run_id": "manual__2026-01-01T00:00:00+00:00"}
+_EXAMPLE_RUN = {"dag_id": "expenses", "run_id": "manual__2026-01-01T00:00:00+00:00"}
 
 
-def _example(**fields: Any) -> ConfigDict:
+def _configure_example(**fields: Any) -> ConfigDict:
     """Return a model config with an OpenAPI example."""
     return ConfigDict(json_schema_extra={"examples": [fields]})
 
 
-class _InLoop(BaseModel):
+class _IterationModel(BaseModel):
     """Adds the loop iteration, which is omitted for tasks outside a loop."""
 
     iteration: int | None = Field(
@@ -46,14 +46,14 @@ class _InLoop(BaseModel):
         return data
 
 
-class _TaskInstance(_InLoop):
+class _TaskInstance(_IterationModel):
     dag_id: str
     run_id: str
     task_id: str
     map_index: int
 
 
-class _Body(BaseModel, extra="forbid"):
+class _AnswerBody(BaseModel, extra="forbid"):
     data: dict[str, Any] = Field(default_factory=dict, description="Values of the form's fields.")
     comment: StrictStr | None = Field(
         None, max_length=MAX_COMMENT_CHARS, description="Saved in the audit log."
@@ -64,18 +64,18 @@ class _Body(BaseModel, extra="forbid"):
     try_number: StrictInt | None = Field(None, description="The expected try number. A mismatch returns 409.")
 
 
-class Approval(_Body):
+class Approval(_AnswerBody):
     """Approve or reject."""
 
-    model_config = _example(approved=True, data={"amount": 120}, comment="Fine")
+    model_config = _configure_example(approved=True, data={"amount": 120}, comment="Fine")
 
     approved: StrictBool
 
 
-class Choice(_Body):
+class Choice(_AnswerBody):
     """Choose options."""
 
-    model_config = _example(options=["publish"], comment="Checked")
+    model_config = _configure_example(options=["publish"], comment="Checked")
 
     options: list[StrictStr] = Field(min_length=1, max_length=1000)
 
@@ -90,8 +90,8 @@ class Person(BaseModel):
 class AnswerTaken(_TaskInstance):
     """An accepted answer."""
 
-    model_config = _example(
-        **_RUN,
+    model_config = _configure_example(
+        **_EXAMPLE_RUN,
         task_id="manager",
         map_index=-1,
         approval_key="manager",
@@ -123,7 +123,7 @@ class EndedDelegation(BaseModel, extra="forbid"):
 class NewDelegation(EndedDelegation):
     """The delegation to create."""
 
-    model_config = _example(**{"from": "ada", "to": "bob", "until": "2026-12-24T18:00:00Z"})
+    model_config = _configure_example(**{"from": "ada", "to": "bob", "until": "2026-12-24T18:00:00Z"})
 
     until: datetime = Field(description="Interpreted as UTC if it has no time zone.")
     start: datetime | None = Field(None, description="Interpreted in the same way. Defaults to now.")
@@ -146,7 +146,9 @@ class Delegations(BaseModel):
     delegations: list[DelegationShown]
 
 
-_CHECKED = "Whether the recipient's account was verified. False if the auth manager cannot look up users."
+_CHECKED_DESCRIPTION = (
+    "Whether the recipient's account was verified. False if the auth manager cannot look up users."
+)
 
 
 class DelegationMade(BaseModel):
@@ -154,7 +156,7 @@ class DelegationMade(BaseModel):
 
     delegation: DelegationShown
     open_requests: int = Field(description="The number of pending requests that were updated.")
-    checked: bool = Field(description=_CHECKED)
+    checked: bool = Field(description=_CHECKED_DESCRIPTION)
 
 
 class DelegationEnded(BaseModel):
@@ -166,7 +168,7 @@ class DelegationEnded(BaseModel):
 class HandOver(BaseModel):
     """The reassignment to make."""
 
-    model_config = {"extra": "forbid", **_example(to="bob", note="Bob ordered the chairs.")}
+    model_config = {"extra": "forbid", **_configure_example(to="bob", note="Bob ordered the chairs.")}
 
     delegator: StrictStr | None = Field(
         None,
@@ -186,13 +188,13 @@ class HandedOver(BaseModel):
 
     delegator: str = Field(alias="from")
     receiver: str = Field(alias="to")
-    checked: bool = Field(description=_CHECKED)
+    checked: bool = Field(description=_CHECKED_DESCRIPTION)
 
 
 class WhoseLinks(BaseModel):
     """The user whose signed links to revoke."""
 
-    model_config = {"extra": "forbid", **_example(person="ada")}
+    model_config = {"extra": "forbid", **_configure_example(person="ada")}
 
     person: StrictStr = Field(min_length=1, max_length=250, description="A user ID or username.")
 
@@ -217,11 +219,11 @@ class CallbackTaken(_TaskInstance):
     held: bool
 
 
-class Interrupt(_InLoop):
+class Interrupt(_IterationModel):
     """The metadata of a pending request in a Dag run."""
 
     approval_key: str
-    kind: Kind
+    kind: RequestKind
     task_id: str
     map_index: int
     try_number: int
@@ -229,7 +231,7 @@ class Interrupt(_InLoop):
     expires_at: datetime | None
 
 
-class RunError(_InLoop):
+class RunError(_IterationModel):
     """Why a run failed."""
 
     code: str = Field(description="HumanRejected, HumanTimeout, TooManyRefused or TaskFailed.")
@@ -241,8 +243,8 @@ class RunError(_InLoop):
 class RunStatus(BaseModel):
     """The status of a Dag run."""
 
-    model_config = _example(
-        **_RUN,
+    model_config = _configure_example(
+        **_EXAMPLE_RUN,
         status="Interrupted",
         interrupt={
             "approval_key": "manager",
@@ -279,7 +281,7 @@ class Problem(BaseModel):
 
     model_config = {
         "extra": "allow",
-        **_example(
+        **_configure_example(
             detail="'maybe' is not a valid option: choose from 'Approve', 'Reject'.",
             reasons=["'maybe' is not a valid option: choose from 'Approve', 'Reject'."],
             allowed={"options": ["Approve", "Reject"], "multiple": False, "fields": {}},
@@ -324,7 +326,7 @@ class HandoffFacts(BaseModel):
     """The fields that Handoff adds to Airflow's HITL detail."""
 
     approval_key: str
-    kind: Kind
+    kind: RequestKind
     digest: str
     level: int
     asked_at: datetime | None = Field(
@@ -348,7 +350,7 @@ class HandoffFacts(BaseModel):
     table: TableFacts | None = None
 
 
-class AuditEntry(_InLoop):
+class AuditEntry(_IterationModel):
     """One answer."""
 
     id: int = Field(description="The ID of the entry in Airflow's audit log.")

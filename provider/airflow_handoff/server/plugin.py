@@ -16,30 +16,30 @@ if TYPE_CHECKING:
 
 async def routes(scope: Scope, receive: Receive, send: Send) -> None:
     """Serve ``/handoff``. The application is built on the first request."""
-    from airflow_handoff.server.api.rest import build
+    from airflow_handoff.server.api.rest import build_api_app
 
-    await build()(scope, receive, send)
+    await build_api_app()(scope, receive, send)
 
 
-def _home() -> str:
+def _get_base_path() -> str:
     base_url = conf.get("api", "base_url", fallback="") or ""
     return urlsplit(base_url).path.rstrip("/") + "/handoff"
 
 
-def _navigation() -> list[Any]:
+def _build_navigation() -> list[Any]:
     """Return the entry in Airflow's navigation; its icon has the number of open requests."""
-    icon = f"{_home()}/badge.svg"
-    entry = {"name": "Requests", "href": f"{_home()}/inbox", "icon": icon, "icon_dark_mode": icon}
+    icon = f"{_get_base_path()}/badge.svg"
+    entry = {"name": "Requests", "href": f"{_get_base_path()}/inbox", "icon": icon, "icon_dark_mode": icon}
     return [{**entry, "destination": "nav", "url_route": "handoff", "nav_top_level": True}]
 
 
-def _answer_buttons() -> list[Any]:
+def _build_answer_buttons() -> list[Any]:
     """Return the buttons that link a waiting task instance to its request page (Airflow 3.4+).
 
     Airflow fills in the placeholders, but leaves ``{REGION_ID}`` as is outside loops. There is therefore one
     button for tasks in loops and one for all others.
     """
-    page_url = f"{_home()}/answer?"
+    page_url = f"{_get_base_path()}/answer?"
     page_url += "dag_id={DAG_ID}&run_id={RUN_ID}&task_id={TASK_ID}&map_index={MAP_INDEX}"
     iteration_url = f"{page_url}&region_id={{REGION_ID}}&region_index={{REGION_INDEX}}"
     return [
@@ -48,7 +48,7 @@ def _answer_buttons() -> list[Any]:
             "action_type": "link",
             "destination": "task_instance",
             "href": href,
-            "icon": f"{_home()}/static/icon.svg",
+            "icon": f"{_get_base_path()}/static/icon.svg",
             "applies_to": {"state": ["awaiting_input"], "in_loop": [in_loop]},
         }
         for href, in_loop in ((page_url, "false"), (iteration_url, "true"))
@@ -65,10 +65,12 @@ def callback_url(ti: Any, key: str, map_index: int = -1) -> str:
     from airflow_handoff.exceptions import EnvironmentUnfit
     from airflow_handoff.hitl.delivery import callback, links
 
-    base_url = apiserver.base_url()
+    base_url = apiserver.get_base_url()
     if not base_url:
         raise EnvironmentUnfit("Callback URLs require [api] base_url. Set it on workers too.")
-    return base_url.rstrip("/") + links.callback_path(callback.Address(ti.dag_id, ti.run_id, key, map_index))
+    return base_url.rstrip("/") + links.build_callback_path(
+        callback.Address(ti.dag_id, ti.run_id, key, map_index)
+    )
 
 
 def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
@@ -78,9 +80,9 @@ def callback_secret(ti: Any, key: str, map_index: int = -1) -> str:
     from airflow_handoff.hitl.delivery.token import LinkKeys
 
     address = callback.Address(ti.dag_id, ti.run_id, key, map_index)
-    secret = callback.secret_of(LinkKeys.parse(secrets.link_keys()), address)
+    secret = callback.create_sender_secret(LinkKeys.parse(secrets.read_link_keys()), address)
     for part in (secret, secret.partition(".")[2]):
-        secrets.mask(part)
+        secrets.mask_in_logs(part)
     return secret
 
 
@@ -93,8 +95,8 @@ class HandoffPlugin(AirflowPlugin):
     name = "handoff"
     fastapi_apps: list[Any] = [{"name": "handoff", "url_prefix": "/handoff", "app": routes}]  # noqa: RUF012 - Airflow's way
     macros: list[Any] = [callback_url, callback_secret]  # noqa: RUF012 - Airflow's way
-    external_views: list[Any] = _navigation()
-    ui_actions: list[Any] = _answer_buttons()
+    external_views: list[Any] = _build_navigation()
+    ui_actions: list[Any] = _build_answer_buttons()
     fastapi_root_middlewares: list[Any] = [  # noqa: RUF012 - Airflow's way
         {"name": "handoff", "middleware": HandoffMiddleware, "args": [], "kwargs": {}}
     ]

@@ -1,10 +1,10 @@
 """Keys under which the middleware passes data to Handoff's endpoints in the ASGI scope."""
 
 #: Scope key that marks an internal call as already validated, so that the middleware passes it through.
-VALIDATED = "airflow_handoff.validated"
+VALIDATED_KEY = "airflow_handoff.validated"
 #: Scope key under which Handoff's endpoints find the Airflow API client.
-AIRFLOW = "airflow_handoff.airflow"
+AIRFLOW_CLIENT_KEY = "airflow_handoff.airflow"
 #: Scope key for a signed link's query string, which is removed from the URL.
-HIDDEN_QUERY = "airflow_handoff.query"
+HIDDEN_QUERY_KEY = "airflow_handoff.query"
 #: The cookie that holds the page to return to after a login.
 RETURN_COOKIE = "handoff_return"

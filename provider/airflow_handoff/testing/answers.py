@@ -17,7 +17,7 @@ class AnswersUnreadable(HandoffError):
     """The answers file is unreadable or invalid."""
 
 
-def _seconds(value: object) -> object:
+def _parse_seconds(value: object) -> object:
     if isinstance(value, str) and value.isdecimal():
         return int(value)
     return value
@@ -35,7 +35,7 @@ class _Item(BaseModel):
     form: dict[str, Any] = Field(default_factory=dict)
     comment: str | None = None
     map_index: int | None = None
-    after: Annotated[timedelta, BeforeValidator(_seconds)] = timedelta(0)
+    after: Annotated[timedelta, BeforeValidator(_parse_seconds)] = timedelta(0)
     refused: bool = False
     changes: dict[Any, dict[str, Any]] = Field(default_factory=dict)
     exclude: dict[Any, str | None] = Field(default_factory=dict)
@@ -48,14 +48,14 @@ class _Item(BaseModel):
         return bool({"call_back", "status"} & self.model_fields_set)
 
     @model_validator(mode="after")
-    def _exactly_one_action(self) -> _Item:
+    def _require_one_action(self) -> _Item:
         if [self.time_out, bool(self.choose), self.calls_back].count(True) != 1:
             raise ValueError(
                 "specify exactly one of choose (an option or a list), call_back (a payload) or time_out: true"
             )
         return self
 
-    def scripted(self) -> ScriptedAnswer:
+    def to_scripted_answer(self) -> ScriptedAnswer:
         """Return the answer."""
         if self.calls_back:
             return called_back(
@@ -94,10 +94,10 @@ def read_answers(path: Path) -> list[ScriptedAnswer]:
         raise AnswersUnreadable(f"{path} cannot be read: {error.strerror}.") from None
     if not isinstance(items, list):
         raise AnswersUnreadable(f"{path}: expected a list of answers, each with `task` and `choose`.")
-    return [_read(path, number, item) for number, item in enumerate(items, 1)]
+    return [_parse_answer(path, number, item) for number, item in enumerate(items, 1)]
 
 
-def _read(path: Path, number: int, item: object) -> ScriptedAnswer:
+def _parse_answer(path: Path, number: int, item: object) -> ScriptedAnswer:
     if not isinstance(item, dict):
         raise AnswersUnreadable(f"{path}: answer {number}: expected a mapping with `task` and `choose`.")
     choice = item.get("choose")
@@ -108,7 +108,7 @@ def _read(path: Path, number: int, item: object) -> ScriptedAnswer:
             'Quote options such as "Yes" or "1", which YAML would read as a boolean or a number.'
         )
     try:
-        return _Item.model_validate(item).scripted()
+        return _Item.model_validate(item).to_scripted_answer()
     except ValidationError as error:
         reasons = []
         for problem in error.errors(include_url=False, include_context=False, include_input=False):

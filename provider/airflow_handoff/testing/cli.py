@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TextIO
 import click
 
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.output import own_output
+from airflow_handoff.output import reserve_stdout
 from airflow_handoff.testing.script import (
     AnswerNotAccepted,
     AskedRequest,
@@ -25,11 +25,11 @@ from airflow_handoff.testing.script import (
 
 if TYPE_CHECKING:
     from airflow_handoff.testing.human import FinishedRun, TaskKey
-FAILED = 1
-NO_ANSWER = 3
+EXIT_FAILED = 1
+EXIT_NO_ANSWER = 3
 
 
-class Unusable(HandoffError):
+class InvalidArguments(HandoffError):
     """The command's arguments are invalid."""
 
 
@@ -83,41 +83,41 @@ def test(
     jumps forward to timeouts, reminders and retries.
     """
     if interactive and serve:
-        raise Unusable("--interactive and --serve cannot be combined.")
-    configuration = _conf(conf)
+        raise InvalidArguments("--interactive and --serve cannot be combined.")
+    configuration = _parse_conf(conf)
     script = Script()
     if answers_file is not None:
         from airflow_handoff.testing.answers import read_answers
 
         script.answers += read_answers(answers_file)
-    with own_output(quiet) as out, tempfile.TemporaryDirectory(prefix="handoff-test-") as folder:
+    with reserve_stdout(quiet) as out, tempfile.TemporaryDirectory(prefix="handoff-test-") as folder:
         reporter = Reporter(out, as_json)
         try:
-            outcome = _run(dag, dag_id, configuration, script, interactive, serve, Path(folder), reporter)
+            outcome = _run_dag(dag, dag_id, configuration, script, interactive, serve, Path(folder), reporter)
         except UnansweredRequest as error:
             click.echo(
                 f"handoff: There is no answer for this request:\n  {error.request}\n"
                 "Add one to --answers, or run with --interactive or --serve.",
                 err=True,
             )
-            sys.exit(NO_ANSWER)
+            sys.exit(EXIT_NO_ANSWER)
         except (UnexpectedRequest, AnswerNotAccepted, UnusedAnswers) as error:
             click.echo(f"handoff: {error}", err=True)
-            sys.exit(NO_ANSWER)
-        reporter.finished(outcome)
+            sys.exit(EXIT_NO_ANSWER)
+        reporter.print_result(outcome)
     if outcome.state != "success":
-        sys.exit(FAILED)
+        sys.exit(EXIT_FAILED)
 
 
-def _conf(text: str | None) -> dict[str, Any] | None:
+def _parse_conf(text: str | None) -> dict[str, Any] | None:
     if text is None:
         return None
     try:
         value = json.loads(text)
     except ValueError as error:
-        raise Unusable(f"--conf must be valid JSON: {error}") from None
+        raise InvalidArguments(f"--conf must be valid JSON: {error}") from None
     if not isinstance(value, dict):
-        raise Unusable(f"--conf must be a JSON object, got {text}.")
+        raise InvalidArguments(f"--conf must be a JSON object, got {text}.")
     return value
 
 
@@ -128,14 +128,14 @@ class Reporter:
         self.out = out
         self.as_json = as_json
 
-    def line(self, text: str) -> None:
+    def print_line(self, text: str) -> None:
         """Print a line unless the output is JSON."""
         if not self.as_json:
             print(text, file=self.out, flush=True)
 
-    def finished(self, run: FinishedRun) -> None:
+    def print_result(self, run: FinishedRun) -> None:
         """Print the result of the run."""
-        states = {_name(key): state for key, state in run.states.items()}
+        states = {_format_task_key(key): state for key, state in run.states.items()}
         if self.as_json:
             document = {
                 "dag_id": run.end.dag_id,
@@ -143,28 +143,29 @@ class Reporter:
                 "state": run.state,
                 "states": states,
                 "errors": {
-                    _name(key): f"{type(error).__name__}: {error}" for key, error in run.errors.items()
+                    _format_task_key(key): f"{type(error).__name__}: {error}"
+                    for key, error in run.errors.items()
                 },
-                "asked": [_asked(request) for request in run.asked],
+                "asked": [_serialize_request(request) for request in run.asked],
             }
             print(json.dumps(document, indent=2, default=str), file=self.out, flush=True)
             return
         width = max(map(len, states), default=0)
         for name, state in states.items():
-            self.line(f"{name:<{width}}  {state}")
+            self.print_line(f"{name:<{width}}  {state}")
         for key, error in run.errors.items():
-            self.line(f"{_name(key)}: {type(error).__name__}: {error}")
-        self.line(f"{run.end.dag_id}: {run.state}")
+            self.print_line(f"{_format_task_key(key)}: {type(error).__name__}: {error}")
+        self.print_line(f"{run.end.dag_id}: {run.state}")
 
 
-def _name(key: TaskKey) -> str:
+def _format_task_key(key: TaskKey) -> str:
     if isinstance(key, str):
         return key
     task_id, map_index = key
     return f"{task_id}[{map_index}]"
 
 
-def _asked(request: AskedRequest) -> dict[str, Any]:
+def _serialize_request(request: AskedRequest) -> dict[str, Any]:
     names = ("task_id", "map_index", "approval_key", "subject", "body", "options", "form", "assigned_users")
     fields = {name: getattr(request, name) for name in (*names, "try_number", "round")}
     if request.iteration is not None:
@@ -172,7 +173,7 @@ def _asked(request: AskedRequest) -> dict[str, Any]:
     return fields
 
 
-def _run(
+def _run_dag(
     dag: str,
     dag_id: str | None,
     conf: Mapping[str, Any] | None,
@@ -190,27 +191,29 @@ def _run(
     from airflow_handoff.testing.serving import HttpResponder, serve_inprocess
     from airflow_handoff.testing.terminal import PrintingResponder, PromptingResponder
 
-    dags_folder = inprocess.configured_dags_folder()
+    dags_folder = inprocess.get_dags_folder()
     inprocess.use_private_database(folder)
     path = Path(dag)
     if not path.is_file():
-        path = _file_of(dag, dags_folder)
+        path = _find_dag_file(dag, dags_folder)
         dag_id = dag
     loaded_dag = dag_of(path, dag_id)
     if serve:
-        with serve_inprocess(folder, reporter.line) as url:
-            return run_scripted(loaded_dag, conf, HttpResponder(script, reporter.line, url), RealClock())
+        with serve_inprocess(folder, reporter.print_line) as url:
+            return run_scripted(
+                loaded_dag, conf, HttpResponder(script, reporter.print_line, url), RealClock()
+            )
     responder_class = PromptingResponder if interactive else PrintingResponder
-    responder = responder_class(script, reporter.line)
+    responder = responder_class(script, reporter.print_line)
     run = run_scripted(loaded_dag, conf, responder, VirtualClock())
     script.check_used()
     return run
 
 
-def _file_of(dag_id: str, folder: Path) -> Path:
+def _find_dag_file(dag_id: str, folder: Path) -> Path:
     """Return the Dag file that defines a Dag.
 
-    :raises Unusable: If no file defines it.
+    :raises InvalidArguments: If no file defines it.
     """
     from airflow_handoff._airflow.inprocess import DagFileUnreadable, load_dags
 
@@ -222,6 +225,6 @@ def _file_of(dag_id: str, folder: Path) -> Path:
         with contextlib.suppress(DagFileUnreadable):
             if dag_id in load_dags(path):
                 return path
-    raise Unusable(
+    raise InvalidArguments(
         f"{dag_id} is neither a file nor a Dag in {folder} ({file_count} files searched). Pass a file path."
     )

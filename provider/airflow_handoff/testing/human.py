@@ -14,15 +14,15 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.hitl.approvers import open_to, turns
+from airflow_handoff.hitl.approvers import find_eligible_users, list_assignees_and_delegates
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.presentation.result import in_full
+from airflow_handoff.hitl.presentation.result import render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
-from airflow_handoff.hitl.verdict import Refused, decide
-from airflow_handoff.testing.native import defines_dags, native_dags
-from airflow_handoff.testing.programs import host_stubs
+from airflow_handoff.hitl.verdict import Refused, evaluate_event
+from airflow_handoff.testing.native import is_sdk_program, load_native_dags
+from airflow_handoff.testing.programs import patch_stub_tasks
 from airflow_handoff.testing.script import (
     DEFAULT_USER,
     AnswerNotAccepted,
@@ -42,7 +42,7 @@ class VirtualClock:
     """A process-wide clock that runs normally but can jump forward."""
 
     def __init__(self) -> None:
-        self._jumped: Any = None
+        self._traveller: Any = None
 
     @contextlib.contextmanager
     def running(self) -> Iterator[VirtualClock]:
@@ -54,11 +54,11 @@ class VirtualClock:
                 "airflow_handoff.testing requires time-machine. Run `pip install time-machine`."
             ) from None
         with contextlib.ExitStack() as stack:
-            self._jumped = stack.enter_context(time_machine.travel(self.now(), tick=True))
+            self._traveller = stack.enter_context(time_machine.travel(self.now(), tick=True))
             try:
                 yield self
             finally:
-                self._jumped = None
+                self._traveller = None
 
     @staticmethod
     def now() -> datetime:
@@ -68,7 +68,7 @@ class VirtualClock:
     def move_to(self, when: datetime) -> None:
         """Jump to just after *when*, unless it has passed."""
         if when >= self.now():
-            self._jumped.move_to(when + timedelta(milliseconds=1), tick=True)
+            self._traveller.move_to(when + timedelta(milliseconds=1), tick=True)
 
 
 class RealClock(VirtualClock):
@@ -107,12 +107,12 @@ class FinishedRun:
 
         In a loop, the latest iteration is reported.
         """
-        return {_key(task): task.state for task in self.end.tasks}
+        return {_get_task_key(task): task.state for task in self.end.tasks}
 
     @property
     def errors(self) -> dict[TaskKey, BaseException]:
         """The exceptions of failed tasks, with the same keys as :attr:`states`."""
-        return {_key(task): task.error for task in self.end.tasks if task.error is not None}
+        return {_get_task_key(task): task.error for task in self.end.tasks if task.error is not None}
 
     def tries(self, task_id: str, map_index: int = -1) -> int:
         """Return the number of attempts of a task."""
@@ -146,7 +146,7 @@ class FinishedRun:
         return [request.task_id for request in self.asked]
 
 
-def _key(task: dagtest.TaskEnd) -> TaskKey:
+def _get_task_key(task: dagtest.TaskEnd) -> TaskKey:
     if task.map_index < 0:
         return task.task_id
     return task.task_id, task.map_index
@@ -294,8 +294,8 @@ def dag_of(dag: Any, dag_id: str | None) -> DAG:
     """Resolve a Dag, a ``@dag`` function or a file path to a Dag."""
     if isinstance(dag, (str, Path)):
         path = Path(dag)
-        is_program = path.is_file() and defines_dags(path)
-        dags = native_dags(path, dag_id) if is_program else inprocess.load_dags(path)
+        is_program = path.is_file() and is_sdk_program(path)
+        dags = load_native_dags(path, dag_id) if is_program else inprocess.load_dags(path)
         if dag_id is None and len(dags) == 1:
             return next(iter(dags.values()))
         if dag_id in dags:
@@ -316,16 +316,16 @@ def run_scripted(
     started_by: str | None = None,
 ) -> FinishedRun:
     """Run *dag* with the given responder and clock; see :meth:`Human.run`."""
-    host_stubs(dag)
+    patch_stub_tasks(dag)
     with clock.running():
         responder.clock = clock
         end = dagtest.run_dag(
             dag,
             conf=conf,
-            decide=responder.decide,
-            move_to=clock.move_to,
+            choose_response=responder.decide,
+            advance_clock=clock.move_to,
             now=clock.now,
-            instead=instead,
+            mocked_results=instead,
             started_by=started_by,
         )
     return FinishedRun(end, responder.asked)
@@ -339,17 +339,19 @@ class Responder:
         self.clock = VirtualClock()
         self.asked: list[AskedRequest] = []
         #: By attempt ID, the latest request and the values that identify it.
-        self._seen: dict[str, tuple[object, AskedRequest]] = {}
-        self._began: dict[str, datetime] = {}
+        self._latest_requests: dict[str, tuple[object, AskedRequest]] = {}
+        self._opened_at: dict[str, datetime] = {}
 
-    def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
-        """Return the next scripted response; see :data:`airflow_handoff._airflow.dagtest.Decide`."""
+    def decide(
+        self, waiting: list[dagtest.WaitingTask]
+    ) -> tuple[dagtest.WaitingTask, dagtest.Response] | None:
+        """Return the next scripted response; see :data:`airflow_handoff._airflow.dagtest.ResponseChooser`."""
         requests = [self.request(task) for task in waiting]
         request, answer = self.script.next_for(requests)
         task = waiting[requests.index(request)]
         if answer.times_out:
             return self._let_time_pass(task, request, answer)
-        due_at = self._began[task.ti_id] + answer.after
+        due_at = self._opened_at[task.ti_id] + answer.after
         if task.deadline is not None and answer.after and due_at > task.deadline:
             return self._let_time_pass(task, request, None)
         if answer.after:
@@ -367,8 +369,8 @@ class Responder:
         return task, response
 
     def _let_time_pass(
-        self, task: dagtest.Waiting, request: AskedRequest, answer: ScriptedAnswer | None
-    ) -> tuple[dagtest.Waiting, dagtest.Response]:
+        self, task: dagtest.WaitingTask, request: AskedRequest, answer: ScriptedAnswer | None
+    ) -> tuple[dagtest.WaitingTask, dagtest.Response]:
         if task.deadline is None:
             raise AnswerNotAccepted(
                 "The request cannot time out because it has no response_timeout. "
@@ -383,20 +385,20 @@ class Responder:
             self.script.use(answer)
         return task, dagtest.Response(None)
 
-    def request(self, one: dagtest.Waiting) -> AskedRequest:
+    def request(self, one: dagtest.WaitingTask) -> AskedRequest:
         """Return a task's current request, and record it if it is new."""
         state = state_of(one)
         digest = state.digest if state else None
         fingerprint = (one.row["created_at"], one.try_number, digest, str(one.next_kwargs))
         rounds = 0
-        if one.ti_id in self._seen:
-            previous_fingerprint, previous_request = self._seen[one.ti_id]
+        if one.ti_id in self._latest_requests:
+            previous_fingerprint, previous_request = self._latest_requests[one.ti_id]
             if previous_fingerprint == fingerprint:
                 return previous_request
             rounds = previous_request.round + 1
         request = asked_request(one, state, rounds)
-        self._seen[one.ti_id] = (fingerprint, request)
-        self._began.setdefault(one.ti_id, self.clock.now())
+        self._latest_requests[one.ti_id] = (fingerprint, request)
+        self._opened_at.setdefault(one.ti_id, self.clock.now())
         self.asked.append(request)
         self.on_request(request)
         return request
@@ -405,26 +407,26 @@ class Responder:
         """Handle a new request. Subclasses override this to print it."""
 
 
-def state_of(one: dagtest.Waiting) -> RequestState | None:
+def state_of(one: dagtest.WaitingTask) -> RequestState | None:
     """Return the stored request state, or ``None`` for another provider's operator."""
     return RequestState.from_kwargs(one.next_kwargs)
 
 
-def asked_request(one: dagtest.Waiting, state: RequestState | None, rounds: int) -> AskedRequest:
+def asked_request(one: dagtest.WaitingTask, state: RequestState | None, rounds: int) -> AskedRequest:
     """Build a request from Handoff's state or, if there is none, from Airflow's row."""
     if state is None:
         return _build_request_from_row(one, rounds)
     return _build_request_from_state(one, state, rounds)
 
 
-def _build_request_from_state(task: dagtest.Waiting, state: RequestState, rounds: int) -> AskedRequest:
+def _build_request_from_state(task: dagtest.WaitingTask, state: RequestState, rounds: int) -> AskedRequest:
     question = state.question
     form: dict[str, dict[str, Any]] = {}
     for name, form_field in question.form.items():
         form[name] = {"schema": form_field.schema, "description": form_field.description}
         if form_field.has_default:
             form[name]["default"] = form_field.value
-    review = _review(task, state)
+    review = _load_review(task, state)
     return AskedRequest(
         task_id=task.task_id,
         map_index=task.map_index,
@@ -432,19 +434,21 @@ def _build_request_from_state(task: dagtest.Waiting, state: RequestState, rounds
         approval_key=state.approval_key,
         subject=question.subject,
         body=question.body,
-        content=in_full(state),
-        attachments={file.name: dagtest.read_file(task, file.sha256) or b"" for file in state.attachments},
+        content=render_full_body(state),
+        attachments={
+            file.name: dagtest.read_request_file(task, file.sha256) or b"" for file in state.attachments
+        },
         rows=list(review.released.values()) if review else (),
         options=question.options,
         form=form,
         assigned_users=tuple(user.id for user in question.assigned_users),
         try_number=task.try_number,
         round=rounds,
-        answers_next=_answers_next(state) if question.assigned_users else None,
+        answers_next=_find_next_voter(state) if question.assigned_users else None,
     )
 
 
-def _build_request_from_row(task: dagtest.Waiting, rounds: int) -> AskedRequest:
+def _build_request_from_row(task: dagtest.WaitingTask, rounds: int) -> AskedRequest:
     row = task.row
     fields = {}
     for name, param in (row["params"] or {}).items():
@@ -470,15 +474,15 @@ def _build_request_from_row(task: dagtest.Waiting, rounds: int) -> AskedRequest:
     )
 
 
-def _review(task: dagtest.Waiting, state: RequestState) -> Review | None:
+def _load_review(task: dagtest.WaitingTask, state: RequestState) -> Review | None:
     if not state.table:
         return None
-    return Review.load(state.table, lambda file: dagtest.read_file(task, file.sha256))
+    return Review.load(state.table, lambda file: dagtest.read_request_file(task, file.sha256))
 
 
-def _patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str, Any]:
+def _merge_patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str, Any]:
     """Add an answer's changes and exclusions to the patch in *values*."""
-    patch = Patch.of(values)
+    patch = Patch.from_form_values(values)
     changes = dict(patch.changes)
     for key, cells in answer.changes.items():
         key = to_text(to_jsonable_python(key))
@@ -486,45 +490,45 @@ def _patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> dict[str
     reasons = {to_text(to_jsonable_python(key)): reason for key, reason in answer.exclude.items()}
     excluded = {key: reason for key, reason in {**patch.excluded, **reasons}.items() if reason is not None}
     scripted_fields = {CHANGES: answer.changes, EXCLUDED: answer.exclude}
-    return Patch(changes, excluded).values([name for name, value in scripted_fields.items() if value])
+    return Patch(changes, excluded).to_form_values([name for name, value in scripted_fields.items() if value])
 
 
-def _answers_next(state: RequestState) -> str | None:
+def _find_next_voter(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
-    for user, delegator in turns(state, datetime.now(timezone.utc)).items():
-        if state.vote_of(delegator or user) is None:
+    for user, delegator in find_eligible_users(state, datetime.now(timezone.utc)).items():
+        if state.find_vote(delegator or user) is None:
             return user.id
     return None
 
 
 def response_of(
-    one: dagtest.Waiting, request: AskedRequest, answer: ScriptedAnswer
+    one: dagtest.WaitingTask, request: AskedRequest, answer: ScriptedAnswer
 ) -> tuple[dagtest.Response, tuple[str, ...]]:
     """Return the response to store and its validation errors."""
     if isinstance(answer.by, Mapping):
-        user = Respondent.of(answer.by)
+        user = Respondent.from_value(answer.by)
     else:
-        user = Respondent.of(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
+        user = Respondent.from_value(answer.by or next(iter(request.assigned_users), DEFAULT_USER))
     defaults = {name: spec["default"] for name, spec in request.form.items() if "default" in spec}
     values = {**defaults, **answer.form}
     if answer.comment:
         values[COMMENT] = answer.comment
-    values |= _patch_values(values, answer)
+    values |= _merge_patch_values(values, answer)
     response = dagtest.Response(answer.options, values, user.model_dump())
     state = state_of(one)
     if state is None:
         return response, ()
     submitted_answer = Answer(chosen_options=answer.options, params_input=values, respondent=user)
-    review = _review(one, state)
+    review = _load_review(one, state)
     normalized_answer: Answer | Refused = submitted_answer
     if review:
-        normalized_answer = review.normalized(state.question.form, submitted_answer)
+        normalized_answer = review.normalize_answer(state.question.form, submitted_answer)
     if isinstance(normalized_answer, Refused):
         return response, normalized_answer.reasons
     response = replace(response, params_input=normalized_answer.params_input)
     now = datetime.now(timezone.utc)
-    eligible_users = open_to(state, now)
-    verdict = decide(
+    eligible_users = list_assignees_and_delegates(state, now)
+    verdict = evaluate_event(
         state, normalized_answer, now, admitted=not eligible_users or user.is_one_of(eligible_users)
     )
     if isinstance(verdict, Refused):

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
-from airflow_handoff._airflow.supervisor.native import is_native
+from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff._native.dags import build_dag, finalize_result
-from airflow_handoff._schema.envelopes import content, tasks_of, unwrapped
+from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
 from airflow_handoff.coordinators.base import ExecutableCoordinator
 from airflow_handoff.coordinators.launch import Launch, read_native_dags
 from airflow_handoff.operators.runtime import RuntimeFunctionOperator, function_decorator
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from airflow.sdk import DAG
 
 
-class _Program(ExecutableCoordinator):
+class _ProgramCoordinator(ExecutableCoordinator):
     """Runs one program, which does not have to be packaged."""
 
     def __init__(self, path: Path) -> None:
@@ -44,18 +44,18 @@ class _Program(ExecutableCoordinator):
         return Launch(command=self.argv, schema_version=SCHEMA_VERSION, what=str(self.path))
 
 
-def defines_dags(path: Path) -> bool:
+def is_sdk_program(path: Path) -> bool:
     """Return whether a file is an SDK program instead of an Airflow Dag file."""
-    return is_native(path) or (path.suffix == ".py" and b"airflow_handoff_sdk" in path.read_bytes())
+    return is_native_dag_file(path) or (path.suffix == ".py" and b"airflow_handoff_sdk" in path.read_bytes())
 
 
-def native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
+def load_native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
     """Return the Dags that a program defines, by their ids.
 
     :param dag_id: If the program defines this Dag, its other Dags and their errors are ignored.
     :raises DagFileUnreadable: If the program fails, defines no Dags or has an import error.
     """
-    program = _Program(path)
+    program = _ProgramCoordinator(path)
     try:
         result = read_native_dags(program.argv, {**os.environ, **program.env}, timeout=60)
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
@@ -67,24 +67,26 @@ def native_dags(path: Path, dag_id: str | None = None) -> dict[str, DAG]:
         raise DagFileUnreadable("\n".join(errors.values()))
     if not result["serialized_dags"]:
         raise DagFileUnreadable(f"{path} defines no Dag. Pass the Dag file that declares its tasks.")
-    dags = [_runnable_dag(entry, program) for entry in result["serialized_dags"]]
+    dags = [_build_runnable_dag(entry, program) for entry in result["serialized_dags"]]
     return {dag.dag_id: dag for dag in dags}
 
 
-def _runnable_dag(entry: Mapping[str, Any], program: _Program) -> DAG:
-    serialized_tasks = {task["task_id"]: task for task in tasks_of(entry["data"]["dag"])}
+def _build_runnable_dag(entry: Mapping[str, Any], program: _ProgramCoordinator) -> DAG:
+    serialized_tasks = {task["task_id"]: task for task in list_serialized_tasks(entry["data"]["dag"])}
 
     class Operator(RuntimeFunctionOperator):
         template_fields = ()
 
-        def _bindings(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
+        def _bind_arguments(self, arguments: Mapping[str, Any]) -> list[dict[str, Any]]:
             """Pass references as in production, so that the arguments keep their types."""
             return list(serialized_tasks[self.task_id].get("_arg_bindings", ()))
 
     def build_program_task(source: Any, dag: DAG, **options: Any) -> Any:
         # The program finds its own item by the map index, so these lists only set the number of instances.
         expand = serialized_tasks[source.task_id].get("op_kwargs_expand_input", {"value": {}})
-        expand_kwargs = {name: _expand_input(value, dag) for name, value in content(expand["value"]).items()}
+        expand_kwargs = {
+            name: _resolve_expand_input(value, dag) for name, value in unwrap_mapping(expand["value"]).items()
+        }
 
         def stand_in() -> None: ...
 
@@ -99,7 +101,7 @@ def _runnable_dag(entry: Mapping[str, Any], program: _Program) -> DAG:
     return build_dag(entry, build_program_task, schedule=None, start_date=None, end_date=None, catchup=False)
 
 
-def _expand_input(value: Any, dag: DAG) -> Any:
+def _resolve_expand_input(value: Any, dag: DAG) -> Any:
     if isinstance(value, dict) and value.get("__type") == "xcomref":
-        return dag.task_dict[content(value)["task_id"]].output
-    return unwrapped(value)
+        return dag.task_dict[unwrap_mapping(value)["task_id"]].output
+    return strip_envelopes(value)

@@ -10,7 +10,7 @@ from typing import Any
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.fields import command_line
-from airflow_handoff.hitl.presentation.markdown import as_text
+from airflow_handoff.hitl.presentation.markdown import render_text
 
 #: The default respondent for a request without assignees.
 DEFAULT_USER = "somebody"
@@ -76,7 +76,7 @@ class ScriptedAnswer:
 def called_back(task: str, payload: Any, *, status: str = "success", **rest: Any) -> ScriptedAnswer:
     """Return an external callback as a scripted answer."""
     form = {callback.STATUS: status, callback.PAYLOAD: payload}
-    return ScriptedAnswer(task, (callback.RECEIVED,), by=callback.SYSTEM.id, form=form, **rest)
+    return ScriptedAnswer(task, (callback.RECEIVED,), by=callback.CALLBACK_RESPONDENT.id, form=form, **rest)
 
 
 @dataclass(frozen=True)
@@ -123,7 +123,7 @@ class AskedRequest:
             name: spec.get("schema") or {} for name, spec in self.form.items() if "default" not in spec
         }
         if required_fields:
-            form = {name: _sample(schema) for name, schema in required_fields.items()}
+            form = {name: _build_sample_value(schema) for name, schema in required_fields.items()}
             arguments.append(f"form={form}")
         return f"human.will({', '.join(arguments)})"
 
@@ -136,7 +136,7 @@ class AskedRequest:
         label = self.task_id if self.map_index < 0 else f"{self.task_id}[{self.map_index}]"
         if self.iteration is not None:
             label += f", iteration {self.iteration},"
-        lines = [f"{label} asks: {self.subject}", *as_text(self.content or self.body, None).splitlines()]
+        lines = [f"{label} asks: {self.subject}", *render_text(self.content or self.body, None).splitlines()]
         lines.append(f"options: {' | '.join(self.options)}")
         for name, spec in self.form.items():
             lines.append(
@@ -147,7 +147,7 @@ class AskedRequest:
         return "\n  ".join(lines)
 
 
-def _sample(schema: Mapping[str, Any]) -> Any:
+def _build_sample_value(schema: Mapping[str, Any]) -> Any:
     """Return a sample value for *schema*, ignoring string constraints."""
     for keyword in ("enum", "examples"):
         if schema.get(keyword):
@@ -181,12 +181,12 @@ class Script:
             for request in open_requests:
                 if request.is_for(answer):
                     return request, answer
-            if not self._pairs(open_requests):
+            if not self._pair_with_answers(open_requests):
                 descriptions = "\n".join(map(str, open_requests))
                 raise UnexpectedRequest(
                     f"The next answer is for {answer}, but the request is:\n{descriptions}"
                 )
-        pairs = self._pairs(open_requests)
+        pairs = self._pair_with_answers(open_requests)
         unanswered = [
             request
             for request in open_requests
@@ -196,7 +196,9 @@ class Script:
             raise UnansweredRequest(unanswered[0], self.answers)
         return min(pairs, key=lambda pair: (pair[1].after, self.answers.index(pair[1])))
 
-    def _pairs(self, open_requests: Sequence[AskedRequest]) -> list[tuple[AskedRequest, ScriptedAnswer]]:
+    def _pair_with_answers(
+        self, open_requests: Sequence[AskedRequest]
+    ) -> list[tuple[AskedRequest, ScriptedAnswer]]:
         """Pair each request with its earliest answer."""
         pairs = []
         for request in open_requests:

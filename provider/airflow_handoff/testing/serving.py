@@ -21,13 +21,13 @@ from airflow_handoff.testing.human import Responder
 from airflow_handoff.testing.script import AskedRequest, Script
 
 #: Seconds between polls for an answer.
-POLL_INTERVAL = 0.5
+POLL_SECONDS = 0.5
 #: Timeouts in seconds for starting and stopping the API server.
-START_LIMIT = 120.0
-STOP_LIMIT = 15.0
+START_TIMEOUT_SECONDS = 120.0
+STOP_TIMEOUT_SECONDS = 15.0
 
 
-class NotServed(HandoffError):
+class ServerStartError(HandoffError):
     """The API server did not start."""
 
 
@@ -35,45 +35,45 @@ class NotServed(HandoffError):
 def serve_inprocess(folder: Path, report: Callable[[str], None]) -> Iterator[str]:
     """Run an API server on the temporary database, and yield its URL.
 
-    :raises NotServed: If it does not start in time.
+    :raises ServerStartError: If it does not start in time.
     """
-    port = _free_port()
+    port = _find_free_port()
     url = f"http://127.0.0.1:{port}"
     process = inprocess.serve_api(port)
     try:
-        _wait(process, url)
+        _wait_for_server(process, url)
         profiles = folder / "profiles.yaml"
         profiles.touch(mode=0o600)
-        profiles.write_text(yaml.safe_dump({"default": {"url": url, "token": _token(url)}}))
+        profiles.write_text(yaml.safe_dump({"default": {"url": url, "token": _fetch_token(url)}}))
         report(f"Waiting for answers at {url}/required_actions")
         report(f"To use the CLI: export HANDOFF_PROFILES={shlex.quote(str(profiles))}; handoff pending")
         yield url
     finally:
         process.terminate()
         try:
-            process.wait(STOP_LIMIT)
+            process.wait(STOP_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait()
 
 
-def _free_port() -> int:
+def _find_free_port() -> int:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port: int = probe.getsockname()[1]
         return port
 
 
-def _wait(process: subprocess.Popen[bytes], url: str) -> None:
-    give_up_at = time.monotonic() + START_LIMIT
+def _wait_for_server(process: subprocess.Popen[bytes], url: str) -> None:
+    give_up_at = time.monotonic() + START_TIMEOUT_SECONDS
     while process.poll() is None and time.monotonic() < give_up_at:
         with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/api/v2/version", timeout=5):  # noqa: S310
             return
         time.sleep(0.3)
-    raise NotServed("The API server did not start. See its log output above.")
+    raise ServerStartError("The API server did not start. See its log output above.")
 
 
-def _token(url: str) -> str:
+def _fetch_token(url: str) -> str:
     # With simple_auth_manager_all_admins, a token needs no credentials.
     with urllib.request.urlopen(f"{url}/auth/token", timeout=30) as response:  # noqa: S310
         token: str = json.load(response)["access_token"]
@@ -92,7 +92,9 @@ class HttpResponder(Responder):
         """Print the request."""
         self.report(str(request))
 
-    def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
+    def decide(
+        self, waiting: list[dagtest.WaitingTask]
+    ) -> tuple[dagtest.WaitingTask, dagtest.Response] | None:
         """Use a scripted answer if there is one. Otherwise, wait for an answer or a timeout."""
         requests = [self.request(task) for task in waiting]
         if any(request.is_for(answer) for answer in self.script.answers for request in requests):
@@ -101,9 +103,9 @@ class HttpResponder(Responder):
             for task in waiting:
                 if not dagtest.is_waiting(task):
                     return None
-                response = dagtest.stored_response(task)
+                response = dagtest.read_stored_response(task)
                 if response is not None:
                     return task, response
                 if task.deadline is not None and task.deadline <= self.clock.now():
                     return task, dagtest.Response(None)
-            time.sleep(POLL_INTERVAL)
+            time.sleep(POLL_SECONDS)

@@ -24,7 +24,9 @@ class PrintingResponder(Responder):
         """Print the request."""
         self.report(str(request))
 
-    def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
+    def decide(
+        self, waiting: list[dagtest.WaitingTask]
+    ) -> tuple[dagtest.WaitingTask, dagtest.Response] | None:
         """Print and return the next response."""
         decision = super().decide(waiting)
         if decision is not None:
@@ -40,7 +42,9 @@ class PrintingResponder(Responder):
 class PromptingResponder(PrintingResponder):
     """Prompts for answers that are not in the script."""
 
-    def decide(self, waiting: list[dagtest.Waiting]) -> tuple[dagtest.Waiting, dagtest.Response] | None:
+    def decide(
+        self, waiting: list[dagtest.WaitingTask]
+    ) -> tuple[dagtest.WaitingTask, dagtest.Response] | None:
         """Use a scripted answer if there is one. Otherwise, prompt for it."""
         try:
             return super().decide(waiting)
@@ -48,14 +52,16 @@ class PromptingResponder(PrintingResponder):
             task = waiting[0]
         request = self.request(task)
         while True:
-            answer = ScriptedAnswer(request.task_id, (_choose(request),), form=_fill_in(request))
+            answer = ScriptedAnswer(
+                request.task_id, (_prompt_for_option(request),), form=_prompt_for_form(request)
+            )
             response, reasons = response_of(task, request, answer)
             if not reasons:
                 return task, response
             click.echo(" ".join(reasons), err=True)
 
 
-def _choose(request: AskedRequest) -> str:
+def _prompt_for_option(request: AskedRequest) -> str:
     menu = "\n".join(f"  {number}  {option}" for number, option in enumerate(request.options, 1))
     while True:
         text = click.prompt(f"{menu}\n{request.task_id}", err=True).strip()
@@ -66,14 +72,14 @@ def _choose(request: AskedRequest) -> str:
         click.echo(f"Invalid choice {text!r}: type an option or its number.", err=True)
 
 
-def _fill_in(request: AskedRequest) -> dict[str, Any]:
+def _prompt_for_form(request: AskedRequest) -> dict[str, Any]:
     values = {}
     for name, field in request.form.items():
-        default_text = command_line.shown(field["default"]) if "default" in field else None
+        default_text = command_line.format_value(field["default"]) if "default" in field else None
         text = click.prompt(name, default=default_text, err=True)
         default = field.get("default")
         if text == default_text:
             values[name] = default
         else:
-            values[name] = command_line.read(text, field.get("schema"), default)
+            values[name] = command_line.parse_value(text, field.get("schema"), default)
     return values

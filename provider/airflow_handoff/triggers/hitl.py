@@ -22,12 +22,12 @@ from airflow.triggers.base import BaseTrigger, TriggerEvent  # noqa: E402
 
 from airflow_handoff.compat import settings  # noqa: E402
 from airflow_handoff.compat import trigger as channel  # noqa: E402
-from airflow_handoff.hitl.question import json_problems  # noqa: E402
-from airflow_handoff.triggers.polling import Pace, poller  # noqa: E402
+from airflow_handoff.hitl.question import find_json_problems  # noqa: E402
+from airflow_handoff.triggers.polling import Pace, get_poller  # noqa: E402
 
 log = logging.getLogger(__name__)
 
-_GONE_LIMIT = 10
+_MAX_MISSING_POLLS = 10
 #: The fallback polling interval in seconds, used if the API server resumes tasks itself.
 SAFETY_NET = 300.0
 #: An answer older than this many seconds shows that the API server did not resume its task.
@@ -37,9 +37,9 @@ NOT_RESUMED = 20.0
 def configured_pace() -> Pace:
     """Return the polling settings from ``[handoff]``."""
     return Pace(
-        shortest=settings.number("poke_interval"),
-        longest=settings.number("poke_interval_max"),
-        per_second=settings.number("poke_rate"),
+        shortest=settings.get_number("poke_interval"),
+        longest=settings.get_number("poke_interval_max"),
+        per_second=settings.get_number("poke_rate"),
     )
 
 
@@ -48,32 +48,32 @@ def _utcnow() -> datetime:
 
 
 @dataclass
-class _Question:
+class _PendingRequest:
     """A pending request in the polling loop."""
 
     ti_id: UUID
     defaults: list[str] | None
     params_input: dict[str, Any]
     timeout_datetime: datetime | None
-    gone: int = field(default=0, init=False)
+    missing_polls: int = field(default=0, init=False)
     not_resumed: bool = field(default=False, init=False)
 
-    def seconds_left(self) -> float | None:
+    def get_seconds_left(self) -> float | None:
         """Return the seconds until the response timeout."""
         if self.timeout_datetime is None:
             return None
         return (self.timeout_datetime - _utcnow()).total_seconds()
 
-    async def read(self) -> dict[str, Any] | None:
+    async def poll(self) -> dict[str, Any] | None:
         """Poll for the answer, which takes precedence over the default even after the timeout."""
-        seconds_left = self.seconds_left()
+        seconds_left = self.get_seconds_left()
         try:
             answer = await channel.read_answer(self.ti_id)
-            self.gone = 0
+            self.missing_polls = 0
         except channel.RequestGone as error:
             # A cleared task's trigger is cancelled within seconds; the row can be gone before that.
-            self.gone += 1
-            if self.gone < _GONE_LIMIT:
+            self.missing_polls += 1
+            if self.missing_polls < _MAX_MISSING_POLLS:
                 raise
             return {"error": str(error), "error_type": "unknown"}
         if answer is not None:
@@ -81,12 +81,12 @@ class _Question:
             self.not_resumed = (
                 responded_at is not None and (_utcnow() - responded_at).total_seconds() > NOT_RESUMED
             )
-            return _answered(answer)
+            return _build_answer_event(answer)
         if seconds_left is None or seconds_left > 0:
             return None
-        return await self._time_out()
+        return await self._handle_timeout()
 
-    async def _time_out(self) -> dict[str, Any] | None:
+    async def _handle_timeout(self) -> dict[str, Any] | None:
         if self.defaults is None:
             return {
                 "error": "The response timeout expired without an answer.",
@@ -96,14 +96,14 @@ class _Question:
             answer = await channel.record_default(self.ti_id, self.defaults, self.params_input)
         except channel.AlreadyAnswered:
             answer = await channel.read_answer(self.ti_id)
-        return None if answer is None else _answered(answer)
+        return None if answer is None else _build_answer_event(answer)
 
-    def read_failed(self, error: Exception, failures: int) -> None:
+    def report_poll_error(self, error: Exception, failures: int) -> None:
         """Log the first of consecutive polling errors."""
         if failures == 1:
             log.warning("Polling for an answer failed and will be retried: %s", error)
 
-    def read_hangs(self, seconds: float) -> None:
+    def report_stuck_poll(self, seconds: float) -> None:
         """Log that a poll is stuck."""
         log.warning(
             "Polling for an answer did not return within %.0f s. Other requests are not affected. "
@@ -112,9 +112,9 @@ class _Question:
         )
 
 
-def _answered(answer: channel.StoredAnswer) -> dict[str, Any]:
+def _build_answer_event(answer: channel.StoredAnswer) -> dict[str, Any]:
     params: Any = answer.params_input
-    if json_problems(params):
+    if find_json_problems(params):
         # Airflow could never serialize this event. Send a string, which the operator reports as invalid.
         params = json.dumps(params)
     return {
@@ -184,33 +184,35 @@ class HITLTrigger(BaseTrigger):
 
     async def run(self) -> AsyncIterator[TriggerEvent]:
         """Wait in the triggerer's shared loop and yield one event."""
-        request = _Question(
+        request = _PendingRequest(
             self.ti_id,
             self.defaults,
-            {name: _default_of(value) for name, value in self.params.items()},
+            {name: _get_param_value(value) for name, value in self.params.items()},
             self.timeout_datetime,
         )
-        shared_poller = poller(configured_pace)
+        shared_poller = get_poller(configured_pace)
         fallback_seconds = None
         if self.resumed_by_server and self.poke_interval is None:
             fallback_seconds = SAFETY_NET
-        event = await shared_poller.wait(request, shortest=self.poke_interval, safety_net=fallback_seconds)
-        if fallback_seconds is not None and request.not_resumed and not shared_poller.distrusts:
+        event = await shared_poller.wait(
+            request, shortest=self.poke_interval, fallback_seconds=fallback_seconds
+        )
+        if fallback_seconds is not None and request.not_resumed and not shared_poller.is_fallback_disabled:
             log.warning(
                 "The API server did not resume this task after its answer. "
                 "The triggerer is switching to its normal polling rate."
             )
-            shared_poller.distrust()
-        log.info("%s", _summary(event))
+            shared_poller.disable_fallback()
+        log.info("%s", _describe_event(event))
         yield TriggerEvent(event)  # type: ignore[no-untyped-call]
 
 
-def _default_of(param: Any) -> Any:
+def _get_param_value(param: Any) -> Any:
     is_described = isinstance(param, dict) and {"value", "description", "schema"} <= param.keys()
     return param["value"] if is_described else param
 
 
-def _summary(event: dict[str, Any]) -> str:
+def _describe_event(event: dict[str, Any]) -> str:
     if "error" in event:
         return f"Stopped waiting: {event['error']}"
     if event["timedout"]:

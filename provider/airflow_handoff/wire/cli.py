@@ -34,9 +34,9 @@ def schema(output: Path | None) -> None:
     Example:
       handoff wire schema --output messages.schema.json
     """
-    from airflow_handoff.wire.reference import json_schema
+    from airflow_handoff.wire.reference import build_json_schema
 
-    text = json.dumps(json_schema(), indent=2, ensure_ascii=False) + "\n"
+    text = json.dumps(build_json_schema(), indent=2, ensure_ascii=False) + "\n"
     if output is None:
         click.echo(text, nl=False)
     else:
@@ -62,7 +62,7 @@ def decode(file: Path, as_json: bool) -> None:
       handoff wire decode trace.jsonl --json
     """
     from airflow_handoff.exceptions import WireError
-    from airflow_handoff.wire.readable import frames_in, plain
+    from airflow_handoff.wire.readable import read_frames, to_json_value
 
     try:
         data = sys.stdin.buffer.read() if str(file) == "-" else file.read_bytes()
@@ -71,9 +71,9 @@ def decode(file: Path, as_json: bool) -> None:
         raise SystemExit(2) from None
     frame_count = 0
     try:
-        for sender, content in frames_in(data):
+        for sender, content in read_frames(data):
             frame_count += 1
-            parts = [plain(part) for part in content]
+            parts = [to_json_value(part) for part in content]
             if as_json:
                 click.echo(json.dumps(parts, ensure_ascii=False))
             else:
@@ -100,6 +100,6 @@ def _print_frame(sender: str, parts: list[object]) -> None:
 @wire.command("reference", short_help="Print the message reference as Markdown.")
 def reference() -> None:
     """Print every message with its fields, its reply and an example, as Markdown."""
-    from airflow_handoff.wire.reference import index, sections
+    from airflow_handoff.wire.reference import render_index, render_sections
 
-    click.echo(f"{index()}\n{sections()}")
+    click.echo(f"{render_index()}\n{render_sections()}")

@@ -40,7 +40,7 @@ class Outcome:
 
 
 #: Prefix of the error for a program that exits without a terminal message.
-SILENT = "The program ended without reporting a result"
+NO_RESULT_MESSAGE = "The program ended without reporting a result"
 
 
 def normalize_terminal(

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from airflow_handoff.exceptions import WireError
-from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME
+from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME_BYTES
 
 #: Size of the length prefix, in bytes.
 HEADER_SIZE = 4
@@ -73,12 +73,12 @@ class FrameDecoder:
     :param max_frame: The maximum payload size, in bytes.
     """
 
-    def __init__(self, max_frame: int = DEFAULT_MAX_FRAME) -> None:
+    def __init__(self, max_frame: int = DEFAULT_MAX_FRAME_BYTES) -> None:
         self.max_frame = max_frame
         self._offset = 0
         # Zero while the header is being read. The buffer holds an incomplete header or payload.
-        self._length = 0
-        self._partial = bytearray()
+        self._payload_length = 0
+        self._buffer = bytearray()
         self._violation: FrameViolation | None = None
 
     @property
@@ -89,7 +89,7 @@ class FrameDecoder:
     @property
     def pending(self) -> int:
         """The number of bytes received for an incomplete frame, including its header."""
-        return len(self._partial) + (HEADER_SIZE if self._length else 0)
+        return len(self._buffer) + (HEADER_SIZE if self._payload_length else 0)
 
     def feed(self, data: bytes | bytearray | memoryview) -> Iterator[Frame]:
         """
@@ -104,7 +104,7 @@ class FrameDecoder:
         if self._violation is not None and len(data):
             raise self._violation
         size = len(data)
-        if not self._partial and not self._length and size > HEADER_SIZE:
+        if not self._buffer and not self._payload_length and size > HEADER_SIZE:
             length = int.from_bytes(data[:HEADER_SIZE], "big")
             if length == size - HEADER_SIZE and length <= self.max_frame:  # Fast path: exactly one frame.
                 frame = Frame(self._offset, bytes(data[HEADER_SIZE:]))
@@ -114,35 +114,37 @@ class FrameDecoder:
         view = memoryview(data)
         position = 0
         while position < size:
-            missing_bytes = (self._length or HEADER_SIZE) - len(self._partial)
+            missing_bytes = (self._payload_length or HEADER_SIZE) - len(self._buffer)
             piece = view[position : position + missing_bytes]
             position += len(piece)
             if len(piece) < missing_bytes:
-                self._partial += piece
+                self._buffer += piece
                 return
             # A payload that arrives in one chunk is copied only once.
             payload: bytes | bytearray = bytes(piece)
-            if self._partial:
-                self._partial += piece
-                payload = self._partial
-                self._partial = bytearray()
-            if not self._length:
+            if self._buffer:
+                self._buffer += piece
+                payload = self._buffer
+                self._buffer = bytearray()
+            if not self._payload_length:
                 self._set_length(int.from_bytes(payload, "big"))
                 continue
             frame = Frame(self._offset, payload)
-            self._offset += HEADER_SIZE + self._length
-            self._length = 0
+            self._offset += HEADER_SIZE + self._payload_length
+            self._payload_length = 0
             del payload
             yield frame
 
     def _set_length(self, length: int) -> None:
         if length == 0:
-            self._fail("expected at least 1 byte, got a length of 0")
+            self._raise_violation("expected at least 1 byte, got a length of 0")
         if length > self.max_frame:
-            self._fail(f"expected at most {self.max_frame} bytes, got a length of {length}{_hint(length)}")
-        self._length = length
+            self._raise_violation(
+                f"expected at most {self.max_frame} bytes, got a length of {length}{_explain_oversized_length(length)}"
+            )
+        self._payload_length = length
 
-    def _fail(self, reason: str) -> None:
+    def _raise_violation(self, reason: str) -> None:
         self._violation = FrameViolation(reason, self._offset, in_sync=False)
         raise self._violation
 
@@ -153,19 +155,19 @@ class FrameDecoder:
         :raises FrameViolation: If the last frame is incomplete.
         """
         if self._violation is None and self.pending:
-            expected = f"{self._length} bytes" if self._length else "a 4-byte length"
-            received_bytes = len(self._partial)
+            expected = f"{self._payload_length} bytes" if self._payload_length else "a 4-byte length"
+            received_bytes = len(self._buffer)
             hint = ""
-            if self._length and _byte_swapped(self._length) == received_bytes:
+            if self._payload_length and _swap_bytes(self._payload_length) == received_bytes:
                 hint = "; send the length big-endian"
-            self._fail(
+            self._raise_violation(
                 f"the stream ended inside a frame: expected {expected}, got {received_bytes} bytes{hint}"
             )
 
 
-def _hint(length: int) -> str:
+def _explain_oversized_length(length: int) -> str:
     """Suggest the likely cause of an oversized length."""
-    swapped = _byte_swapped(length)
+    swapped = _swap_bytes(length)
     header = length.to_bytes(HEADER_SIZE, "big")
     if swapped <= LIKELY_FRAME:
         return f" ({swapped} if read as little-endian); send the length big-endian"
@@ -176,11 +178,11 @@ def _hint(length: int) -> str:
     return ""
 
 
-def _byte_swapped(length: int) -> int:
+def _swap_bytes(length: int) -> int:
     return int.from_bytes(length.to_bytes(HEADER_SIZE, "little"), "big")
 
 
-_SCALARS: tuple[type, ...] = (str, int, float, bytes)
+_SCALAR_TYPES: tuple[type, ...] = (str, int, float, bytes)
 
 
 def plain(value: Any) -> Any:
@@ -193,7 +195,7 @@ def plain(value: Any) -> Any:
         return datetime.datetime.combine(value.date(), value.timetz())
     if isinstance(value, datetime.timedelta):
         return datetime.timedelta(value.days, value.seconds, value.microseconds)
-    for builtin in _SCALARS:
+    for builtin in _SCALAR_TYPES:
         if isinstance(value, builtin):
             return builtin(value)
     if isinstance(value, Mapping):
@@ -211,7 +213,7 @@ _encoder = msgspec.msgpack.Encoder(enc_hook=plain)
 _decoder = msgspec.msgpack.Decoder()
 
 
-def encode_frame(content: Sequence[Any], max_frame: int = DEFAULT_MAX_FRAME) -> bytearray:
+def encode_frame(content: Sequence[Any], max_frame: int = DEFAULT_MAX_FRAME_BYTES) -> bytearray:
     """
     Encode one frame, including its length prefix.
 
@@ -244,19 +246,19 @@ def decode_payload(frame: Frame) -> list[Any]:
     except (msgspec.MsgspecError, RecursionError, ValueError, OverflowError, TypeError) as error:
         raise FrameViolation(f"not MessagePack: {error}", frame.offset, in_sync=True) from error
     if not isinstance(content, list):
-        raise _shape(frame, f"expected an array, got {_kind(content)}")
+        raise _build_shape_violation(frame, f"expected an array, got {_describe_type(content)}")
     if len(content) < 2:
-        raise _shape(frame, f"expected an array of 2 or 3 elements, got {len(content)}")
+        raise _build_shape_violation(frame, f"expected an array of 2 or 3 elements, got {len(content)}")
     if type(content[0]) is not int:
-        raise _shape(frame, f"expected an integer id, got {_kind(content[0])}")
+        raise _build_shape_violation(frame, f"expected an integer id, got {_describe_type(content[0])}")
     return content
 
 
-def _shape(frame: Frame, reason: str) -> FrameViolation:
+def _build_shape_violation(frame: Frame, reason: str) -> FrameViolation:
     return FrameViolation(reason, frame.offset, in_sync=True)
 
 
-_KINDS = {
+_TYPE_DESCRIPTIONS = {
     dict: "a map",
     list: "an array",
     str: "a string",
@@ -266,7 +268,7 @@ _KINDS = {
 }
 
 
-def _kind(value: object) -> str:
+def _describe_type(value: object) -> str:
     if value is None:
         return "nil"
-    return _KINDS.get(type(value), type(value).__name__)
+    return _TYPE_DESCRIPTIONS.get(type(value), type(value).__name__)

@@ -9,11 +9,11 @@ SCHEMA_VERSION = "2026-10-30"
 #: The oldest supported schema, used by Airflow 3.3.
 OLDEST_SCHEMA_VERSION = "2026-06-16"
 #: The default maximum payload size, in bytes.
-DEFAULT_MAX_FRAME = 512 * 1024 * 1024
+DEFAULT_MAX_FRAME_BYTES = 512 * 1024 * 1024
 #: The default maximum line length, in bytes.
 DEFAULT_MAX_LINE = 1024 * 1024
 #: The maximum nesting depth of lists and maps in a request. Airflow's models accept 250 levels.
-MAX_NESTING = 200
+MAX_NESTING_DEPTH = 200
 
 
 class Limits(msgspec.Struct, frozen=True):
@@ -25,5 +25,5 @@ class Limits(msgspec.Struct, frozen=True):
         marked.
     """
 
-    max_frame: int = DEFAULT_MAX_FRAME
+    max_frame: int = DEFAULT_MAX_FRAME_BYTES
     max_line: int = DEFAULT_MAX_LINE

@@ -12,17 +12,17 @@ class Line(NamedTuple):
     A line without its trailing newline.
 
     :param data: The bytes of the line, up to the length limit.
-    :param missing: The number of truncated bytes.
+    :param truncated_bytes: The number of truncated bytes.
     """
 
     data: bytes
-    missing: int = 0
+    truncated_bytes: int = 0
 
-    def text(self) -> str:
+    def decode(self) -> str:
         r"""Decode the line, escaping invalid UTF-8 as ``\xNN`` and marking any truncation."""
         text = self.data.decode("utf-8", "backslashreplace")
-        if self.missing:
-            return f"{text}... [truncated: {self.missing} more bytes]"
+        if self.truncated_bytes:
+            return f"{text}... [truncated: {self.truncated_bytes} more bytes]"
         return text
 
 
@@ -35,43 +35,43 @@ class LineDecoder:
 
     def __init__(self, max_line: int = DEFAULT_MAX_LINE) -> None:
         self.max_line = max_line
-        self._partial = bytearray()
-        self._missing = 0
+        self._buffer = bytearray()
+        self._truncated_bytes = 0
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[Line]:
         """Consume bytes and return the completed lines."""
         first, *rest = bytes(data).split(b"\n")
-        self._keep(first)
+        self._append_to_buffer(first)
         if not rest:
             return []
-        lines = [self._take(), *map(self._complete, rest[:-1])]
-        self._keep(rest[-1])
+        lines = [self._pop_buffered_line(), *map(self._build_line, rest[:-1])]
+        self._append_to_buffer(rest[-1])
         return lines
 
     def end(self) -> list[Line]:
         """Return the last line if it has no trailing newline."""
-        return [self._take()] if self._partial or self._missing else []
+        return [self._pop_buffered_line()] if self._buffer or self._truncated_bytes else []
 
-    def _keep(self, piece: bytes) -> None:
-        free_bytes = self.max_line - len(self._partial)
+    def _append_to_buffer(self, piece: bytes) -> None:
+        free_bytes = self.max_line - len(self._buffer)
         if len(piece) <= free_bytes:
-            self._partial += piece
+            self._buffer += piece
         else:
-            self._partial += piece[:free_bytes]
-            self._missing += len(piece) - free_bytes
+            self._buffer += piece[:free_bytes]
+            self._truncated_bytes += len(piece) - free_bytes
 
-    def _take(self) -> Line:
-        line = Line(_without_return(bytes(self._partial), self._missing), self._missing)
-        self._partial.clear()
-        self._missing = 0
+    def _pop_buffered_line(self) -> Line:
+        line = Line(_strip_carriage_return(bytes(self._buffer), self._truncated_bytes), self._truncated_bytes)
+        self._buffer.clear()
+        self._truncated_bytes = 0
         return line
 
-    def _complete(self, piece: bytes) -> Line:
+    def _build_line(self, piece: bytes) -> Line:
         truncated_bytes = max(0, len(piece) - self.max_line)
-        return Line(_without_return(piece[: self.max_line], truncated_bytes), truncated_bytes)
+        return Line(_strip_carriage_return(piece[: self.max_line], truncated_bytes), truncated_bytes)
 
 
-def _without_return(data: bytes, truncated_bytes: int) -> bytes:
+def _strip_carriage_return(data: bytes, truncated_bytes: int) -> bytes:
     if truncated_bytes:
         return data
     return data.removesuffix(b"\r")

@@ -12,8 +12,8 @@ import msgspec
 
 from airflow_handoff.wire.logs import LEVELS, LevelName, nearest_level
 
-_OWN_KEYS = frozenset({"event", "level", "logger", "timestamp"})
-_encode = msgspec.json.Encoder(enc_hook=repr, decimal_format="string").encode
+_RESERVED_KEYS = frozenset({"event", "level", "logger", "timestamp"})
+_encode_json = msgspec.json.Encoder(enc_hook=repr, decimal_format="string").encode
 
 
 def encode_record(
@@ -38,15 +38,15 @@ def encode_record(
     if timestamp is not None:
         record["timestamp"] = timestamp
     for key, value in (fields or {}).items():
-        name = f"{key}_" if key in _OWN_KEYS else str(key)
+        name = f"{key}_" if key in _RESERVED_KEYS else str(key)
         record[name] = value
     try:
-        return _encode(record) + b"\n"
+        return _encode_json(record) + b"\n"
     except (TypeError, ValueError, OverflowError, RecursionError):
-        return _encode({key: _safe(value) for key, value in record.items()}) + b"\n"
+        return _encode_json({key: _to_encodable_text(value) for key, value in record.items()}) + b"\n"
 
 
-def _safe(value: object) -> str:
+def _to_encodable_text(value: object) -> str:
     text = value if isinstance(value, str) else repr(value)
     return text.encode("utf-8", "backslashreplace").decode()
 
@@ -70,13 +70,13 @@ class Threshold:
 
         Invalid values are ignored.
         """
-        root_level = _number(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
+        root_level = _parse_level(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
         if root_level is None:
             root_level = LEVELS["info"]
         loggers = {}
         for assignment in re.split(r"[\s,]+", environ.get("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "")):
             name, equals, level = assignment.partition("=")
-            level_number = _number(level)
+            level_number = _parse_level(level)
             if name and equals and level_number is not None:
                 loggers[name] = level_number
         return cls(root_level, loggers)
@@ -92,7 +92,7 @@ class Threshold:
         return level_number >= self.level
 
 
-def _number(text: str) -> int | None:
+def _parse_level(text: str) -> int | None:
     if text.strip().lower() == "notset":
         return 0
     name = nearest_level(text)

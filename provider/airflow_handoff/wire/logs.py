@@ -41,14 +41,16 @@ RESERVED = frozenset(
     }
 )  # fmt: skip
 
-_NAMES: dict[LevelName, str] = {
+_ALIASES_BY_LEVEL: dict[LevelName, str] = {
     "debug": "debug notset all trace verbose silly fine finer finest config dbg",
     "info": "info information informational notice log success http",
     "warning": "warning warn wrn",
     "error": "error err severe exception",
     "critical": "critical fatal crit alert emergency emerg panic dpanic",
 }
-_ALIASES: dict[str, LevelName] = {alias: level for level, names in _NAMES.items() for alias in names.split()}
+_LEVEL_BY_ALIAS: dict[str, LevelName] = {
+    alias: level for level, names in _ALIASES_BY_LEVEL.items() for alias in names.split()
+}
 
 
 class LogRecord(msgspec.Struct, frozen=True):
@@ -81,8 +83,8 @@ def nearest_level(value: Any) -> LevelName | None:
     A tie resolves to the more severe level.
     """
     if isinstance(value, str):
-        name = _ALIASES.get(value.strip().lower())
-        if name is not None or not _NUMBER.fullmatch(value):
+        name = _LEVEL_BY_ALIAS.get(value.strip().lower())
+        if name is not None or not _INTEGER_PATTERN.fullmatch(value):
             return name
         value = int(value)
     if isinstance(value, (int, float)) and not isinstance(value, bool):
@@ -90,74 +92,74 @@ def nearest_level(value: Any) -> LevelName | None:
     return None
 
 
-_NUMBER = re.compile(r"-?\d{1,9}")
+_INTEGER_PATTERN = re.compile(r"-?\d{1,9}")
 _decode_json = msgspec.json.Decoder().decode
 _encode_json = msgspec.json.Encoder(enc_hook=repr).encode
-_LEVEL_OF_CUT = re.compile(rb'"level"\s*:\s*"?(\w{1,20})')
+_LEVEL_FIELD_PATTERN = re.compile(rb'"level"\s*:\s*"?(\w{1,20})')
 
 
 def parse_line(line: Line) -> LogRecord:
     """Parse a line from the log channel, falling back to plain text if it is invalid."""
     data, truncated_bytes = line
     if truncated_bytes:
-        return _cut(line)
+        return _parse_truncated_line(line)
     try:
         fields = _decode_json(data)
     except (msgspec.MsgspecError, RecursionError, ValueError):
-        return LogRecord(line.text())
+        return LogRecord(line.decode())
     if type(fields) is not dict:
-        return LogRecord(line.text())
+        return LogRecord(line.decode())
     event = fields.pop("event", "")
     raw_level = fields.pop("level", None)
     raw_timestamp = fields.pop("timestamp", None)
     logger = fields.pop("logger", None)
     if fields and not RESERVED.isdisjoint(fields):
         for key in RESERVED & fields.keys():
-            fields[_free_name(key, fields)] = fields.pop(key)
-    level: LevelName | None = _ALIASES.get(raw_level) if type(raw_level) is str else None
+            fields[_find_unused_name(key, fields)] = fields.pop(key)
+    level: LevelName | None = _LEVEL_BY_ALIAS.get(raw_level) if type(raw_level) is str else None
     if level is None:
-        level = _fallback_level(raw_level, fields)
+        level = _resolve_unknown_level(raw_level, fields)
     timestamp = None
     if raw_timestamp is not None:
-        timestamp = _time(raw_timestamp)
+        timestamp = _parse_timestamp(raw_timestamp)
         if timestamp is None:
-            _keep(fields, "timestamp", raw_timestamp)
+            _preserve_as_field(fields, "timestamp", raw_timestamp)
     if logger is not None and type(logger) is not str:
-        _keep(fields, "logger", logger)
+        _preserve_as_field(fields, "logger", logger)
         logger = None
-    text = event if type(event) is str else _as_text(event)
+    text = event if type(event) is str else _to_text(event)
     return LogRecord(text, level, logger, timestamp, fields)
 
 
-def _fallback_level(value: object, fields: dict[str, Any]) -> LevelName:
+def _resolve_unknown_level(value: object, fields: dict[str, Any]) -> LevelName:
     level = nearest_level(value)
     if level is None:
-        _keep(fields, "level", value)
+        _preserve_as_field(fields, "level", value)
     return level or "info"
 
 
-def _cut(line: Line) -> LogRecord:
-    match = _LEVEL_OF_CUT.search(line.data, 0, 4096)
+def _parse_truncated_line(line: Line) -> LogRecord:
+    match = _LEVEL_FIELD_PATTERN.search(line.data, 0, 4096)
     if match is None:
-        return LogRecord(line.text(), "info")
+        return LogRecord(line.decode(), "info")
     level = nearest_level(match[1].decode("ascii", "replace"))
-    return LogRecord(line.text(), level or "info")
+    return LogRecord(line.decode(), level or "info")
 
 
-def _free_name(name: str, fields: dict[str, Any]) -> str:
+def _find_unused_name(name: str, fields: dict[str, Any]) -> str:
     name += "_"
     while name in fields:
         name += "_"
     return name
 
 
-def _keep(fields: dict[str, Any], name: str, value: object) -> None:
+def _preserve_as_field(fields: dict[str, Any], name: str, value: object) -> None:
     """Preserve an unrecognized value as a string field."""
     if value is not None:
-        fields[_free_name(name, fields)] = _as_text(value)
+        fields[_find_unused_name(name, fields)] = _to_text(value)
 
 
-def _as_text(value: object) -> str:
+def _to_text(value: object) -> str:
     if isinstance(value, str):
         return value
     if value is None:
@@ -165,7 +167,7 @@ def _as_text(value: object) -> str:
     return _encode_json(value).decode()
 
 
-def _time(value: object) -> datetime | None:
+def _parse_timestamp(value: object) -> datetime | None:
     if type(value) is not str:
         return None
     try:
@@ -202,7 +204,7 @@ class LogDecoder:
 
 # An uppercase level at the start of a line, optionally after a date, a time and a name in brackets. This
 # covers SLF4J, java.util.logging, Go and most shell scripts.
-_MARKED = re.compile(
+_LEVEL_PREFIX_PATTERN = re.compile(
     r"(?:\d[\d:.,/TZ+-]{0,40}\s+){0,2}(?:\[[^\]]{1,80}\]\s+)?\[?"
     r"(TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|SEVERE|FATAL|CRITICAL|CONFIG|FINE|FINER|FINEST)\b[\]:]?(?=\s|$)"
 )
@@ -226,14 +228,14 @@ class OutputDecoder:
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[LogRecord]:
         """Consume bytes and return a record for each completed line."""
-        return [self._record(line) for line in self._lines.feed(data)]
+        return [self._build_record(line) for line in self._lines.feed(data)]
 
     def end(self) -> list[LogRecord]:
         """Return a record for the last line if it has no trailing newline."""
-        return [self._record(line) for line in self._lines.end()]
+        return [self._build_record(line) for line in self._lines.end()]
 
-    def _record(self, line: Line) -> LogRecord:
-        text = line.text()
-        match = _MARKED.match(text)
+    def _build_record(self, line: Line) -> LogRecord:
+        text = line.decode()
+        match = _LEVEL_PREFIX_PATTERN.match(text)
         level = nearest_level(match[1]) if match else None
         return LogRecord(text, level or self._level, self._logger)

@@ -19,7 +19,7 @@ import msgspec
 
 from airflow_handoff.exceptions import WireError
 from airflow_handoff.wire import requests, responses
-from airflow_handoff.wire.limits import MAX_NESTING
+from airflow_handoff.wire.limits import MAX_NESTING_DEPTH
 from airflow_handoff.wire.limits import SCHEMA_VERSION as SCHEMA_VERSION
 from airflow_handoff.wire.values import Message, Request, Response
 
@@ -43,7 +43,7 @@ class InvalidMessage(WireError):
 _M = TypeVar("_M", bound=Message)
 
 
-def _public(module: ModuleType, base: type[_M]) -> dict[str, type[_M]]:
+def _collect_message_classes(module: ModuleType, base: type[_M]) -> dict[str, type[_M]]:
     return {
         name: cls
         for name, cls in vars(module).items()
@@ -52,17 +52,17 @@ def _public(module: ModuleType, base: type[_M]) -> dict[str, type[_M]]:
 
 
 #: The messages that a task sends, by type name.
-REQUESTS: Mapping[str, type[Request]] = _public(requests, Request)
+REQUESTS: Mapping[str, type[Request]] = _collect_message_classes(requests, Request)
 #: The messages that a task receives, by type name.
 RESPONSES: Mapping[str, type[Message]] = {
-    **_public(responses, Response),
+    **_collect_message_classes(responses, Response),
     # Airflow's schema also lists this request as a response.
     "CreateHITLDetailPayload": requests.CreateHITLDetailPayload,
 }
 
 
 @functools.cache
-def _json_fields(cls: type[Request]) -> tuple[str, ...]:
+def _list_json_fields(cls: type[Request]) -> tuple[str, ...]:
     """Return the names of the fields that are annotated as JSON."""
     names = []
     for base in cls.__mro__:
@@ -79,8 +79,8 @@ def parse_request(body: Any) -> Request:
     :param body: The second element of the frame.
     :raises InvalidMessage: If the body is not one of :data:`REQUESTS`.
     """
-    request = _parse(body, REQUESTS)
-    for field in _json_fields(type(request)):
+    request = _parse_message(body, REQUESTS)
+    for field in _list_json_fields(type(request)):
         reason = not_json(body.get(field), f"$.{field}")
         if reason:
             raise InvalidMessage(body["type"], reason, 422)
@@ -94,7 +94,7 @@ def parse_response(body: Any) -> Message:
     :param body: The second or third element of the frame.
     :raises InvalidMessage: If the body is not one of :data:`RESPONSES`.
     """
-    return _parse(body, RESPONSES)
+    return _parse_message(body, RESPONSES)
 
 
 def type_of(body: Any) -> str:
@@ -112,7 +112,7 @@ def type_of(body: Any) -> str:
     return name
 
 
-def _parse(body: Any, classes_by_name: Mapping[str, type[_M]]) -> _M:
+def _parse_message(body: Any, classes_by_name: Mapping[str, type[_M]]) -> _M:
     name = type_of(body)
     cls = classes_by_name.get(name)
     if cls is None:
@@ -133,8 +133,8 @@ def not_json(value: Any, path: str = "$") -> str | None:
     # Use an explicit stack instead of recursion, because the peer controls the depth.
     stack: list[Iterator[tuple[Any, Any]]] = [iter(((path, value),))]
     while stack:
-        if len(stack) > MAX_NESTING + 1:
-            return f"{path}: expected at most {MAX_NESTING} levels of nested lists and maps"
+        if len(stack) > MAX_NESTING_DEPTH + 1:
+            return f"{path}: expected at most {MAX_NESTING_DEPTH} levels of nested lists and maps"
         for key, child in stack[-1]:
             child_type = type(child)
             if child_type is str or child_type is int or child_type is bool or child is None:
@@ -142,8 +142,8 @@ def not_json(value: Any, path: str = "$") -> str | None:
             if child_type is list or child_type is tuple:
                 stack.append(enumerate(child))
                 break
-            if problem := _shallow_problem(child):
-                return f"{_path(path, key)}: {problem}"
+            if problem := _find_shallow_problem(child):
+                return f"{_format_path(path, key)}: {problem}"
             if child_type is dict:
                 stack.append(iter(child.items()))
                 break
@@ -152,7 +152,7 @@ def not_json(value: Any, path: str = "$") -> str | None:
     return None
 
 
-def _shallow_problem(value: object) -> str | None:
+def _find_shallow_problem(value: object) -> str | None:
     """Validate a float or the keys of a map, and report any other type as invalid."""
     if type(value) is float:
         if math.isfinite(value):
@@ -166,7 +166,7 @@ def _shallow_problem(value: object) -> str | None:
     return None
 
 
-def _path(root_path: str, key: object) -> str:
+def _format_path(root_path: str, key: object) -> str:
     if key == root_path:
         return root_path
     return f"{root_path}...[{str(key)[:50]!r}]"

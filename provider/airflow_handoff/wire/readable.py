@@ -13,7 +13,7 @@ from airflow_handoff.exceptions import WireError
 from airflow_handoff.wire.frames import FrameDecoder, decode_payload
 
 
-def frames_in(data: bytes) -> Iterator[tuple[str, list[Any]]]:
+def read_frames(data: bytes) -> Iterator[tuple[str, list[Any]]]:
     """
     Yield the sender (if recorded) and the content of each frame.
 
@@ -21,17 +21,17 @@ def frames_in(data: bytes) -> Iterator[tuple[str, list[Any]]]:
         ``direction`` or ``source``.
     :raises WireError: If the format is not recognized or a frame is invalid.
     """
-    for sender, stream in _pieces(data):
+    for sender, stream in _extract_streams(data):
         decoder = FrameDecoder()
         for frame in decoder.feed(stream):
             yield sender, decode_payload(frame)
         decoder.end()
 
 
-def _pieces(data: bytes) -> Iterator[tuple[str, bytes]]:
-    text = _text(data)
+def _extract_streams(data: bytes) -> Iterator[tuple[str, bytes]]:
+    text = _decode_text(data)
     if text is not None and text[:1] in ("[", "{"):
-        for record in _items(text):
+        for record in _parse_json_records(text):
             if isinstance(record, dict) and record.get("hex"):
                 sender = record.get("direction") or record.get("source") or ""
                 yield str(sender), bytes.fromhex(record["hex"])
@@ -45,7 +45,7 @@ def _pieces(data: bytes) -> Iterator[tuple[str, bytes]]:
     yield "", data
 
 
-def _text(data: bytes) -> str | None:
+def _decode_text(data: bytes) -> str | None:
     encoding = "utf-8" if data[:1] in (b"[", b"{") else "ascii"
     try:
         text = data.decode(encoding).strip()
@@ -54,7 +54,7 @@ def _text(data: bytes) -> str | None:
     return text or None
 
 
-def _items(text: str) -> list[object]:
+def _parse_json_records(text: str) -> list[object]:
     try:
         document = json.loads(text)
         return document if isinstance(document, list) else [document]
@@ -69,12 +69,12 @@ def _items(text: str) -> list[object]:
         ) from None
 
 
-def plain(value: Any) -> Any:
+def to_json_value(value: Any) -> Any:
     """Convert frame content to JSON types, using ``$ts`` for timestamps and ``$bin`` for binary data."""
     if isinstance(value, Mapping):
-        return {str(key): plain(item) for key, item in value.items()}
+        return {str(key): to_json_value(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [plain(item) for item in value]
+        return [to_json_value(item) for item in value]
     if isinstance(value, datetime):
         return {"$ts": value.isoformat()}
     if isinstance(value, (bytes, bytearray)):

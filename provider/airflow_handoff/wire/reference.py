@@ -14,14 +14,14 @@ from msgspec import inspect
 from airflow_handoff.wire.frames import encode_frame
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION
 from airflow_handoff.wire.messages import REQUESTS, RESPONSES, SCHEMA_VERSION
-from airflow_handoff.wire.readable import plain
+from airflow_handoff.wire.readable import to_json_value
 from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.values import Message, Request
 
 #: The messages that only a supervisor sends.
 REPLIES: Mapping[str, type[Message]] = {name: cls for name, cls in RESPONSES.items() if name not in REQUESTS}
-_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
-_EXAMPLES: Mapping[str, Any] = {
+_EXAMPLE_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
+_EXAMPLES_BY_FIELD: Mapping[str, Any] = {
     "key": "region", "dag_id": "sales", "run_id": "manual__1", "task_id": "load", "conn_id": "db",
     "conn_type": "postgres", "subject": "Publish?", "options": ["yes", "no"], "chosen_options": ["yes"],
     "classpath": "example.Trigger", "next_method": "woken", "name": "report", "uri": "s3://bucket/report",
@@ -32,7 +32,7 @@ _EXAMPLES: Mapping[str, Any] = {
 _PORTABLE_TYPES = {"trigger_kwargs": "map of (any JSON) or null"}
 
 
-def json_schema() -> dict[str, Any]:
+def build_json_schema() -> dict[str, Any]:
     """
     Return a JSON Schema with one definition per message and a list of messages for each direction.
 
@@ -54,13 +54,13 @@ def json_schema() -> dict[str, Any]:
     }
 
 
-def fields_of(cls: type[Message]) -> tuple[inspect.Field, ...]:
+def list_fields(cls: type[Message]) -> tuple[inspect.Field, ...]:
     """Return the fields of a message except ``type``, with required fields first."""
     fields = inspect.type_info(cls).fields  # type: ignore[attr-defined]
     return tuple(sorted(fields, key=lambda field: not field.required))
 
 
-def values_in(messages: Iterable[type[Message]]) -> dict[str, type[Message]]:
+def collect_nested_types(messages: Iterable[type[Message]]) -> dict[str, type[Message]]:
     """Return the types nested in the messages, by name."""
     nested_types: dict[str, type[Any]] = {}
 
@@ -84,64 +84,64 @@ def values_in(messages: Iterable[type[Message]]) -> dict[str, type[Message]]:
     return dict(sorted(nested_types.items()))
 
 
-def index() -> str:
+def render_index() -> str:
     """Return a Markdown table of all requests."""
     lines = ["| Request | Description | Since |", "| --- | --- | --- |"]
     for cls in REQUESTS.values():
-        lines.append(f"| {_link(cls)} | {first_line(cls)} | {_later(cls.since)} |")
+        lines.append(f"| {_render_link(cls)} | {get_summary_line(cls)} | {_format_since(cls.since)} |")
     return "\n".join(lines) + "\n"
 
 
-def sections() -> str:
+def render_sections() -> str:
     """Return a Markdown section for each message and nested type."""
-    return "\n".join(_sections())
+    return "\n".join(_iter_section_lines())
 
 
-def _sections() -> Iterator[str]:
+def _iter_section_lines() -> Iterator[str]:
     yield "## Requests\n"
     for name, cls in REQUESTS.items():
-        yield from _section(name, cls)
+        yield from _render_message_section(name, cls)
     yield "## Responses\n"
     for name, reply in REPLIES.items():
-        yield from _section(name, reply)
+        yield from _render_message_section(name, reply)
     yield "## Nested types\n"
-    for name, nested_type in values_in([*REQUESTS.values(), *REPLIES.values()]).items():
-        yield f"### {name}\n\n{first_line(nested_type)}\n"
-        yield from _fields(nested_type)
+    for name, nested_type in collect_nested_types([*REQUESTS.values(), *REPLIES.values()]).items():
+        yield f"### {name}\n\n{get_summary_line(nested_type)}\n"
+        yield from _render_field_table(nested_type)
 
 
-def _section(name: str, cls: type[Message]) -> Iterator[str]:
+def _render_message_section(name: str, cls: type[Message]) -> Iterator[str]:
     yield f"### {name}\n"
-    frame: list[Any] = [0, example(cls), None]
-    description = first_line(cls)
+    frame: list[Any] = [0, build_example_body(cls), None]
+    description = get_summary_line(cls)
     if issubclass(cls, Request):
-        frame = [1, example(cls)]
-        reply_text = _link(cls.reply) if cls.reply else "an empty body"
+        frame = [1, build_example_body(cls)]
+        reply_text = _render_link(cls.reply) if cls.reply else "an empty body"
         description += f" Reply: {reply_text}, or an error."
     if issubclass(cls, TERMINAL):
         description += " This is a terminal message."
     yield f"{description}\n"
-    yield from _fields(cls)
-    text = json.dumps(plain(frame), ensure_ascii=False)
+    yield from _render_field_table(cls)
+    text = json.dumps(to_json_value(frame), ensure_ascii=False)
     example_html = f"{text}<br>{bytes(encode_frame(frame)).hex()}"
     yield f"<details><summary>Example</summary><pre>{example_html}</pre></details>\n"
 
 
-def _link(cls: type) -> str:
+def _render_link(cls: type) -> str:
     return f"[{cls.__name__}](#{cls.__name__.lower()})"
 
 
-def _later(schema: str) -> str:
+def _format_since(schema: str) -> str:
     return "" if schema == OLDEST_SCHEMA_VERSION else schema
 
 
-def first_line(cls: type) -> str:
+def get_summary_line(cls: type) -> str:
     """Return the summary line of a class docstring as Markdown."""
     return (cls.__doc__ or "").strip().splitlines()[0].replace("``", "`")
 
 
-def _fields(cls: type[Message]) -> Iterator[str]:
-    fields = fields_of(cls)
+def _render_field_table(cls: type[Message]) -> Iterator[str]:
+    fields = list_fields(cls)
     if not fields:
         yield "This message has no fields other than `type`.\n"
         return
@@ -155,27 +155,27 @@ def _fields(cls: type[Message]) -> Iterator[str]:
         else:
             required = f"no, `{json.dumps(field.default)}`"
         extra_schema = getattr(field.type, "extra_json_schema", None) or {}
-        since = _later(extra_schema.get("x-since", cls.since))
-        type_name = _PORTABLE_TYPES.get(field.name) or _type(field.type)
+        since = _format_since(extra_schema.get("x-since", cls.since))
+        type_name = _PORTABLE_TYPES.get(field.name) or _describe_type(field.type)
         yield f"| `{field.name}` | {type_name} | {required} | {since} |"
     yield ""
 
 
-def _type(type_info: inspect.Type) -> str:
+def _describe_type(type_info: inspect.Type) -> str:
     if isinstance(type_info, inspect.Metadata):
-        return _type(type_info.type)
+        return _describe_type(type_info.type)
     if isinstance(type_info, inspect.UnionType):
-        return " or ".join(_type(member) for member in type_info.types)
+        return " or ".join(_describe_type(member) for member in type_info.types)
     if isinstance(type_info, (inspect.ListType, inspect.VarTupleType)):
-        return f"list of ({_type(type_info.item_type)})"
+        return f"list of ({_describe_type(type_info.item_type)})"
     if isinstance(type_info, inspect.TupleType):
-        return f"[{', '.join(_type(member) for member in type_info.item_types)}]"
+        return f"[{', '.join(_describe_type(member) for member in type_info.item_types)}]"
     if isinstance(type_info, inspect.DictType):
-        return f"map of ({_type(type_info.value_type)})"
+        return f"map of ({_describe_type(type_info.value_type)})"
     if isinstance(type_info, inspect.LiteralType):
         return " / ".join(f"`{value}`" for value in type_info.values)
     if isinstance(type_info, inspect.StructType):
-        return _link(type_info.cls)
+        return _render_link(type_info.cls)
     return _TYPE_NAMES[type(type_info)]
 
 
@@ -187,23 +187,23 @@ _TYPE_NAMES: Mapping[type[inspect.Type], str] = {
 }  # fmt: skip
 
 
-def example(cls: type[Message]) -> dict[str, Any]:
+def build_example_body(cls: type[Message]) -> dict[str, Any]:
     """Return an example message body with only the required fields."""
     body: dict[str, Any] = {"type": cls.__name__}
-    body.update(_example_fields(cls))
+    body.update(_build_example_fields(cls))
     return body
 
 
-def _example_fields(cls: type[Any]) -> dict[str, Any]:
+def _build_example_fields(cls: type[Any]) -> dict[str, Any]:
     always_included = ("task_outlets", "outlet_events")
     return {
-        field.name: _example(field.name, field.type)
-        for field in fields_of(cls)
+        field.name: _build_example_value(field.name, field.type)
+        for field in list_fields(cls)
         if field.required or field.name in always_included
     }
 
 
-def _example(name: str, type_info: inspect.Type) -> Any:
+def _build_example_value(name: str, type_info: inspect.Type) -> Any:
     if isinstance(type_info, inspect.Metadata):
         type_info = type_info.type
     if isinstance(type_info, inspect.UnionType):
@@ -211,14 +211,14 @@ def _example(name: str, type_info: inspect.Type) -> Any:
         if name in ("logical_date", "start_date", "end_date", "data_interval_start", "data_interval_end"):
             return None
     if isinstance(type_info, inspect.StructType):
-        return _example_fields(type_info.cls)
+        return _build_example_fields(type_info.cls)
     if isinstance(type_info, inspect.LiteralType):
         return type_info.values[0]
-    if name in _EXAMPLES and not isinstance(type_info, inspect.IntType):
-        return _EXAMPLES[name]
+    if name in _EXAMPLES_BY_FIELD and not isinstance(type_info, inspect.IntType):
+        return _EXAMPLES_BY_FIELD[name]
     samples: Mapping[type[inspect.Type], Any] = {
         inspect.IntType: 1, inspect.FloatType: 1.5, inspect.BoolType: True, inspect.StrType: "text",
-        inspect.AnyType: "eu", inspect.DateTimeType: _TIMESTAMP, inspect.TimeDeltaType: timedelta(seconds=5),
+        inspect.AnyType: "eu", inspect.DateTimeType: _EXAMPLE_TIMESTAMP, inspect.TimeDeltaType: timedelta(seconds=5),
         inspect.UUIDType: str(UUID(int=17)), inspect.ListType: [], inspect.DictType: {},
     }  # fmt: skip
     return samples[type(type_info)]

@@ -40,10 +40,10 @@ from airflow_handoff.wire.responses import (
 )
 from airflow_handoff.wire.values import (
     AssetProfile,
-    Aware,
+    AwareDatetime,
+    HITLRequestFields,
     Json,
     LoopDecisionPayload,
-    Question,
     Request,
     Since34,
     TaskInstanceState,
@@ -56,7 +56,7 @@ class SucceedTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True
     """The task succeeded."""
 
     state: Literal["success"] = "success"
-    end_date: Aware
+    end_date: AwareDatetime
     task_outlets: list[AssetProfile] | None = None
     outlet_events: list[dict[str, Any]] | None = None
     rendered_map_index: str | None = None
@@ -67,7 +67,7 @@ class TaskState(Request, frozen=True, kw_only=True):
     """The task failed without retries, was skipped, or was removed."""
 
     state: Literal["failed", "skipped", "removed"]
-    end_date: Aware | None = None
+    end_date: AwareDatetime | None = None
     rendered_map_index: str | None = None
     retry_reason: Since34[str | None] = UNSET
     loop_decision: Since34[LoopDecisionPayload | None] = UNSET
@@ -77,7 +77,7 @@ class RetryTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The attempt failed and the task should be retried."""
 
     state: Literal["up_for_retry"] = "up_for_retry"
-    end_date: Aware
+    end_date: AwareDatetime
     rendered_map_index: str | None = None
     retry_delay_seconds: float | None = None
     retry_reason: str | None = None
@@ -87,8 +87,8 @@ class RescheduleTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=T
     """Reschedule the current attempt for a later time."""
 
     state: Literal["up_for_reschedule"] = "up_for_reschedule"
-    reschedule_date: Aware
-    end_date: Aware
+    reschedule_date: AwareDatetime
+    end_date: AwareDatetime
 
 
 class DeferTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -260,7 +260,7 @@ class GetDRCount(Request, frozen=True, kw_only=True):
 
     reply = DRCount
     dag_id: str
-    logical_dates: list[Aware] | None = None
+    logical_dates: list[AwareDatetime] | None = None
     run_ids: list[str] | None = None
     states: list[str] | None = None
 
@@ -270,7 +270,7 @@ class GetPreviousDagRun(Request, frozen=True, kw_only=True):
 
     reply = PreviousDagRunResult
     dag_id: str
-    logical_date: Aware
+    logical_date: AwareDatetime
     state: str | None = None
 
 
@@ -285,8 +285,8 @@ class TriggerDagRun(Request, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Start a Dag run."""
 
     reply = OKResponse
-    logical_date: Aware | None = None
-    run_after: Aware | None = None
+    logical_date: AwareDatetime | None = None
+    run_after: AwareDatetime | None = None
     conf: dict[str, Any] | None = None
     reset_dag_run: bool | None = False
     partition_key: str | None = None
@@ -310,7 +310,7 @@ class GetPreviousTI(Request, frozen=True, kw_only=True):
     reply = PreviousTIResult
     dag_id: str
     task_id: str
-    logical_date: Aware | None = None
+    logical_date: AwareDatetime | None = None
     map_index: int = -1
     state: TaskInstanceState | None = None
 
@@ -323,7 +323,7 @@ class GetTICount(Request, frozen=True, kw_only=True):
     map_index: int | None = None
     task_ids: list[str] | None = None
     task_group_id: str | None = None
-    logical_dates: list[Aware] | None = None
+    logical_dates: list[AwareDatetime] | None = None
     run_ids: list[str] | None = None
     states: list[str] | None = None
 
@@ -336,7 +336,7 @@ class GetTaskStates(Request, frozen=True, kw_only=True):
     map_index: int | None = None
     task_ids: list[str] | None = None
     task_group_id: str | None = None
-    logical_dates: list[Aware] | None = None
+    logical_dates: list[AwareDatetime] | None = None
     run_ids: list[str] | None = None
 
 
@@ -412,8 +412,8 @@ class GetAssetsByAlias(Request, frozen=True, kw_only=True):
 
 
 class _EventFilter(Request, frozen=True, kw_only=True):
-    after: Aware | None = None
-    before: Aware | None = None
+    after: AwareDatetime | None = None
+    before: AwareDatetime | None = None
     limit: int | None = None
     ascending: bool = True
     partition_key: Since34[str | None] = UNSET
@@ -463,7 +463,7 @@ class SetTaskStateStore(_TaskStore, frozen=True, kw_only=True):
     reply = OKResponse
     key: str
     value: Json
-    expires_at: Aware | None
+    expires_at: AwareDatetime | None
 
 
 class DeleteTaskStateStore(_TaskStore, frozen=True, kw_only=True):
@@ -538,7 +538,7 @@ class ClearAssetStateStoreByUri(_LocatedAsset, frozen=True, kw_only=True):
 # Human-in-the-loop
 
 
-class CreateHITLDetailPayload(Question, Request, frozen=True, kw_only=True):
+class CreateHITLDetailPayload(HITLRequestFields, Request, frozen=True, kw_only=True):
     """Create a human-in-the-loop (HITL) request."""
 
     reply = HITLDetailRequestResult

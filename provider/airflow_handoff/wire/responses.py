@@ -8,15 +8,15 @@ from airflow_handoff.wire.values import (
     AssetEventResponse,
     AssetProfile,
     AssetResponse,
-    Aware,
+    AwareDatetime,
     BundleInfo,
     ConnectionResponse,
     DagRun,
     DagRunState,
     ErrorType,
+    HITLRequestFields,
     Json,
     PreviousTIResponse,
-    Question,
     Response,
     TaskInstance,
     TIRunContext,
@@ -30,7 +30,7 @@ class StartupDetails(Response, frozen=True, kw_only=True):
     ti: TaskInstance
     dag_rel_path: str
     bundle_info: BundleInfo
-    start_date: Aware
+    start_date: AwareDatetime
     ti_context: TIRunContext
     sentry_integration: str
 
@@ -98,7 +98,7 @@ class DagResult(Response, frozen=True, kw_only=True):
     relative_fileloc: str | None
     owners: str | None
     tags: list[str]
-    next_dagrun: Aware | None
+    next_dagrun: AwareDatetime | None
 
 
 class DagRunResult(DagRun, Response, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -128,10 +128,10 @@ class PreviousDagRunResult(Response, frozen=True, kw_only=True):
 class PrevSuccessfulDagRunResult(Response, frozen=True, kw_only=True):
     """The last successful Dag run, if any."""
 
-    data_interval_start: Aware | None = None
-    data_interval_end: Aware | None = None
-    start_date: Aware | None = None
-    end_date: Aware | None = None
+    data_interval_start: AwareDatetime | None = None
+    data_interval_end: AwareDatetime | None = None
+    start_date: AwareDatetime | None = None
+    end_date: AwareDatetime | None = None
 
 
 class PreviousTIResult(Response, frozen=True, kw_only=True):
@@ -161,7 +161,7 @@ class TaskBreadcrumbsResult(Response, frozen=True, kw_only=True):
 class TaskRescheduleStartDate(Response, frozen=True, kw_only=True):
     """The start date of the first reschedule, if any."""
 
-    start_date: Aware | None
+    start_date: AwareDatetime | None
 
 
 class AssetResult(AssetResponse, Response, frozen=True, kw_only=True):
@@ -198,7 +198,7 @@ class AssetStateStoreResult(Response, frozen=True, kw_only=True, forbid_unknown_
     value: Json | None
 
 
-class HITLDetailRequestResult(Question, Response, frozen=True, kw_only=True):
+class HITLDetailRequestResult(HITLRequestFields, Response, frozen=True, kw_only=True):
     """The HITL request as Airflow stored it."""
 
 

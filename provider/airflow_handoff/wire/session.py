@@ -12,7 +12,7 @@ from typing import Any, Literal, TypeGuard
 
 from msgspec import Struct
 
-from airflow_handoff.wire.ending import SILENT, Outcome, describe_exit, normalize_terminal
+from airflow_handoff.wire.ending import NO_RESULT_MESSAGE, Outcome, describe_exit, normalize_terminal
 from airflow_handoff.wire.frames import (
     FrameDecoder,
     FrameViolation,
@@ -32,8 +32,8 @@ from airflow_handoff.wire.states import (
     SessionMisuse,
     State,
     Violation,
-    after,
-    error_response,
+    build_error_body,
+    get_next_state,
     to_body,
 )
 from airflow_handoff.wire.values import Message, Request
@@ -111,19 +111,19 @@ class SupervisorSession:
         self.limits = limits
         self.violation: Violation | None = None
         self.report: Terminal | None = None
-        self._final = terminal == "final"
+        self._terminal_is_final = terminal == "final"
         self._continue_reading = on_violation == "record"
-        self._parse = parse
-        self._frames = FrameDecoder(limits.max_frame)
-        self._logs = LogDecoder(limits.max_line)
-        self._outputs: dict[str, OutputDecoder] = {}
-        self._open: list[RequestReceived] = []
-        self._outgoing: list[bytes | bytearray] = []
+        self._parse_request = parse
+        self._frame_decoder = FrameDecoder(limits.max_frame)
+        self._log_decoder = LogDecoder(limits.max_line)
+        self._output_decoders: dict[str, OutputDecoder] = {}
+        self._open_requests: list[RequestReceived] = []
+        self._outgoing_frames: list[bytes | bytearray] = []
 
     @property
     def open_requests(self) -> tuple[RequestReceived, ...]:
         """Requests that have no reply yet, oldest first."""
-        return tuple(self._open)
+        return tuple(self._open_requests)
 
     def start(self, details: StartupDetails | Mapping[str, Any]) -> None:
         """
@@ -134,13 +134,13 @@ class SupervisorSession:
         """
         body = to_body(details)
         frame = encode_frame([0, body, None], self.limits.max_frame)
-        self._move(Input.STARTUP)
+        self._advance_state(Input.STARTUP)
         context = body.get("ti_context")
         if isinstance(context, Mapping):
             self.should_retry = bool(context.get("should_retry", self.should_retry))
         else:
             self.should_retry = bool(getattr(context, "should_retry", self.should_retry))
-        self._outgoing.append(frame)
+        self._outgoing_frames.append(frame)
 
     def receive_comm(self, data: bytes | bytearray | memoryview) -> list[SupervisorEvent]:
         """Consume bytes from the comm channel and return the resulting events. Empty data signals EOF."""
@@ -149,12 +149,12 @@ class SupervisorSession:
         events: list[SupervisorEvent] = []
         try:
             if not data:
-                self._frames.end()
-                self._move(Input.EOF)
+                self._frame_decoder.end()
+                self._advance_state(Input.EOF)
                 return events
-            for frame in self._frames.feed(data):
+            for frame in self._frame_decoder.feed(data):
                 try:
-                    events.append(self._request(decode_payload(frame), frame.offset))
+                    events.append(self._handle_request(decode_payload(frame), frame.offset))
                 except FrameViolation as violation:
                     events.append(self._report_frame_violation(violation))
                 if isinstance(events[-1], Violation) and events[-1].fatal:
@@ -179,39 +179,39 @@ class SupervisorSession:
             sent as the body.
         :raises SessionMisuse: If the request is not open.
         """
-        if request not in self._open:
+        if request not in self._open_requests:
             raise SessionMisuse(
                 f"Request {request.id} ({type(request.message).__name__}) already has a reply"
             )
-        self._open.remove(request)
+        self._open_requests.remove(request)
         if request.terminal:
             self._record_terminal(request, accepted=error is None and not _is_error(body))
-        self._send(request.id, body, error)
+        self._queue_reply(request.id, body, error)
 
     def receive_logs(self, data: bytes | bytearray | memoryview) -> list[LogRecord]:
         """Consume bytes from the log channel. Empty data signals EOF and flushes an incomplete line."""
-        return self._logs.feed(data) if data else self._logs.end()
+        return self._log_decoder.feed(data) if data else self._log_decoder.end()
 
     def receive_output(
         self, stream: Literal["stdout", "stderr"], data: bytes | bytearray | memoryview
     ) -> list[LogRecord]:
         """Consume bytes from stdout or stderr. Empty data signals EOF."""
-        decoder = self._outputs.get(stream)
+        decoder = self._output_decoders.get(stream)
         if decoder is None:
             level: LevelName = "info" if stream == "stdout" else "error"
-            decoder = self._outputs[stream] = OutputDecoder(stream, level, self.limits.max_line)
+            decoder = self._output_decoders[stream] = OutputDecoder(stream, level, self.limits.max_line)
         return decoder.feed(data) if data else decoder.end()
 
     def data_to_send(self) -> list[bytes | bytearray]:
         """Return and clear the frames queued for the comm channel."""
-        data = self._outgoing
-        self._outgoing = []
+        data = self._outgoing_frames
+        self._outgoing_frames = []
         return data
 
     def break_off(self, reason: str) -> Violation:
         """Record a violation that the caller detected, such as flooding or an untrusted peer."""
-        violation = Violation(reason, self._frames.offset)
-        self._record(violation)
+        violation = Violation(reason, self._frame_decoder.offset)
+        self._record_violation(violation)
         return violation
 
     def finish(self, exit_code: int | None = None) -> Outcome:
@@ -221,33 +221,33 @@ class SupervisorSession:
         :param exit_code: The exit code, negative for a signal or ``None`` if unknown.
         """
         report = self.report
-        if self.violation is not None and self.violation.fatal and not self._final:
+        if self.violation is not None and self.violation.fatal and not self._terminal_is_final:
             report = None
         if report is not None:
             failure = None
         elif self.violation:
             failure = self.violation.reason
         else:
-            failure = f"{SILENT} ({describe_exit(exit_code)})."
+            failure = f"{NO_RESULT_MESSAGE} ({describe_exit(exit_code)})."
         return Outcome(report, failure, exit_code, self.should_retry)
 
-    def _move(self, event: Input) -> None:
-        self.state = after(SUPERVISOR_TABLE, self.state, event)
+    def _advance_state(self, event: Input) -> None:
+        self.state = get_next_state(SUPERVISOR_TABLE, self.state, event)
 
     def _report_frame_violation(self, error: FrameViolation) -> Violation:
         can_continue = self._continue_reading and error.in_sync
         violation = Violation(str(error), error.offset, fatal=not can_continue)
-        self._record(violation)
+        self._record_violation(violation)
         return violation
 
-    def _record(self, violation: Violation) -> None:
+    def _record_violation(self, violation: Violation) -> None:
         if self.violation is None or (violation.fatal and not self.violation.fatal):
             self.violation = violation
         if violation.fatal and (self.state, Input.VIOLATION) in SUPERVISOR_TABLE:
-            self._move(Input.VIOLATION)
-            self._outgoing.clear()
+            self._advance_state(Input.VIOLATION)
+            self._outgoing_frames.clear()
 
-    def _request(self, content: list[Any], offset: int) -> SupervisorEvent:
+    def _handle_request(self, content: list[Any], offset: int) -> SupervisorEvent:
         request_id = content[0]
         body = content[1]
         if self.state is State.NEW:
@@ -255,48 +255,50 @@ class SupervisorSession:
                 "received a request before the startup details were sent", offset, in_sync=True
             )
         try:
-            message = self._parse(body)
+            message = self._parse_request(body)
         except InvalidMessage as error:
             return self._reply_invalid(request_id, error.type_name, error.reason, error.status_code)
-        carrier = _carrier(content)
+        carrier = _extract_trace_carrier(content)
         if not _is_terminal(message):
             late = self.state is State.REPORTED
-            return self._open_request(RequestReceived(request_id, message, body, carrier, late=late))
+            return self._track_request(RequestReceived(request_id, message, body, carrier, late=late))
         if (self.state, Input.TERMINAL) not in SUPERVISOR_TABLE:
             return self._reply_invalid(
                 request_id, type(message).__name__, "the task has already reported its outcome", 409
             )
-        return self._terminal(request_id, message, body, carrier)
+        return self._handle_terminal_message(request_id, message, body, carrier)
 
-    def _terminal(
+    def _handle_terminal_message(
         self, request_id: int, message: Terminal, body: dict[str, Any], carrier: dict[str, str] | None
     ) -> SupervisorEvent:
         message, body, note = normalize_terminal(message, body, should_retry=self.should_retry)
-        self._move(Input.TERMINAL)
-        request = self._open_request(
+        self._advance_state(Input.TERMINAL)
+        request = self._track_request(
             RequestReceived(request_id, message, body, carrier, terminal=True, note=note)
         )
-        if not self._final:
+        if not self._terminal_is_final:
             self.reply(request)
         return request
 
     def _record_terminal(self, request: RequestReceived, *, accepted: bool) -> None:
         if self.state is State.REPORTING:
-            self._move(Input.ACCEPT if accepted else Input.REFUSE)
+            self._advance_state(Input.ACCEPT if accepted else Input.REFUSE)
         if accepted and _is_terminal(request.message):
             self.report = request.message
 
-    def _open_request(self, request: RequestReceived) -> RequestReceived:
-        self._open.append(request)
+    def _track_request(self, request: RequestReceived) -> RequestReceived:
+        self._open_requests.append(request)
         return request
 
     def _reply_invalid(
         self, request_id: int, type_name: str | None, reason: str, status_code: int
     ) -> RequestRefused:
-        self._send(request_id, None, error_response(f"{type_name or 'request'}: {reason}", status_code))
+        self._queue_reply(
+            request_id, None, build_error_body(f"{type_name or 'request'}: {reason}", status_code)
+        )
         return RequestRefused(request_id, type_name, reason)
 
-    def _send(
+    def _queue_reply(
         self,
         request_id: int,
         body: Message | Mapping[str, Any] | None,
@@ -312,8 +314,8 @@ class SupervisorSession:
             frame = encode_frame([request_id, body, error], self.limits.max_frame)
         except UnencodableFrame as encoding_error:
             reason = f"the reply cannot be sent: {encoding_error.reason}"
-            frame = encode_frame([request_id, None, error_response(reason, 500)])
-        self._outgoing.append(frame)
+            frame = encode_frame([request_id, None, build_error_body(reason, 500)])
+        self._outgoing_frames.append(frame)
 
 
 def _is_terminal(message: Request) -> TypeGuard[Terminal]:
@@ -326,7 +328,7 @@ def _is_error(body: object) -> bool:
     return isinstance(body, Mapping) and body.get("type") == "ErrorResponse"
 
 
-def _carrier(content: list[Any]) -> dict[str, str] | None:
+def _extract_trace_carrier(content: list[Any]) -> dict[str, str] | None:
     carrier = content[2] if len(content) > 2 else None
     if not isinstance(carrier, dict):
         return None

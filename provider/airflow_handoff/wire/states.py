@@ -42,12 +42,12 @@ class Input(enum.Enum):
     EOF = "end of the comm channel"
 
 
-Table = Mapping[tuple[State, Input], State]
+TransitionTable = Mapping[tuple[State, Input], State]
 
 _OPEN_STATES = (State.NEW, State.RUNNING, State.REPORTING, State.REPORTED)
 
 #: State transitions of a supervisor session. Missing combinations are invalid.
-SUPERVISOR_TABLE: Table = {
+SUPERVISOR_TABLE: TransitionTable = {
     (State.NEW, Input.STARTUP): State.RUNNING,
     (State.RUNNING, Input.REQUEST): State.RUNNING,
     (State.RUNNING, Input.TERMINAL): State.REPORTING,
@@ -59,7 +59,7 @@ SUPERVISOR_TABLE: Table = {
     **{(state, Input.EOF): State.ENDED for state in _OPEN_STATES},
 }
 #: A task session has the same transitions.
-TASK_TABLE: Table = SUPERVISOR_TABLE
+TASK_TABLE: TransitionTable = SUPERVISOR_TABLE
 
 
 class SessionMisuse(WireError):
@@ -84,7 +84,7 @@ class Violation:
     fatal: bool = True
 
 
-def after(table: Table, state: State, event: Input) -> State:
+def get_next_state(table: TransitionTable, state: State, event: Input) -> State:
     """
     Return the next state.
 
@@ -105,6 +105,6 @@ def to_body(value: Message | Mapping[str, Any]) -> dict[str, Any]:
     return dict(value)
 
 
-def error_response(message: str, status_code: int) -> dict[str, Any]:
+def build_error_body(message: str, status_code: int) -> dict[str, Any]:
     """Return the body of a ``GENERIC_ERROR`` that carries a message and an HTTP-like status."""
     return ErrorResponse(detail={"status_code": status_code, "message": message}).to_body()

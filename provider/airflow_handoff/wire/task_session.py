@@ -21,7 +21,7 @@ from airflow_handoff.wire.states import (
     Input,
     State,
     Violation,
-    after,
+    get_next_state,
     to_body,
 )
 from airflow_handoff.wire.values import Message, Request
@@ -73,15 +73,15 @@ class TaskSession:
         self.state = State.NEW
         self.limits = limits
         self.violation: Violation | None = None
-        self._frames = FrameDecoder(limits.max_frame)
-        self._next = 0
-        self._open: dict[int, bool] = {}
-        self._outgoing: list[bytes | bytearray] = []
+        self._frame_decoder = FrameDecoder(limits.max_frame)
+        self._next_request_id = 0
+        self._is_terminal_by_request_id: dict[int, bool] = {}
+        self._outgoing_frames: list[bytes | bytearray] = []
 
     @property
     def open_requests(self) -> tuple[int, ...]:
         """The IDs of unanswered requests, oldest first."""
-        return tuple(self._open)
+        return tuple(self._is_terminal_by_request_id)
 
     def request(self, message: Request | Mapping[str, Any], carrier: Mapping[str, str] | None = None) -> int:
         """
@@ -95,15 +95,15 @@ class TaskSession:
         body = to_body(message)
         is_terminal = body.get("type") in _TERMINAL_NAMES
         event = Input.TERMINAL if is_terminal else Input.REQUEST
-        next_state = self._after(event)
-        content: list[Any] = [self._next, body]
+        next_state = self._get_next_state(event)
+        content: list[Any] = [self._next_request_id, body]
         if carrier:
             content.append(dict(carrier))
-        self._outgoing.append(encode_frame(content, self.limits.max_frame))
+        self._outgoing_frames.append(encode_frame(content, self.limits.max_frame))
         self.state = next_state
-        request_id = self._next
-        self._next += 1
-        self._open[request_id] = is_terminal
+        request_id = self._next_request_id
+        self._next_request_id += 1
+        self._is_terminal_by_request_id[request_id] = is_terminal
         return request_id
 
     def receive_comm(self, data: bytes | bytearray | memoryview) -> list[TaskEvent]:
@@ -113,43 +113,43 @@ class TaskSession:
         events: list[TaskEvent] = []
         try:
             if not data:
-                self._frames.end()
-                self.state = self._after(Input.EOF)
+                self._frame_decoder.end()
+                self.state = self._get_next_state(Input.EOF)
                 return events
-            for frame in self._frames.feed(data):
-                events.append(self._event(decode_payload(frame), frame.offset))
+            for frame in self._frame_decoder.feed(data):
+                events.append(self._handle_frame(decode_payload(frame), frame.offset))
         except FrameViolation as violation:
             self.violation = Violation(str(violation), violation.offset)
             self.state = State.BROKEN
-            self._outgoing.clear()
+            self._outgoing_frames.clear()
             events.append(self.violation)
         return events
 
     def data_to_send(self) -> list[bytes | bytearray]:
         """Return and clear the frames queued for the comm channel."""
-        data = self._outgoing
-        self._outgoing = []
+        data = self._outgoing_frames
+        self._outgoing_frames = []
         return data
 
-    def _after(self, event: Input) -> State:
-        return after(TASK_TABLE, self.state, event)
+    def _get_next_state(self, event: Input) -> State:
+        return get_next_state(TASK_TABLE, self.state, event)
 
-    def _event(self, content: list[Any], offset: int) -> TaskEvent:
+    def _handle_frame(self, content: list[Any], offset: int) -> TaskEvent:
         request_id = content[0]
         body = content[1]
         error = content[2] if len(content) > 2 else None
         if self.state is State.NEW:
-            return self._startup(body, error, offset)
-        if request_id not in self._open:
+            return self._handle_startup(body, error, offset)
+        if request_id not in self._is_terminal_by_request_id:
             raise FrameViolation(f"no open request has the id {request_id}", offset, in_sync=True)
-        reply = _reply(request_id, body, error)
-        is_terminal = self._open.pop(request_id)
+        reply = _parse_reply(request_id, body, error)
+        is_terminal = self._is_terminal_by_request_id.pop(request_id)
         if is_terminal:
             event = Input.REFUSE if reply.error else Input.ACCEPT
-            self.state = self._after(event)
+            self.state = self._get_next_state(event)
         return reply
 
-    def _startup(self, body: Any, error: Any, offset: int) -> Started:
+    def _handle_startup(self, body: Any, error: Any, offset: int) -> Started:
         payload = body if error is None else error
         try:
             details = parse_response(payload)
@@ -158,11 +158,11 @@ class TaskSession:
         if not isinstance(details, StartupDetails):
             actual = type(details).__name__
             raise FrameViolation(f"expected StartupDetails, got {actual}", offset, in_sync=True)
-        self.state = self._after(Input.STARTUP)
+        self.state = self._get_next_state(Input.STARTUP)
         return Started(details, body)
 
 
-def _reply(request_id: int, body: Any, error: Any) -> ReplyReceived:
+def _parse_reply(request_id: int, body: Any, error: Any) -> ReplyReceived:
     try:
         message = None if body is None else parse_response(body)
         failure = None if error is None else parse_response(error)

@@ -11,7 +11,7 @@ from msgspec import UNSET, Struct, UnsetType
 
 #: Any JSON value. Binary data, extension types, NaN and non-string keys are invalid.
 Json = Any
-Aware = Annotated[datetime, msgspec.Meta(tz=True)]
+AwareDatetime = Annotated[datetime, msgspec.Meta(tz=True)]
 _T = TypeVar("_T")
 #: A field that is not nullable in the schema, but that some Airflow versions send as null.
 OrNull = Annotated[_T | None, msgspec.Meta(extra={"null": "is the default"})]
@@ -110,7 +110,7 @@ class AssetEventDagRunReference(Message, frozen=True, kw_only=True, forbid_unkno
     source_run_id: str | None
     source_map_index: int | None
     source_aliases: list[AssetAliasReferenceAssetEventDagRun]
-    timestamp: Aware
+    timestamp: AwareDatetime
     partition_key: str | None = None
 
 
@@ -119,12 +119,12 @@ class DagRun(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     dag_id: str
     run_id: str
-    logical_date: Aware | None
-    data_interval_start: Aware | None
-    data_interval_end: Aware | None
-    run_after: Aware
-    start_date: Aware | None
-    end_date: Aware | None
+    logical_date: AwareDatetime | None
+    data_interval_start: AwareDatetime | None
+    data_interval_end: AwareDatetime | None
+    run_after: AwareDatetime
+    start_date: AwareDatetime | None
+    end_date: AwareDatetime | None
     clear_number: int = 0
     run_type: DagRunType
     state: DagRunState
@@ -132,7 +132,7 @@ class DagRun(Message, frozen=True, kw_only=True, forbid_unknown_fields=True):
     triggering_user_name: str | None = None
     consumed_asset_events: list[AssetEventDagRunReference]
     partition_key: str | None
-    partition_date: Aware | None = None
+    partition_date: AwareDatetime | None = None
     note: str | None = None
     team_name: str | None = None
 
@@ -207,11 +207,11 @@ class TIRunContext(Message, frozen=True, kw_only=True):
     next_kwargs: dict[str, Any] | str | None = None
     xcom_keys_to_clear: OrNull[list[str]] = None
     should_retry: bool = False
-    start_date: Aware | None = None
+    start_date: AwareDatetime | None = None
     arg_bindings: Since34[list[LiteralArgBinding | XComArgBinding] | None] = UNSET
     loop: Since34[LoopContext | None] = UNSET
     expanded_ti_count: Since34[int | None] = UNSET
-    first_task_reschedule_start_date: Since34[Aware | None] = UNSET
+    first_task_reschedule_start_date: Since34[AwareDatetime | None] = UNSET
     multi_team: Since34[bool] = UNSET
 
 
@@ -237,12 +237,12 @@ class DagRunAssetReference(Message, frozen=True, kw_only=True, forbid_unknown_fi
 
     run_id: str
     dag_id: str
-    logical_date: Aware | None
-    start_date: OrNull[Aware]
-    end_date: Aware | None
+    logical_date: AwareDatetime | None
+    start_date: OrNull[AwareDatetime]
+    end_date: AwareDatetime | None
     state: str
-    data_interval_start: Aware | None
-    data_interval_end: Aware | None
+    data_interval_start: AwareDatetime | None
+    data_interval_end: AwareDatetime | None
     partition_key: str | None
 
 
@@ -250,7 +250,7 @@ class AssetEventResponse(Message, frozen=True, kw_only=True):
     """An asset event."""
 
     id: int
-    timestamp: Aware
+    timestamp: AwareDatetime
     extra: dict[str, Json] | None = None
     asset: AssetResponse
     created_dagruns: list[DagRunAssetReference]
@@ -267,9 +267,9 @@ class PreviousTIResponse(Message, frozen=True, kw_only=True):
     task_id: str
     dag_id: str
     run_id: str
-    logical_date: Aware | None = None
-    start_date: Aware | None = None
-    end_date: Aware | None = None
+    logical_date: AwareDatetime | None = None
+    start_date: AwareDatetime | None = None
+    end_date: AwareDatetime | None = None
     state: str | None = None
     try_number: int
     map_index: int | None = -1
@@ -285,7 +285,7 @@ class HITLUser(Message, frozen=True, kw_only=True):
     name: str
 
 
-class Question(Message, frozen=True, kw_only=True):
+class HITLRequestFields(Message, frozen=True, kw_only=True):
     """The fields of a HITL request."""
 
     ti_id: UUID

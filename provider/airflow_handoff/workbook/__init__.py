@@ -1,7 +1,14 @@
 """Write the export for auditors and the rows of a table for spreadsheet programs, for pages and the CLI."""
 
-from airflow_handoff.workbook.cells import as_csv, csv_text
-from airflow_handoff.workbook.export import Export, writing
-from airflow_handoff.workbook.sheets import MEDIA_TYPE, as_xlsx
+from airflow_handoff.workbook.cells import escape_formulas, render_csv
+from airflow_handoff.workbook.export import AuditWorkbook, open_audit_workbook
+from airflow_handoff.workbook.sheets import MEDIA_TYPE, render_xlsx
 
-__all__ = ["MEDIA_TYPE", "Export", "as_csv", "as_xlsx", "csv_text", "writing"]
+__all__ = [
+    "MEDIA_TYPE",
+    "AuditWorkbook",
+    "escape_formulas",
+    "open_audit_workbook",
+    "render_csv",
+    "render_xlsx",
+]

@@ -13,37 +13,39 @@ from datetime import date, datetime, timezone
 from decimal import Decimal
 from typing import Any
 
-from airflow_handoff.hitl.fields import type_of
-from airflow_handoff.hitl.fields.registry import BY_FORMAT
+from airflow_handoff.hitl.fields import resolve_schema_type
+from airflow_handoff.hitl.fields.registry import COLUMN_TYPES_BY_FORMAT
 
 Cell = datetime | date | Decimal | bool | int | float | str
 #: The limits of Excel, which other programs share.
 _MAX_DIGITS = 15
-_FIRST_DAY = (1900, 3)
-_TYPES = {name: type_of(column.schema) for name, column in BY_FORMAT.items()}
+_EARLIEST_YEAR_AND_MONTH = (1900, 3)
+_TYPES_BY_FORMAT = {
+    name: resolve_schema_type(column.schema) for name, column in COLUMN_TYPES_BY_FORMAT.items()
+}
 #: Where a spreadsheet program may see a formula. In many locales, it splits CSV at semicolons and
 #: ignores the quotes of the commas' fields.
 _FORMULA = re.compile(r"\A(?=[\t\r])|(?:\A|(?<=[;\t\r\n]))(?=[ \"]{0,20}[-=+@])")
 _SIGNED_NUMBER = re.compile(r"[-+][0-9]+([.,][0-9]+)*")
 
 
-def to_python(value: Any, text_format: object) -> Any:
+def parse_formatted_value(value: Any, text_format: object) -> Any:
     """Convert a JSON value to the class that its JSON Schema format names, if it is valid as one."""
-    if not isinstance(value, str) or not isinstance(text_format, str) or text_format not in _TYPES:
+    if not isinstance(value, str) or not isinstance(text_format, str) or text_format not in _TYPES_BY_FORMAT:
         return value
     try:
-        return _TYPES[text_format].to_python(value)
+        return _TYPES_BY_FORMAT[text_format].to_python(value)
     except ValueError:
         return value
 
 
-def to_cell(value: Any, text_format: object = None) -> Cell:
+def convert_json_to_cell(value: Any, text_format: object = None) -> Cell:
     """Convert a JSON value to a cell. It stays text if a spreadsheet cannot hold it exactly."""
-    return from_python(to_python(value, text_format), value)
+    return convert_python_to_cell(parse_formatted_value(value, text_format), value)
 
 
-def from_python(value: Any, original: object) -> Cell:
-    """Like :func:`to_cell`, for a value that :func:`to_python` has made of *original*."""
+def convert_python_to_cell(value: Any, original: object) -> Cell:
+    """Like :func:`convert_json_to_cell`, for a value that :func:`parse_formatted_value` has made of *original*."""
     if isinstance(value, (str, bool)):
         return value
     if isinstance(value, float):
@@ -55,12 +57,12 @@ def from_python(value: Any, original: object) -> Cell:
     if isinstance(value, int):
         return value if abs(value) < 10**_MAX_DIGITS else str(value)
     if isinstance(value, Decimal):
-        return value if _fits(value) else str(value)
-    if isinstance(value, date) and (value.year, value.month) >= _FIRST_DAY:
+        return value if _fits_in_cell(value) else str(value)
+    if isinstance(value, date) and (value.year, value.month) >= _EARLIEST_YEAR_AND_MONTH:
         if not isinstance(value, datetime):
             return value
         with contextlib.suppress(OverflowError):
-            return in_utc(value)
+            return to_naive_utc(value)
     return _format_as_text(original)
 
 
@@ -70,38 +72,42 @@ def _format_as_text(value: object) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-def _fits(value: Decimal) -> bool:
+def _fits_in_cell(value: Decimal) -> bool:
     _, digits, exponent = value.as_tuple()
     is_short = len(digits) <= _MAX_DIGITS or not any(digits[_MAX_DIGITS:])
     return is_short and isinstance(exponent, int) and abs(exponent) <= 30
 
 
-def in_utc(timestamp: datetime) -> datetime:
+def to_naive_utc(timestamp: datetime) -> datetime:
     """Remove the time zone, which a cell cannot have."""
     if timestamp.tzinfo is None:
         return timestamp
     return timestamp.astimezone(timezone.utc).replace(tzinfo=None)
 
 
-def as_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> bytes:
+def render_csv(columns: Mapping[str, Any], rows: Iterable[Mapping[str, Any]]) -> bytes:
     """Return rows as a CSV file for spreadsheet programs. Only its byte order mark tells Excel the encoding.
 
     :param columns: The JSON Schema format of each column, or ``None``.
     """
 
     def format_cell(value: Any, text_format: object) -> Any:
-        if value is None or type(value) in (int, float) or isinstance(to_cell(value, text_format), Decimal):
+        if (
+            value is None
+            or type(value) in (int, float)
+            or isinstance(convert_json_to_cell(value, text_format), Decimal)
+        ):
             return value
-        return csv_text(_format_as_text(value))
+        return escape_formulas(_format_as_text(value))
 
     file = io.StringIO()
     writer = csv.writer(file)
-    writer.writerow(map(csv_text, columns))
+    writer.writerow(map(escape_formulas, columns))
     writer.writerows([format_cell(row.get(name), columns[name]) for name in columns] for row in rows)
     return file.getvalue().encode("utf-8-sig", "replace")
 
 
-def csv_text(text: str) -> str:
+def escape_formulas(text: str) -> str:
     """Put an apostrophe before anything that a spreadsheet program could run as a formula."""
     if _SIGNED_NUMBER.fullmatch(text):
         return text

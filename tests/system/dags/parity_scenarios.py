@@ -12,7 +12,7 @@ from decimal import Decimal
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Connection, Param, Variable, get_current_context, task, task_group
 
-from airflow_handoff.compat.versions import installed_airflow
+from airflow_handoff.compat.versions import get_airflow_version
 
 
 def pull(task_id, key="return_value"):
@@ -153,6 +153,6 @@ def build(dag_id, forms):
     return dag
 
 
-STUBS = ["go", "rust", "sdk"] if installed_airflow() >= (3, 3) else []
+STUBS = ["go", "rust", "sdk"] if get_airflow_version() >= (3, 3) else []
 differential = build("differential", ["python", *STUBS, "runtime_go"])
 differential_runtimes = build("differential_runtimes", ["python", "runtime_rust", "runtime_sdk"])

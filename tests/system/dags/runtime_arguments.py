@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from airflow.sdk import dag, task
 
-from airflow_handoff.compat.versions import installed_airflow
+from airflow_handoff.compat.versions import get_airflow_version
 
 RUNTIMES = {"python": "sdk-python", "rust": "sdk-rust", "go": "go"}
 
@@ -22,7 +22,7 @@ def runtime_arguments():
         def hosted(region, limit, ratio=0.25): ...
 
         hosted(given, 3)
-        if installed_airflow() < (3, 4):  # stubs do not pass arguments
+        if get_airflow_version() < (3, 4):  # stubs do not pass arguments
             continue
 
         @task.stub(task_id=language, queue=runtime)
@@ -43,6 +43,6 @@ def noted(language):
 
 
 runtime_arguments()
-if installed_airflow() >= (3, 4):
+if get_airflow_version() >= (3, 4):
     for language in RUNTIMES:
         noted(language)

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from airflow.sdk import Asset, AssetAlias, dag, task
 
-from airflow_handoff.compat.versions import installed_airflow
+from airflow_handoff.compat.versions import get_airflow_version
 
 
 def sdk_dag(language):
@@ -34,7 +34,7 @@ def sdk_dag(language):
         stub("fail", retries=3)
         stub("retry", retries=1, retry_delay=timedelta(seconds=1))
         # Airflow's own coordinator runs our bundles as well; from 3.4 on it looks into Dag bundles only.
-        queues = {"rust": "stock-executable"} if installed_airflow() < (3, 4) else {}
+        queues = {"rust": "stock-executable"} if get_airflow_version() < (3, 4) else {}
         doubled.expand(number=stub("listed", queue=queues.get(language, f"sdk-{language}")))
         report = Asset(name=f"sdks_{language}_report", uri=f"x-report://sdks/{language}")
         # The delay exceeds every test's timeout, so only the task's custom delay can pass.

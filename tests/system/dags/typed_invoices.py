@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from airflow.sdk import Asset, dag, task
 from airflow.sdk.bases.xcom import BaseXCom
 
-from airflow_handoff.compat.versions import installed_airflow
+from airflow_handoff.compat.versions import get_airflow_version
 
 Invoice = make_dataclass("Invoice", ["id", "amount", "price", "due", "issued_at", "terms", "checksum"])
 ISSUED = datetime(2026, 12, 24, 9, 30, 0, 123456, ZoneInfo("Europe/Berlin"))
@@ -55,5 +55,5 @@ def invoices():
     stub("watch_rust", "sdk-rust", execution_timeout=timedelta(seconds=5))
 
 
-if installed_airflow() >= (3, 4):
+if get_airflow_version() >= (3, 4):
     invoices()

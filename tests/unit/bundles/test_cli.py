@@ -22,8 +22,8 @@ from tests.unit.bundles.damaged import broken, flip, tail
 
 from airflow_handoff.bundles import readers
 from airflow_handoff.bundles.index import BundleIndex
-from airflow_handoff.bundles.schema import manifest_schema
-from airflow_handoff.bundles.shipped import NAME
+from airflow_handoff.bundles.schema import load_manifest_schema
+from airflow_handoff.bundles.shipped import INDEX_FILE_NAME
 from airflow_handoff.cli import handoff
 
 MANIFEST = """
@@ -158,7 +158,7 @@ def test_packed_manifest_schema(program, manifest):
     (program / "m.yaml").write_text(manifest)
     pack(program)
     text = (program / "out" / "sales").read_bytes()[:-64].partition(b"exit 0\n")[2]
-    for schema in (REQUIRED, manifest_schema()):
+    for schema in (REQUIRED, load_manifest_schema()):
         jsonschema.validate(yaml.safe_load(text), schema)
 
 
@@ -379,7 +379,7 @@ def test_prebuilt_index(tmp_path, monkeypatch):
 
     index = BundleIndex([image], reader, "executable", cache_dir=tmp_path / "none")
     assert index.find("sales").path == image / "a"
-    assert read == [NAME]
+    assert read == [INDEX_FILE_NAME]
     os.utime(image / "a", (1, 1))
     index.find("sales")
     assert "a" in read
@@ -390,7 +390,7 @@ def test_index_writable_by_others(tmp_path):
     root = tmp_path / "root"
     executable(root / "a", "sales")
     run("index", root)
-    (root / NAME).chmod(0o666)
+    (root / INDEX_FILE_NAME).chmod(0o666)
     read = []
 
     def reader(path):
@@ -404,6 +404,6 @@ def test_index_writable_by_others(tmp_path):
 def test_published_schema(program):
     """The schema is valid and accepts packed manifests."""
     schema = json.loads(run("schema"))
-    assert schema == manifest_schema()
+    assert schema == load_manifest_schema()
     jsonschema.Draft202012Validator.check_schema(schema)
     jsonschema.validate(yaml.safe_load(MANIFEST), schema)

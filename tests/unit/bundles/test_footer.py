@@ -12,7 +12,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.unit.bundles.artifacts import executable, metadata
 
-from airflow_handoff.bundles.footer import MAGIC, TRAILER, read_footer, read_verified, write_tail
+from airflow_handoff.bundles.footer import (
+    MAGIC,
+    TRAILER,
+    build_bundle_tail,
+    read_footer,
+    read_verified_manifest,
+)
 from airflow_handoff.bundles.metadata import InvalidBundle, VerifiedBundle
 from airflow_handoff.bundles.readers import pack_executable, read_executable, read_python_bundle
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -145,13 +151,13 @@ def test_bit_flips_are_detected(at: int, bit: int) -> None:
     import hashlib
 
     binary = b"#!/bin/sh\nexit 0\n"
-    data = bytearray(binary + write_tail(hashlib.sha256(binary).digest(), metadata("d"), b"source\n"))
+    data = bytearray(binary + build_bundle_tail(hashlib.sha256(binary).digest(), metadata("d"), b"source\n"))
     at %= len(data)
     data[at] ^= 1 << bit
     stream = io.BytesIO(bytes(data))
     try:
         footer = read_footer(stream, len(data))
-        accepted = footer is not None and bool(read_verified(stream, footer))
+        accepted = footer is not None and bool(read_verified_manifest(stream, footer))
     except InvalidBundle:
         accepted = False
     assert not accepted
@@ -170,7 +176,7 @@ def test_arbitrary_trailer(head: bytes, fields: tuple[int, int], version: int) -
     try:
         footer = read_footer(stream, len(data))
         if footer:
-            read_verified(stream, footer)
+            read_verified_manifest(stream, footer)
     except InvalidBundle as error:
         text = str(error)
     else:

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from tests.unit.bundles.artifacts import executable, jar, metadata
 
-from airflow_handoff.bundles.footer import write_tail
+from airflow_handoff.bundles.footer import build_bundle_tail
 from airflow_handoff.bundles.index import BundleIndex, BundleNotFound, DuplicateBundle, walk
 from airflow_handoff.bundles.metadata import Bundle, VerifiedBundle
 from airflow_handoff.bundles.readers import read_executable, read_jar_file
@@ -220,7 +220,7 @@ def test_concurrent_indexing(tmp_path: Path) -> None:
     folder.mkdir()
     for dag_id in dags:
         path = folder / dag_id
-        path.write_bytes(binary + write_tail(digest, metadata(dag_id), b""))
+        path.write_bytes(binary + build_bundle_tail(digest, metadata(dag_id), b""))
         path.chmod(0o755)
     settle(folder)
     context = multiprocessing.get_context("spawn")
@@ -274,14 +274,14 @@ def test_file_that_changes_while_it_is_read_is_rejected(
     from airflow_handoff.bundles import readers
 
     path = executable(tmp_path / "a", "dag_a")
-    sound = readers.read_verified
+    sound = readers.read_verified_manifest
 
     def interrupted(stream: object, footer: object) -> object:
         with path.open("ab") as more:
             more.write(b"x")
         return sound(stream, footer)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(readers, "read_verified", interrupted)
+    monkeypatch.setattr(readers, "read_verified_manifest", interrupted)
     with pytest.raises(BundleError, match="changed while it was read"):
         read_executable(path)
 

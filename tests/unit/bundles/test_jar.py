@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from tests.unit.bundles.artifacts import jar
 
-from airflow_handoff.bundles.jar import MAIN_CLASS, SCHEMA_VERSION, JavaProgram, assemble
+from airflow_handoff.bundles.jar import MAIN_CLASS, SCHEMA_ATTRIBUTE, JavaProgram, assemble_java_program
 from airflow_handoff.bundles.metadata import Bundle
 from airflow_handoff.bundles.readers import read_jar_file
 from airflow_handoff.exceptions import BundleError
 
-SDK = {SCHEMA_VERSION: "2026-06-16"}
+SDK = {SCHEMA_ATTRIBUTE: "2026-06-16"}
 JOB = {MAIN_CLASS: "org.acme.jobs.with.a.very.long.package.name.that.must.be.continued.on.another.line.Main"}
 
 
@@ -33,7 +33,7 @@ def test_class_and_schema_come_from_different_jars(tmp_path: Path) -> None:
     """All jars are the classpath, in a stable order, and continued manifest lines are joined."""
     found = jars(tmp_path, sdk=SDK, job=JOB, lib=None)
     classpath = tuple(tmp_path / f"{name}.jar" for name in ("job", "lib", "sdk"))
-    assert assemble(found) == JavaProgram(JOB[MAIN_CLASS], "2026-06-16", classpath)
+    assert assemble_java_program(found) == JavaProgram(JOB[MAIN_CLASS], "2026-06-16", classpath)
 
 
 def test_jar_manifest(tmp_path: Path) -> None:
@@ -53,24 +53,24 @@ def test_jar_manifest(tmp_path: Path) -> None:
 def test_explicit_class_needs_no_manifest(tmp_path: Path) -> None:
     """The argument also selects among several main classes."""
     found = jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"})
-    assert assemble(found, main_class="C").main_class == "C"
-    assert assemble(found, main_class="C").schema_version is None
+    assert assemble_java_program(found, main_class="C").main_class == "C"
+    assert assemble_java_program(found, main_class="C").schema_version is None
 
 
 def test_conflicting_jars_are_rejected(tmp_path: Path) -> None:
     """Directory order does not decide between main classes or SDKs."""
     with pytest.raises(BundleError, match=r"A in .*a\.jar and B in .*b\.jar: set main_class"):
-        assemble(jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"}))
+        assemble_java_program(jars(tmp_path, a={MAIN_CLASS: "A"}, b={MAIN_CLASS: "B"}))
     with pytest.raises(BundleError, match=r"c\.jar and .*d\.jar"):
-        assemble(jars(tmp_path, c={MAIN_CLASS: "A", **SDK}, d={SCHEMA_VERSION: "2026-10-30"}))
+        assemble_java_program(jars(tmp_path, c={MAIN_CLASS: "A", **SDK}, d={SCHEMA_ATTRIBUTE: "2026-10-30"}))
 
 
 def test_invalid_jars(tmp_path: Path) -> None:
     """A missing JAR, a missing class and a corrupt JAR have distinct errors."""
     with pytest.raises(BundleError, match="no jar"):
-        assemble([], roots=[tmp_path])
+        assemble_java_program([], roots=[tmp_path])
     with pytest.raises(BundleError, match="Main-Class: set main_class"):
-        assemble(jars(tmp_path, lib=None))
+        assemble_java_program(jars(tmp_path, lib=None))
     broken = tmp_path / "broken.jar"
     broken.write_bytes(jar(JOB)[:-30])
     with pytest.raises(BundleError, match="not a readable jar"):

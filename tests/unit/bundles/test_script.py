@@ -15,7 +15,7 @@ from tests.unit.bundles.artifacts import layout_bundle, metadata, write_node
 
 from airflow_handoff.bundles.metadata import Bundle, VerifiedBundle, write_manifest
 from airflow_handoff.bundles.readers import read_jar_file, read_node_bundle, read_python_bundle
-from airflow_handoff.bundles.script import NODE_MANIFEST, PYTHON_MANIFEST
+from airflow_handoff.bundles.script import NODE_MANIFEST_PREFIX, PYTHON_MANIFEST_PREFIX
 from airflow_handoff.exceptions import BundleError
 
 MANIFEST = write_manifest(metadata("d", task_options={"one": {"execution_timeout": 2.5}}))
@@ -81,9 +81,9 @@ def relaid(**changes: Any) -> bytes:
 @pytest.mark.parametrize(
     ("data", "reason"),
     [
-        (NODE_MANIFEST + b"!!!\n", "not base64"),
-        (NODE_MANIFEST + base64.b64encode(b"[]") + b"\n", "must be a mapping"),
-        (NODE_MANIFEST + b"A" * (1024 * 1024 + 1), "1048576 bytes"),
+        (NODE_MANIFEST_PREFIX + b"!!!\n", "not base64"),
+        (NODE_MANIFEST_PREFIX + base64.b64encode(b"[]") + b"\n", "must be a mapping"),
+        (NODE_MANIFEST_PREFIX + b"A" * (1024 * 1024 + 1), "1048576 bytes"),
         (b"//# airflowBundle={", "not JSON"),
         (b"//# airflowBundle=[]\n", "must be a mapping with metadata, sources and code"),
         (relaid(code=None), "code needs start and end"),
@@ -115,11 +115,11 @@ def test_python_script_carries_its_manifest_in_a_comment(tmp_path: Path, form: s
     content = as_json if form == "json" else base64.b64encode(MANIFEST)
     head = b"#!/usr/bin/env python3\n# -*- coding: utf-8 -*-\n"
     bundle = read_python_bundle(
-        written(tmp_path / "t.py", head + PYTHON_MANIFEST + content + b"\nprint(1)\n")
+        written(tmp_path / "t.py", head + PYTHON_MANIFEST_PREFIX + content + b"\nprint(1)\n")
     )
     assert bundle is not None
     assert (bundle.kind, list(bundle.metadata.dags)) == ("python", ["d"])
-    late = b"\n" * 5 + PYTHON_MANIFEST + content
+    late = b"\n" * 5 + PYTHON_MANIFEST_PREFIX + content
     assert read_python_bundle(written(tmp_path / "u.py", late)) is None
 
 
@@ -160,4 +160,4 @@ def test_corrupt_archives(tmp_path: Path, compression: int) -> None:
 def test_invalid_yaml_tags(tmp_path: Path, text: bytes) -> None:
     """A manifest whose explicit tags are wrong is rejected like any other."""
     with pytest.raises(BundleError):
-        read_python_bundle(written(tmp_path / "t.py", PYTHON_MANIFEST + base64.b64encode(text)))
+        read_python_bundle(written(tmp_path / "t.py", PYTHON_MANIFEST_PREFIX + base64.b64encode(text)))

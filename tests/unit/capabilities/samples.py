@@ -10,8 +10,8 @@ import yaml
 
 from airflow_handoff.capabilities.checks import Finding, Subject
 from airflow_handoff.capabilities.checks.finding import Rule
-from airflow_handoff.capabilities.claims import Claims, join_claims
-from airflow_handoff.capabilities.dimensions import known_dimensions, known_schemas
+from airflow_handoff.capabilities.claims import Claims, build_claims
+from airflow_handoff.capabilities.dimensions import load_known_dimensions, load_known_schemas
 from airflow_handoff.capabilities.document import parse_document
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 
@@ -28,7 +28,7 @@ def sound() -> dict[str, Any]:
         "states": {},
         "capabilities": {},
     }
-    for dimension in known_dimensions().dimensions:
+    for dimension in load_known_dimensions().dimensions:
         supported = dimension.tier == "MUST" and not dimension.conditional
         entry = (
             {"supported": True, "since": "3.3", "sdk_version": "1.0.0"} if supported else {"supported": False}
@@ -40,7 +40,7 @@ def sound() -> dict[str, Any]:
 def changed(**changes: Any) -> dict[str, Any]:
     """Return the valid manifest with entries or top-level keys replaced; ``...`` removes one."""
     data = deepcopy(sound())
-    sections = known_dimensions().by_name
+    sections = load_known_dimensions().by_name
     for key, value in changes.items():
         name = key if key in data or key in sections else key.replace("_", "-")
         home = data[sections[name].section] if name in sections else data
@@ -55,7 +55,7 @@ def subject(data: Any, **known: Any) -> Subject:
     """Return a manifest's plain data, or its text, as the rules get it."""
     text = data if isinstance(data, str) else yaml.safe_dump(data, sort_keys=False)
     document = parse_document(text, known.pop("path", "zig/capabilities.yaml"))
-    return Subject(document, known_dimensions(), known_schemas(), **known)
+    return Subject(document, load_known_dimensions(), load_known_schemas(), **known)
 
 
 def found(rule: Rule, data: Any, **known: Any) -> list[Finding]:
@@ -85,4 +85,4 @@ def entries(data: dict[str, Any]) -> dict[str, Any]:
 
 def claims(data: dict[str, Any] | None = None, proven: Evidence | None = None, **kwargs: Any) -> Claims:
     """Return the claims of a manifest, the valid one by default."""
-    return join_claims(data or sound(), known_dimensions(), proven, **kwargs)
+    return build_claims(data or sound(), load_known_dimensions(), proven, **kwargs)

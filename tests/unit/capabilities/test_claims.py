@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.unit.capabilities.samples import changed, claims, evidence, sound
 
-from airflow_handoff.capabilities.claims import Status, current_version
+from airflow_handoff.capabilities.claims import Status, find_current_version
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 from airflow_handoff.capabilities.locate import BuildFile
 
@@ -50,11 +50,11 @@ def test_unsupported_undeclared_and_not_applicable() -> None:
 def test_version_comes_from_build_file_or_newest_entry(tmp_path: Path) -> None:
     """A separate check reports unreadable build files."""
     data = changed(skipped={"supported": True, "sdk_version": "1.10.0"})
-    assert current_version(data, None) == "1.10.0"
+    assert find_current_version(data, None) == "1.10.0"
     build = tmp_path / "Cargo.toml"
-    assert current_version(data, BuildFile(build)) == "1.10.0"
+    assert find_current_version(data, BuildFile(build)) == "1.10.0"
     build.write_text('package.version = "2.0.0"\n')
-    assert current_version(data, BuildFile(build)) == "2.0.0"
-    assert current_version(data, BuildFile(tmp_path / "schema.rs", release=build)) == "2.0.0"
-    assert current_version({}, None) is None
-    assert current_version(sound(), None) == "1.0.0"
+    assert find_current_version(data, BuildFile(build)) == "2.0.0"
+    assert find_current_version(data, BuildFile(tmp_path / "schema.rs", release=build)) == "2.0.0"
+    assert find_current_version({}, None) is None
+    assert find_current_version(sound(), None) == "1.0.0"

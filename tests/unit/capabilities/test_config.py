@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from airflow_handoff.capabilities.config import Target, find_config, read_config, target
+from airflow_handoff.capabilities.config import MatrixTarget, build_target, find_config, read_config
 from airflow_handoff.capabilities.locate import BuildFile
 from airflow_handoff.exceptions import CapabilitiesError
 
@@ -34,7 +34,10 @@ def test_all_options(tmp_path: Path) -> None:
     assert (zig.manifest, zig.build_file) == (tmp_path / "zig/capabilities.yaml", None)
     assert ada.build_file == BuildFile(tmp_path / "ada/Cargo.toml", "wire", tmp_path / "x")
     assert (zig.unmet, ada.unmet) == (("deferred",), ())
-    assert config.targets == (Target(tmp_path / "README.md", "md"), Target(tmp_path / "docs/matrix", "rst"))
+    assert config.targets == (
+        MatrixTarget(tmp_path / "README.md", "md"),
+        MatrixTarget(tmp_path / "docs/matrix", "rst"),
+    )
     assert config.features == tmp_path / "docs/features.yaml"
 
 
@@ -61,7 +64,7 @@ def test_glob_patterns(tmp_path: Path) -> None:
     assert [sdk.manifest.parent.name for sdk in read_config(path).sdks] == ["python", "rust"]
     (tmp_path / "rust" / "README.md").touch()
     path = written(tmp_path, 'targets = ["*/README.md"]\n')
-    assert read_config(path).targets == (Target(tmp_path / "rust" / "README.md", "md"),)
+    assert read_config(path).targets == (MatrixTarget(tmp_path / "rust" / "README.md", "md"),)
     with pytest.raises(CapabilitiesError, match="matches no file"):
         read_config(written(tmp_path, 'sdks = ["*/nothing.yaml"]\n'))
 
@@ -89,6 +92,6 @@ def test_invalid_configuration(tmp_path: Path, text: str, reason: str) -> None:
 
 def test_format_is_inferred_from_file_name() -> None:
     """An explicit format takes precedence."""
-    assert target(Path("a.markdown")).format == "md"
-    assert target(Path("a.htm")).format == "html"
-    assert target(Path("a.txt"), "rst").format == "rst"
+    assert build_target(Path("a.markdown")).format == "md"
+    assert build_target(Path("a.htm")).format == "html"
+    assert build_target(Path("a.txt"), "rst").format == "rst"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.unit.capabilities.samples import DATA, changed, claims, evidence, sound
 
 from airflow_handoff.capabilities.config import SdkSource
-from airflow_handoff.capabilities.difference import difference, release_notes
+from airflow_handoff.capabilities.difference import list_changes, render_release_notes
 from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.project import read_claims
 
@@ -13,7 +13,7 @@ from airflow_handoff.capabilities.project import read_claims
 def test_release_notes_of_java() -> None:
     """From its first generation to the next: one thing gained, two more declared."""
     old, new = (read_claims(SdkSource(DATA / name)) for name in ("java-first-generation.json", "java.yaml"))
-    assert release_notes(old, new).splitlines() == [
+    assert render_release_notes(old, new).splitlines() == [
         *("### Now supported", "", "- `variable-read-write` (since Airflow 3.3), unproven", ""),
         *("### Newly declared", "", "- `taskflow-binding` is unsupported", "- `retry-policy` is unsupported"),
     ]
@@ -27,7 +27,7 @@ def test_each_kind_of_change() -> None:
         failed={"supported": False},
         task_logging={"supported": True, "since": "3.4"},
     )
-    found = difference(
+    found = list_changes(
         claims(sound(), evidence()), claims(new, evidence(skipped=Proof(("s",)), connection_read=Proof()))
     )
     assert [(change.kind, change.text) for change in found] == [
@@ -41,4 +41,4 @@ def test_each_kind_of_change() -> None:
 
 def test_no_changes() -> None:
     """The output says so instead of being empty."""
-    assert release_notes(claims(), claims()).startswith("No change")
+    assert render_release_notes(claims(), claims()).startswith("No change")

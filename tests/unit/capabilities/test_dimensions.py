@@ -11,9 +11,13 @@ import pytest
 from tests.unit.capabilities.samples import DATA, subject
 
 from airflow_handoff.capabilities import dimensions as module
-from airflow_handoff.capabilities.checks import check
-from airflow_handoff.capabilities.claims import Status, join_claims
-from airflow_handoff.capabilities.dimensions import known_dimensions, known_schemas, parse_dimensions
+from airflow_handoff.capabilities.checks import check_manifest
+from airflow_handoff.capabilities.claims import Status, build_claims
+from airflow_handoff.capabilities.dimensions import (
+    load_known_dimensions,
+    load_known_schemas,
+    parse_dimensions,
+)
 from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.textfile import load_yaml
@@ -29,7 +33,7 @@ def listed() -> dict[str, Any]:
 
 def test_tiers_are_those_of_airflows_specification() -> None:
     """A dimension that changes its tier changes what every SDK must do."""
-    found = known_dimensions()
+    found = load_known_dimensions()
     musts = [
         dimension.name
         for dimension in found.dimensions
@@ -40,9 +44,11 @@ def test_tiers_are_those_of_airflows_specification() -> None:
         *("xcom-read-write", "connection-read", "variable-read-write", "self-contained-bundle"),
     ]
     assert found.gate.name == "native-dag-authoring"
-    assert len(found.in_group("states")) == 8
-    assert len(found.in_group("runtime")) == 16
-    assert [d.name for d in found.in_group("native") if not d.conditional] == ["native-dag-authoring"]
+    assert len(found.list_group_dimensions("states")) == 8
+    assert len(found.list_group_dimensions("runtime")) == 16
+    assert [d.name for d in found.list_group_dimensions("native") if not d.conditional] == [
+        "native-dag-authoring"
+    ]
     assert [d.name for d in found.dimensions if d.since == "main"] == ["taskflow-binding", "retry-policy"]
     assert all(dimension.description for dimension in found.dimensions)
 
@@ -53,10 +59,10 @@ def test_dimension_that_is_added_breaks_no_manifest() -> None:
     data["runtime"]["time-travel"] = {"tier": "MUST", "since": "main", "means": "goes back"}
     longer = parse_dimensions(data, "dimensions.yaml")
     document = read_document(DATA / "java.yaml")
-    claims = join_claims(document.data, longer)
+    claims = build_claims(document.data, longer)
     assert claims.by_name["time-travel"].status is Status.UNDECLARED
-    before = check(subject((DATA / "java.yaml").read_text()))
-    after = check(type(subject("a: b"))(document, longer, known_schemas()))
+    before = check_manifest(subject((DATA / "java.yaml").read_text()))
+    after = check_manifest(type(subject("a: b"))(document, longer, load_known_schemas()))
     assert [finding.rule for finding in after] == [finding.rule for finding in before]
 
 
@@ -97,4 +103,4 @@ def test_installed_airflow_accepts_exactly_the_schemas_that_are_listed() -> None
 
     major, minor = version.split(".")[:2]
     accepted = {entry.value for entry in get_bundle().versions}
-    assert accepted == set(known_schemas()[int(major), int(minor)])
+    assert accepted == set(load_known_schemas()[int(major), int(minor)])

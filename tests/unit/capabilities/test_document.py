@@ -14,16 +14,20 @@ def test_yaml_line_numbers() -> None:
     """Anchors are supported, and a missing key has the line of its parent."""
     document = parse_document("a: &x\n  b: 1\n\n  c: 3.10\nd: *x\n", "x.yaml")
     assert document.data["d"] == {"b": 1, "c": 3.1}
-    assert (document.line("a", "b"), document.line("a", "c"), document.line("d")) == (2, 4, 5)
-    assert (document.line("a", "nope"), document.line("d", "b"), document.line("nope")) == (1, 5, 1)
-    assert document.written["a", "c"] == "3.10"
+    assert (document.find_line("a", "b"), document.find_line("a", "c"), document.find_line("d")) == (2, 4, 5)
+    assert (document.find_line("a", "nope"), document.find_line("d", "b"), document.find_line("nope")) == (
+        1,
+        5,
+        1,
+    )
+    assert document.scalar_texts["a", "c"] == "3.10"
 
 
 def test_json_line_numbers() -> None:
     """Also where it is indented with tabs, which YAML does not allow."""
     document = parse_document('{\n\t"a": {\n\t\t"b": "\\u00e9 \\/"\n\t}\n}\n', "x.json")
     assert document.data == {"a": {"b": "é /"}}
-    assert document.line("a", "b") == 3
+    assert document.find_line("a", "b") == 3
 
 
 @pytest.mark.parametrize(

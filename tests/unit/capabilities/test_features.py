@@ -11,12 +11,12 @@ from airflow_handoff.capabilities.document import parse_document
 from airflow_handoff.capabilities.features import (
     FeatureRun,
     FeatureStatus,
-    join_features,
+    build_features,
     parse_runs,
     read_features,
 )
-from airflow_handoff.capabilities.render import render
-from airflow_handoff.capabilities.render.tables import feature_blocks
+from airflow_handoff.capabilities.render import render_blocks
+from airflow_handoff.capabilities.render.tables import build_feature_blocks
 from airflow_handoff.exceptions import CapabilitiesError
 
 LIST = """
@@ -37,7 +37,7 @@ RUNS = {
 
 def test_status_comes_from_test_results() -> None:
     """Verified, failing, unverified and unavailable features are distinguished."""
-    features = join_features(parse_document(LIST, "features.yaml"), RUNS)
+    features = build_features(parse_document(LIST, "features.yaml"), RUNS)
     waiting, coordinators = features.features
     assert [waiting.support[v].status for v in features.versions] == [
         FeatureStatus.UNPROVEN,
@@ -47,7 +47,7 @@ def test_status_comes_from_test_results() -> None:
         FeatureStatus.ABSENT,
         FeatureStatus.FAILING,
     ]
-    assert render(feature_blocks(features), "md").split("\n")[:4] == [
+    assert render_blocks(build_feature_blocks(features), "md").split("\n")[:4] == [
         "| Feature | Airflow 3.1 | Airflow 3.3 |",
         "| --- | --- | --- |",
         "| A waiting task | defers (unproven) | ✓ awaits |",
@@ -67,9 +67,9 @@ def test_evidence_round_trip(tmp_path: Path) -> None:
 def test_invalid_input() -> None:
     """Covers an unknown feature, a malformed list and an unknown evidence format."""
     with pytest.raises(CapabilitiesError, match="unknown features: magic"):
-        join_features(parse_document(LIST, "f.yaml"), {("magic", "3.3"): FeatureRun("3.3.2", ("a",))})
+        build_features(parse_document(LIST, "f.yaml"), {("magic", "3.3"): FeatureRun("3.3.2", ("a",))})
     with pytest.raises(CapabilitiesError, match=r"'3\.3'"):
-        join_features(parse_document(LIST.replace('"3.3": by queue', ""), "f.yaml"), {})
+        build_features(parse_document(LIST.replace('"3.3": by queue', ""), "f.yaml"), {})
     with pytest.raises(CapabilitiesError, match="format 2"):
         parse_runs('{"format": 2, "features": {}}', "f.evidence.json")
 

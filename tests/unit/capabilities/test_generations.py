@@ -12,19 +12,19 @@ import yaml
 from click.testing import CliRunner
 from tests.unit.capabilities.samples import DATA
 
-from airflow_handoff._scaffold.language import pieces
+from airflow_handoff._scaffold.language import build_scaffold_files
 from airflow_handoff.capabilities import dimensions
 from airflow_handoff.capabilities.cli import capabilities
-from airflow_handoff.capabilities.manifest import json_schema
-from airflow_handoff.capabilities.modes import nest
-from airflow_handoff.capabilities.names import misspelling_of
-from airflow_handoff.conformance.case import choose, load_cases
+from airflow_handoff.capabilities.manifest import build_json_schema
+from airflow_handoff.capabilities.modes import group_by_entry_and_mode
+from airflow_handoff.capabilities.names import find_intended_name
+from airflow_handoff.conformance.case import load_cases, select_cases
 from airflow_handoff.conformance.session import read_manifest
 
 ROOT = Path(__file__).resolve().parents[3]
 RELEASED = ROOT / "docs/language-sdks/airflow-sdks"
 GO = (RELEASED / "go.yaml").read_text()
-NAMES = list(nest(dimensions.known_dimensions().by_any_name))
+NAMES = list(group_by_entry_and_mode(dimensions.load_known_dimensions().by_any_name))
 
 
 @pytest.fixture(autouse=True)
@@ -71,14 +71,14 @@ def test_released_manifest_lacks_one_must_and_renders(sdk):
     (finding,) = json.loads(run("check", path, "--without-evidence", "--json").output)["findings"]
     assert (finding["rule"], finding["message"].split("`")[1]) == ("must-not-met", "dag-params")
     assert check(path.read_text()) == (0, [], [])
-    jsonschema.validate(yaml.safe_load(path.read_text()), json_schema())
+    jsonschema.validate(yaml.safe_load(path.read_text()), build_json_schema())
     assert {name: cells[1] == "?" for name, cells in rows(path).items()} == declared(path.read_text())
 
 
 def test_our_manifests_and_new_ones_have_the_entries_of_airflows():
     """Airflow's validator requires exactly these."""
     texts = [path.read_text() for path in ROOT.glob("sdks/*/capabilities.yaml")]
-    for text in (*texts, pieces("zig")[0].text):
+    for text in (*texts, build_scaffold_files("zig")[0].text):
         assert declared(text).keys() == declared(GO).keys()
 
 
@@ -104,11 +104,15 @@ def test_renaming_entries_keeps_the_evidence_and_changes_no_capability():
 
 def test_branching_cases_count_for_its_replacement():
     """Otherwise they could fail unnoticed once a manifest omits ``branching``."""
-    (case,) = choose(load_cases(), ["dags/chooses"])
-    assert case.in_format(read_manifest(RELEASED / "go.yaml").dimensions).proves == "if-else-branching"
-    assert case.in_format(read_manifest(DATA / "go.yaml").dimensions).proves == "branching"
-    assert case in choose(load_cases(), ["if-else-branching"])
-    assert choose(load_cases(), ["mapped-tasks"]) == choose(load_cases(), ["dynamic-task-mapping"])
+    (case,) = select_cases(load_cases(), ["dags/chooses"])
+    assert (
+        case.convert_to_format(read_manifest(RELEASED / "go.yaml").dimensions).proves == "if-else-branching"
+    )
+    assert case.convert_to_format(read_manifest(DATA / "go.yaml").dimensions).proves == "branching"
+    assert case in select_cases(load_cases(), ["if-else-branching"])
+    assert select_cases(load_cases(), ["mapped-tasks"]) == select_cases(
+        load_cases(), ["dynamic-task-mapping"]
+    )
 
 
 def test_must_of_the_format_cannot_be_omitted():
@@ -185,9 +189,9 @@ def test_one_wrong_character_is_a_misspelling_but_a_related_dimension_is_not(nam
         start, end = name[:at], name[at + 1 :]
         swapped = start + end[:1] + name[at] + end[1:]
         for typo in {start + end, f"{start}q{end}", f"{start}q{name[at:]}", swapped} - {name}:
-            assert misspelling_of(typo, NAMES, ()) == name, typo
+            assert find_intended_name(typo, NAMES, ()) == name, typo
     others = [other for other in NAMES if other != name]
-    assert misspelling_of(name, others, others) is None
+    assert find_intended_name(name, others, others) is None
 
 
 def test_next_format_needs_only_data(monkeypatch):
@@ -206,7 +210,7 @@ def test_next_format_needs_only_data(monkeypatch):
     manifest = yaml.safe_load(GO.replace("dag-definition-authoring", "authoring"))
     modes = manifest["capabilities"]["mapped-tasks"]
     modes["handler"] = modes.pop("stub-task-handler")
-    dimensions.known_dimensions.cache_clear()
+    dimensions.load_known_dimensions.cache_clear()
     monkeypatch.setattr(
         dimensions, "load_yaml", lambda text: data if "formats:" in text else yaml.safe_load(text)
     )
@@ -220,7 +224,7 @@ def test_next_format_needs_only_data(monkeypatch):
         ) == (0, [], [])
         found = rows(DATA / "ts-third-generation.yaml", RELEASED / "java.yaml", "new.yaml")
     finally:
-        dimensions.known_dimensions.cache_clear()
+        dimensions.load_known_dimensions.cache_clear()
     assert found["authoring"] == ["SHOULD", "?", "?", "?"]
     assert found["mapped-tasks.handler"] == ["MAY", "—", "—", "—"]
     assert list(found.items())[-1] == ("timetable", ["MUST", "○", "○", "?"])

@@ -10,10 +10,10 @@ import pytest
 import yaml
 from tests.unit.capabilities.samples import DATA, MANIFESTS, changed, sound, subject
 
-from airflow_handoff.capabilities.checks import check
-from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.checks import check_manifest
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.document import read_document
-from airflow_handoff.capabilities.manifest import SCHEMA_FILE, Manifest, json_schema
+from airflow_handoff.capabilities.manifest import SCHEMA_FILE, Manifest, build_json_schema
 from airflow_handoff.capabilities.modes import flatten_modes
 
 
@@ -28,7 +28,7 @@ def test_airflows_own_manifests_validate(name: str) -> None:
     manifest = read_manifest(DATA / name)
     assert manifest.sdk == name.split(".")[0].split("-")[0]
     assert manifest.states["failed"].supported
-    jsonschema.validate(yaml.safe_load((DATA / name).read_text()), json_schema())
+    jsonschema.validate(yaml.safe_load((DATA / name).read_text()), build_json_schema())
 
 
 def test_each_generation_is_read_as_it_is() -> None:
@@ -45,7 +45,7 @@ def test_each_generation_is_read_as_it_is() -> None:
 
 def rules(name: str) -> dict[str, list[str]]:
     """Return what the checks find in one of Airflow's manifests: the subjects of each rule."""
-    findings = check(subject((DATA / name).read_text(), path=name))
+    findings = check_manifest(subject((DATA / name).read_text(), path=name))
     found: dict[str, list[str]] = {}
     for finding in findings:
         found.setdefault(finding.rule, []).append(
@@ -56,7 +56,7 @@ def rules(name: str) -> dict[str, list[str]]:
 
 def test_go_claims_an_unsupported_schema() -> None:
     """Airflow 3.3 with schema 2026-10-30: 3.3.2 accepts 2026-06-16 only."""
-    findings = check(subject((DATA / "go.yaml").read_text(), path="go.yaml"))
+    findings = check_manifest(subject((DATA / "go.yaml").read_text(), path="go.yaml"))
     (finding,) = [finding for finding in findings if finding.rule == "schema-unknown-to-airflow"]
     assert (finding.path, finding.line) == ("go.yaml", 3)
     assert all(fact in finding.message for fact in ("3.3", "2026-10-30", "2026-06-16"))
@@ -72,17 +72,17 @@ def test_none_of_the_three_meets_its_own_must_tier() -> None:
 
 def test_the_published_schema_is_the_generated_one() -> None:
     """If this fails, run ``scripts/generate.py``."""
-    assert json.loads(SCHEMA_FILE.read_bytes()) == json_schema()
+    assert json.loads(SCHEMA_FILE.read_bytes()) == build_json_schema()
 
 
 def test_published_schema_completes_dimensions() -> None:
     """An editor offers every dimension with its meaning, and underlines a misspelt one."""
-    schema = json_schema()
+    schema = build_json_schema()
     offered = {
         **schema["properties"]["states"]["properties"],
         **schema["properties"]["capabilities"]["properties"],
     }
-    assert set(offered) == {*known_dimensions().by_any_name, "mapped-tasks", "task-callbacks"}
+    assert set(offered) == {*load_known_dimensions().by_any_name, "mapped-tasks", "task-callbacks"}
     assert offered["task-logging"]["description"].startswith("MUST: ")
     jsonschema.validate({**sound(), "$schema": "x.json"}, schema)
     for wrong in ({"task-loging": {"supported": True}}, {"task-logging": {"supported": "yes"}}):

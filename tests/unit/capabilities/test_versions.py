@@ -6,7 +6,12 @@ from itertools import pairwise
 
 import pytest
 
-from airflow_handoff.capabilities.versions import is_older, newest, parse_version, release_of
+from airflow_handoff.capabilities.versions import (
+    find_newest_version,
+    is_older,
+    parse_major_minor,
+    parse_version,
+)
 
 ASCENDING = [
     "0.9",
@@ -56,11 +61,11 @@ def test_unparseable_version_is_older_if_different() -> None:
     """Evidence for an unknown version does not apply to another."""
     assert is_older("nightly", "1.0")
     assert not is_older("nightly", "nightly")
-    assert newest(["nightly"]) is None
+    assert find_newest_version(["nightly"]) is None
     assert parse_version("1.0" + "a" * 10_000 + "!") is None
-    assert newest(["1.9", "1.10", "nightly"]) == "1.10"
+    assert find_newest_version(["1.9", "1.10", "nightly"]) == "1.10"
 
 
 def test_release_of_an_airflow_version() -> None:
     """Patches and pre-releases belong to it."""
-    assert [release_of(text) for text in ("3.3", "3.10.2", "3.4rc1")] == [(3, 3), (3, 10), (3, 4)]
+    assert [parse_major_minor(text) for text in ("3.3", "3.10.2", "3.4rc1")] == [(3, 3), (3, 10), (3, 4)]

@@ -192,7 +192,7 @@ def test_early_answer_is_retried(server: ScriptedServer, client: HandoffClient) 
 
 def test_retry_is_bound_to_the_question_that_was_pending() -> None:
     """Otherwise it would approve a correction that the user has not seen."""
-    operation = calls.decide("run-1", "review", True)
+    operation = calls.decide_by_key("run-1", "review", True)
     operation.send(None)
     assert operation.send(calls.Reply(425, {"digest": "before", "try_number": 1}, retry_after=0)).reason
     assert operation.send(None).json == {"approved": True, "data": {}, "digest": "before", "try_number": 1}
@@ -201,7 +201,7 @@ def test_retry_is_bound_to_the_question_that_was_pending() -> None:
 def test_early_answer_retries_are_limited() -> None:
     """The last server error is raised."""
     now = [0.0]
-    operation = calls.decide("run-1", "review", True, retry_timeout=10, clock=lambda: now[0])
+    operation = calls.decide_by_key("run-1", "review", True, retry_timeout=10, clock=lambda: now[0])
     early = calls.Reply(425, {"detail": "still runs"}, retry_after=4)
     steps: list[object] = []
 
@@ -261,7 +261,7 @@ def test_client_waits_through_a_restart(server: ScriptedServer, client: HandoffC
 
     def drive(timeout: float | None) -> Any:
         nonlocal now
-        operation, reply = calls.wait("run-1", timeout=timeout, clock=lambda: now), None
+        operation, reply = calls.wait_for_run("run-1", timeout=timeout, clock=lambda: now), None
         try:
             while True:
                 step = operation.send(reply)
@@ -270,7 +270,7 @@ def test_client_waits_through_a_restart(server: ScriptedServer, client: HandoffC
                     pauses.append(step.seconds)
                     now += step.seconds
                 else:
-                    reply = client._perform(step)
+                    reply = client._perform_step(step)
         except StopIteration as end:
             return end.value
 

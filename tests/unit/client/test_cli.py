@@ -20,7 +20,7 @@ from tests.unit.spreadsheets import read_sheets
 from airflow_handoff.client import audit
 from airflow_handoff.client.client import HandoffClient
 from airflow_handoff.client.request import Request
-from airflow_handoff.client.watch import NewRequests
+from airflow_handoff.client.watch import RequestTracker
 
 
 @pytest.mark.parametrize(
@@ -146,8 +146,8 @@ def test_watching_prints_each_new_request_once(
 def test_watch_prints_reopened_request() -> None:
     """An invalid answer reopens the request."""
     request = Request.from_detail(detail())
-    new = NewRequests()
-    assert [new.among(look) for look in ([request], [request], [], [request])] == [
+    new = RequestTracker()
+    assert [new.detect_new(look) for look in ([request], [request], [], [request])] == [
         [request],
         [],
         [],

@@ -8,8 +8,8 @@ import httpx
 import pytest
 from tests.unit.client.commands import run
 
-from airflow_handoff.client.identity import user_of
-from airflow_handoff.client.profile import Connection, profiles_path, resolve, write_profile
+from airflow_handoff.client.identity import extract_user_id
+from airflow_handoff.client.profile import Connection, get_profiles_path, resolve_connection, write_profile
 
 PENDING = "/handoff/v1/pending"
 EXPIRED = httpx.Response(403, json={"detail": "Forbidden"})
@@ -38,7 +38,11 @@ def test_expired_token_is_refreshed_once(sso, retried, code):
     """The new token is saved, and a second denial suggests logging in."""
     sso.script("GET", "/handoff/v1/inbox", EXPIRED, retried)
     result = run("pending")
-    assert (result.exit_code, tokens(sso), resolve().token) == (code, ["first", "second"], "second")
+    assert (result.exit_code, tokens(sso), resolve_connection().token) == (
+        code,
+        ["first", "second"],
+        "second",
+    )
     assert ("handoff login" in result.stderr) == bool(code)
 
 
@@ -51,9 +55,9 @@ def test_explicit_token_is_not_replaced(sso):
 @pytest.mark.parametrize(("url", "token"), [("http://airflow.test", "new"), ("http://other.test", None)])
 def test_running_command_picks_up_a_new_login_to_the_same_server(sso, url, token):
     """Another server's token is never used."""
-    connection = resolve()
-    write_profile(profiles_path(), "default", Connection(url, "new"))
-    assert connection.refresh() == token
+    connection = resolve_connection()
+    write_profile(get_profiles_path(), "default", Connection(url, "new"))
+    assert connection.refresh_token() == token
 
 
 def test_token_from_stdin_is_verified_before_it_is_saved(sso):
@@ -61,14 +65,14 @@ def test_token_from_stdin_is_verified_before_it_is_saved(sso):
     assert run("login", "--token-stdin", stdin="pasted\n").exit_code == 0
     sso.script("GET", "/api/v2/dags", EXPIRED)
     assert run("login", "--token-stdin", stdin="wrong\n").exit_code == 3
-    assert resolve().token == "pasted"
+    assert resolve_connection().token == "pasted"
 
 
 @pytest.mark.parametrize("command", ["false", "/no/such/program", "echo a secret", "'", " "])
 def test_failing_token_command(sso, command):
     """The error does not repeat the command's output."""
     result = run("login", "--token-command", command)
-    assert (result.exit_code, "secret" in result.output, resolve().token) == (3, False, "first")
+    assert (result.exit_code, "secret" in result.output, resolve_connection().token) == (3, False, "first")
 
 
 @pytest.mark.parametrize("status", [401, 404, 405])
@@ -80,4 +84,4 @@ def test_failed_password_login_explains_the_alternatives(sso, status):
 
 def test_user_id_in_a_keycloak_token():
     """The Keycloak auth manager does not use the ``sub`` claim."""
-    assert user_of("e30." + base64.urlsafe_b64encode(b'{"user_id": "7"}').decode() + ".x") == "7"
+    assert extract_user_id("e30." + base64.urlsafe_b64encode(b'{"user_id": "7"}').decode() + ".x") == "7"

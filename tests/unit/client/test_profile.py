@@ -9,8 +9,14 @@ from pathlib import Path
 import pytest
 
 from airflow_handoff.client.errors import InvalidUse
-from airflow_handoff.client.identity import user_of
-from airflow_handoff.client.profile import Connection, profiles_path, read_profiles, resolve, write_profile
+from airflow_handoff.client.identity import extract_user_id
+from airflow_handoff.client.profile import (
+    Connection,
+    get_profiles_path,
+    read_profiles,
+    resolve_connection,
+    write_profile,
+)
 from airflow_handoff.client.reference import RequestRef
 
 
@@ -22,50 +28,50 @@ def home(tmp_path: Path) -> dict[str, str]:
 
 def test_options_win_over_the_environment_over_the_profile(home: dict[str, str]) -> None:
     """Each source is asked in turn, for the address and for the token."""
-    write_profile(profiles_path(home), "default", Connection("http://c", "token-c"))
-    assert resolve(environ=home) == Connection("http://c", "token-c")
+    write_profile(get_profiles_path(home), "default", Connection("http://c", "token-c"))
+    assert resolve_connection(environ=home) == Connection("http://c", "token-c")
     loud = {**home, "HANDOFF_URL": "http://b/", "HANDOFF_TOKEN": "token-b"}
-    assert resolve(environ=loud) == Connection("http://b", "token-b")
-    assert resolve("http://a", "token-a", environ=loud) == Connection("http://a", "token-a")
+    assert resolve_connection(environ=loud) == Connection("http://b", "token-b")
+    assert resolve_connection("http://a", "token-a", environ=loud) == Connection("http://a", "token-a")
 
 
 def test_a_stored_token_is_not_sent_to_another_server(home: dict[str, str]) -> None:
     """Overriding the URL disables the profile's token."""
-    write_profile(profiles_path(home), "default", Connection("http://c", "token-c"))
+    write_profile(get_profiles_path(home), "default", Connection("http://c", "token-c"))
     with pytest.raises(InvalidUse, match="token for http://elsewhere"):
-        resolve("http://elsewhere", environ=home)
+        resolve_connection("http://elsewhere", environ=home)
 
 
 def test_world_readable_profile_error(home: dict[str, str]) -> None:
     """The error includes the command that fixes it."""
-    path = profiles_path(home)
+    path = get_profiles_path(home)
     write_profile(path, "default", Connection("http://c", "token-c"))
     assert path.stat().st_mode & 0o077 == 0
     path.chmod(0o644)
     with pytest.raises(InvalidUse, match="chmod 600"):
-        resolve(environ=home)
+        resolve_connection(environ=home)
 
 
 def test_profiles_are_kept_side_by_side(home: dict[str, str]) -> None:
     """Writing one keeps the others; an unknown one is named with those that exist."""
-    path = profiles_path(home)
+    path = get_profiles_path(home)
     write_profile(path, "prod", Connection("http://p", "1"))
     write_profile(path, "test", Connection("http://t", "2"))
     path.write_text(path.read_text(), encoding="utf-16")  # as PowerShell saves it
     assert sorted(read_profiles(path)) == ["prod", "test"]
-    assert resolve(profile="prod", environ=home).url == "http://p"
+    assert resolve_connection(profile="prod", environ=home).url == "http://p"
     with pytest.raises(InvalidUse, match="prod, test"):
-        resolve(profile="stage", environ=home)
+        resolve_connection(profile="stage", environ=home)
 
 
 @pytest.mark.parametrize("text", ["- a\n", "a: b\n", "a: [\n", "a: {url: 5}\n"])
 def test_malformed_profile_error(home: dict[str, str], text: str) -> None:
     """Covers lists, scalars and invalid YAML."""
-    path = profiles_path(home)
+    path = get_profiles_path(home)
     write_profile(path, "x", Connection("http://p", "1"))
     path.write_text(text)
     with pytest.raises(InvalidUse, match=r"profiles\.yaml"):
-        resolve(environ=home)
+        resolve_connection(environ=home)
 
 
 def test_invalid_profile_path_error(home: dict[str, str], tmp_path: Path) -> None:
@@ -73,7 +79,7 @@ def test_invalid_profile_path_error(home: dict[str, str], tmp_path: Path) -> Non
     folder = tmp_path / "folder"
     folder.mkdir(mode=0o700)
     with pytest.raises(InvalidUse, match="cannot be read"):
-        resolve(environ={**home, "HANDOFF_PROFILES": str(folder)})
+        resolve_connection(environ={**home, "HANDOFF_PROFILES": str(folder)})
     (tmp_path / "file").write_text("")
     with pytest.raises(InvalidUse, match="cannot be"):
         write_profile(tmp_path / "file" / "profiles.yaml", "x", Connection("http://p", "1"))
@@ -87,10 +93,10 @@ def test_a_connection_does_not_print_its_token() -> None:
 def test_the_bearer_is_read_from_the_token() -> None:
     """The claim is enough for a filter; a token without it asks for --user."""
     claims = base64.urlsafe_b64encode(json.dumps({"sub": "ada"}).encode()).decode().rstrip("=")
-    assert user_of(f"head.{claims}.signature") == "ada"
+    assert extract_user_id(f"head.{claims}.signature") == "ada"
     for opaque in ("opaque", "a.b.c", "a.W10.c"):
         with pytest.raises(InvalidUse, match="--user"):
-            user_of(opaque)
+            extract_user_id(opaque)
 
 
 @pytest.mark.parametrize("text", ["d/r/t", "d/manual__2026-01-01T00:00:00+00:00/g.t/3"])
@@ -111,7 +117,7 @@ def test_explicit_profile_overrides_environment(tmp_path: Path) -> None:
     path = tmp_path / "profiles.yaml"
     write_profile(path, "prod", Connection("http://prod.test", "p"))
     environ = {"HANDOFF_PROFILES": str(path), "HANDOFF_URL": "http://dev.test", "HANDOFF_TOKEN": "d"}
-    assert resolve(profile="prod", environ=environ).url == "http://prod.test"
-    assert resolve(environ=environ).url == "http://dev.test"
+    assert resolve_connection(profile="prod", environ=environ).url == "http://prod.test"
+    assert resolve_connection(environ=environ).url == "http://dev.test"
     with pytest.raises(InvalidUse, match="'other'"):
-        resolve(profile="other", environ=environ)
+        resolve_connection(profile="other", environ=environ)

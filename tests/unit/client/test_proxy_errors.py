@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from airflow_handoff.client.calls import Call, Reply, ask
+from airflow_handoff.client.calls import Call, Reply, send_call
 from airflow_handoff.client.errors import ClientError
 
 
@@ -19,7 +19,7 @@ from airflow_handoff.client.errors import ClientError
 )
 def test_error_names_the_cause(reply, advice):
     """Airflow's own 401 keeps its message."""
-    operation = ask(Call("POST", "/handoff/v1/delegations"))
+    operation = send_call(Call("POST", "/handoff/v1/delegations"))
     next(operation)
     with pytest.raises(ClientError) as raised:
         operation.send(reply)

@@ -13,7 +13,7 @@ pytest.importorskip("airflow.providers.git", reason="programs in a Git bundle ne
 
 from airflow.dag_processing.bundles import manager
 
-from airflow_handoff._airflow.supervisor.dagbundles import opened
+from airflow_handoff._airflow.supervisor.dagbundles import open_dag_bundle
 
 pytestmark = pytest.mark.slow
 
@@ -47,9 +47,9 @@ def test_running_program_keeps_its_commit(
     # A bundle that is named, and the task's own where [dag_processor] disable_bundle_versioning is set.
     folder = tmp_path / "bundles" / "programs" / "tracking_repo"
     task = SimpleNamespace(name=own, version=None, path=folder, supports_versioning=True)
-    with opened(task, named) as running:
+    with open_dag_bundle(task, named) as running:
         second = commit(repository, "two")
-        with opened(task, named) as later:
+        with open_dag_bundle(task, named) as later:
             assert (later.version, (later.path / "word").read_text()) == (second, "two")
         assert (running.version, (running.path / "word").read_text()) == (first, "one")
-        assert running.words == f"the Dag bundle 'programs' at {first[:12]}"
+        assert running.description == f"the Dag bundle 'programs' at {first[:12]}"

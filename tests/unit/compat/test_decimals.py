@@ -25,6 +25,6 @@ def test_digits_survive_an_xcom(digits, container):
     """A custom backend may use pickle instead of Airflow's serializer."""
     allow_deserialization(Fee)
     value = container(Decimal(digits))
-    prepared = decimals.preserved(value)
-    assert repr(comms.as_pulled(prepared)) == repr(value)
+    prepared = decimals.preserve_digits(value)
+    assert repr(comms.round_trip_xcom(prepared)) == repr(value)
     assert repr(pickle.loads(pickle.dumps(prepared))) == repr(value)

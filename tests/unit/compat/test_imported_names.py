@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 import airflow_handoff
-from airflow_handoff.compat.versions import installed_airflow
+from airflow_handoff.compat.versions import get_airflow_version
 
 pytestmark = [pytest.mark.compat, pytest.mark.slow]
 
@@ -39,7 +39,7 @@ def can_import(module, name):
 
 def test_imported_names_exist():
     """An exception applies to a whole minor version, so a name that only some patch releases have fails."""
-    minor = "{}.{}".format(*installed_airflow())
+    minor = "{}.{}".format(*get_airflow_version())
     unused = yaml.safe_load(Path(__file__).with_name("unused_names.yaml").read_text())
     missing = []
     for module, name in list_imports():

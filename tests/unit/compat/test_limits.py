@@ -9,7 +9,7 @@ import pytest
 from airflow.sdk import DAG, Asset, task
 from airflow.serialization import serialized_objects
 
-from airflow_handoff._airflow.supervisor.limits import ignored_options
+from airflow_handoff._airflow.supervisor.limits import list_ignored_options
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 
@@ -48,7 +48,7 @@ def test_stub_limits() -> None:
 
     serializer: Any = getattr(serialized_objects, "DagSerialization", serialized_objects)
     stored = serializer.from_dict(serializer.to_dict(dag))
-    options = {one.task_id: ignored_options(one) for one in stored.tasks if "use" not in one.task_id}
+    options = {one.task_id: list_ignored_options(one) for one in stored.tasks if "use" not in one.task_id}
     assert set(options.pop("everything")) == set(given)
     assert options.pop("mapped") == options.pop("mapped_kwargs") == ["mapped arguments"]
     (lost,) = options.pop("template")

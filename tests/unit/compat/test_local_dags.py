@@ -12,7 +12,7 @@ from tests.unit.sdks.programs import reporting
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.sdk_path import python_sdk_path
-from airflow_handoff.testing.native import native_dags
+from airflow_handoff.testing.native import load_native_dags
 
 EXAMPLE = python_sdk_path().parent / "examples" / "sales.py"
 
@@ -23,7 +23,7 @@ def test_tasks_can_be_in_any_order(tmp_path):
     output = subprocess.check_output(command, env={**os.environ, "PYTHONPATH": str(python_sdk_path())})
     (entry,) = json.loads(output)["serialized_dags"]
     entry["data"]["dag"]["tasks"].reverse()
-    tasks = native_dags(reporting(tmp_path / "sales", entry))["sales_python"].task_dict
+    tasks = load_native_dags(reporting(tmp_path / "sales", entry))["sales_python"].task_dict
     assert (tasks["scale"].is_mapped, tasks["scale"].upstream_task_ids) == (True, {"extract"})
     assert (tasks["extract"].retries, tasks["books.lock"].is_teardown) == (2, True)
     assert tasks["approve"].subject == "Pay this total?"
@@ -34,4 +34,4 @@ def test_import_error_is_reported(tmp_path):
     program = tmp_path / "sales.py"
     program.write_text(EXAMPLE.read_text().replace("@daily", "6 30 * * *"))
     with pytest.raises(DagFileUnreadable, match=r"sales\.py:\d+: Dag 'sales_python': \w*TimetableInvalid"):
-        native_dags(program)
+        load_native_dags(program)

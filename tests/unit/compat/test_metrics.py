@@ -37,11 +37,11 @@ def series(monkeypatch: pytest.MonkeyPatch) -> Mapping[str, set[str]]:
         labels = dict.fromkeys(re.findall(r"`(\w+)`", tags), "x")
         match kind:
             case "counter":
-                metrics.incr(name, labels)
+                metrics.increment_counter(name, labels)
             case "gauge":
-                metrics.gauge(name, 1, labels)
+                metrics.set_gauge(name, 1, labels)
             case _:
-                metrics.timing(name, timedelta(seconds=1), labels)
+                metrics.record_duration(name, timedelta(seconds=1), labels)
     found: dict[str, set[str]] = {}
     for metric in reader.get_metrics_data().resource_metrics[0].scope_metrics[0].metrics:  # type: ignore[union-attr]
         labels = set(metric.data.data_points[0].attributes or ())

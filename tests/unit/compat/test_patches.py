@@ -54,13 +54,13 @@ def test_every_check_can_fail(monkeypatch: pytest.MonkeyPatch, patch: Patch) -> 
     """Each entry depends on a route or a member of Airflow, and is an error without it."""
     assert patch.routes or patch.requires
     if patch.routes:
-        left = routes.installed() - {patch.routes[0]}
-        monkeypatch.setattr(routes, "installed", lambda: left)
+        left = routes.list_installed_routes() - {patch.routes[0]}
+        monkeypatch.setattr(routes, "list_installed_routes", lambda: left)
     else:
         resolve, gone = pkgutil.resolve_name, patch.requires[0].partition("(")[0]
         monkeypatch.setattr(pkgutil, "resolve_name", lambda name: resolve(name + "_gone" * (name == gone)))
     errors = {finding.subject for finding in check_patches() if finding.level == "error"}
-    assert (patch.name in errors) == patch.applies()
+    assert (patch.name in errors) == patch.is_applicable()
 
 
 def test_state_changing_routes_are_reviewed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -69,9 +69,9 @@ def test_state_changing_routes_are_reviewed(monkeypatch: pytest.MonkeyPatch) -> 
 
     assert list(check_routes()) == []
     if IS_LATEST_OR_NEWER:
-        assert (routes.GUARDED | routes.UNGUARDED) - routes.installed() == set()
+        assert (routes.GUARDED_ROUTES | routes.UNGUARDED_ROUTES) - routes.list_installed_routes() == set()
     monkeypatch.setattr(public_router, "routes", list(public_router.routes))
-    monkeypatch.setattr(routes, "installed", routes.installed.__wrapped__)
+    monkeypatch.setattr(routes, "list_installed_routes", routes.list_installed_routes.__wrapped__)
     public_router.post("/clearEverything", include_in_schema=False)(lambda: None)
     assert [(one.level, one.subject) for one in check_routes()] == [
         ("warning", "POST /api/v2/clearEverything")
@@ -79,13 +79,13 @@ def test_state_changing_routes_are_reviewed(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.asyncio
-@pytest.mark.parametrize("route", sorted(routes.GUARDED))
+@pytest.mark.parametrize("route", sorted(routes.GUARDED_ROUTES))
 async def test_guards_wrap_the_routes_that_need_them(monkeypatch: pytest.MonkeyPatch, route: str) -> None:
     """The middleware selects requests by path."""
     guard, app = mock.AsyncMock(), mock.AsyncMock()
     monkeypatch.setattr("airflow_handoff.server.middleware.marks.guard_state_changes", guard)
     monkeypatch.setattr(
-        "airflow_handoff._airflow.apiserver.authenticated_user", mock.AsyncMock(return_value=None)
+        "airflow_handoff._airflow.apiserver.authenticate_request", mock.AsyncMock(return_value=None)
     )
     method, path = re.sub(r"{\w+}", "1", route).split()
     await HandoffMiddleware(app)({"type": "http", "method": method, "path": path, "headers": []}, app, app)

@@ -21,7 +21,7 @@ from airflow_handoff.doctor import queues
 )
 def test_misspelt_queue(known: dict[str, str], words: str) -> None:
     """The message names the key, the queue and the closest valid name."""
-    text = queues.explain("jva", known)
+    text = queues.explain_unrouted_queue("jva", known)
     assert "[sdk] queue_to_coordinator" in text
     assert words in text
 
@@ -29,7 +29,7 @@ def test_misspelt_queue(known: dict[str, str], words: str) -> None:
 @pytest.mark.skipif(HAS_COORDINATORS, reason="this Airflow has coordinators")
 def test_older_airflow() -> None:
     """The message states that coordinators require Airflow 3.3."""
-    assert "Airflow 3.3" in queues.explain("java", {})
+    assert "Airflow 3.3" in queues.explain_unrouted_queue("java", {})
 
 
 # -- invalid coordinator configuration
@@ -75,14 +75,14 @@ class NoCoordinator:
 )
 def test_coordinator_cannot_be_created(spec: dict[str, Any], words: str) -> None:
     """The message names the key, the classpath, the argument and the closest valid name."""
-    text = queues.trouble("java", {"java": spec}) or ""
+    text = queues.find_coordinator_problem("java", {"java": spec}) or ""
     assert text.startswith(f"[sdk] coordinators names {spec['classpath']!r} for 'java'")
     assert words in text
 
 
 def test_unknown_coordinator_key() -> None:
     """The closest key is suggested."""
-    assert queues.trouble("jdk", {"jdk17": {}, "node": {}}) == (
+    assert queues.find_coordinator_problem("jdk", {"jdk17": {}, "node": {}}) == (
         "[sdk] coordinators has no 'jdk'; did you mean 'jdk17'?"
     )
 
@@ -90,4 +90,4 @@ def test_unknown_coordinator_key() -> None:
 def test_valid_coordinator_is_not_reported() -> None:
     """Other errors are left to Airflow."""
     fine = {"classpath": f"{__name__}.Strict", "kwargs": {"jars_root": "/jars"}}
-    assert queues.trouble("java", {"java": fine}) is None
+    assert queues.find_coordinator_problem("java", {"java": fine}) is None

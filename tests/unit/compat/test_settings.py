@@ -23,12 +23,12 @@ def test_every_number_has_bounds_and_a_default_within_them(monkeypatch: pytest.M
     for name, option in OPTIONS.items():
         monkeypatch.delenv(variable(name), raising=False)
         if option["type"] == "float" and not option["default"]:
-            assert settings.optional_number(name) is None
+            assert settings.get_optional_number(name) is None
         elif option["type"] == "float":
             lowest, highest = settings.BOUNDS[name]
-            assert lowest <= settings.number(name) == float(option["default"]) <= highest
+            assert lowest <= settings.get_number(name) == float(option["default"]) <= highest
         elif option["type"] == "boolean":
-            assert settings.switch(name) is (option["default"] == "True")
+            assert settings.get_boolean(name) is (option["default"] == "True")
     assert {name for name, option in OPTIONS.items() if option["type"] == "float"} == set(settings.BOUNDS)
 
 
@@ -38,10 +38,10 @@ def test_invalid_number_uses_default(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, name: str, value: str
 ) -> None:
     """One log line has the key, the value, the valid range and the default."""
-    settings._complain.cache_clear()
+    settings._log_invalid_value.cache_clear()
     monkeypatch.setenv(variable(name), value)
     with caplog.at_level(logging.ERROR):
-        found = [settings.number(name) for _ in range(3)]
+        found = [settings.get_number(name) for _ in range(3)]
     assert found == [float(OPTIONS[name]["default"])] * 3
     (line,) = [record.getMessage() for record in caplog.records if "handoff" in record.name]
     assert line.startswith(f"[handoff] {name} = {value} is not a number from ")
@@ -53,7 +53,7 @@ def test_bounds_are_inclusive(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, bounds in ((name, settings.BOUNDS[name]) for name in settings.BOUNDS.keys() & OPTIONS):
         for bound in bounds:
             monkeypatch.setenv(variable(name), str(bound))
-            assert settings.number(name) == bound
+            assert settings.get_number(name) == bound
 
 
 @pytest.mark.parametrize(
@@ -66,31 +66,31 @@ def test_default_resume_delay_is_skipped_if_unnecessary(
     """Generated airflow.cfg files contain the default, so it does not count as explicit."""
     monkeypatch.setattr(suspension, "HAS_EARLY_RESUME", early)
     monkeypatch.setenv(variable("settle_seconds"), value)
-    assert suspension.resume_delay().total_seconds() == seconds
-    assert suspension.resume_delay(rescheduled=True).total_seconds() == (2 if value == "2" else 8)
+    assert suspension.get_resume_delay().total_seconds() == seconds
+    assert suspension.get_resume_delay(rescheduled=True).total_seconds() == (2 if value == "2" else 8)
 
 
 def test_resume_delay_grows_with_heartbeat_interval(monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker may notice an exit that much later. An explicit value is unchanged."""
     monkeypatch.setattr(suspension, "HAS_EARLY_RESUME", False)
     monkeypatch.setenv("AIRFLOW__WORKERS__MIN_HEARTBEAT_INTERVAL", "30")
-    assert suspension.resume_delay().total_seconds() == 33
+    assert suspension.get_resume_delay().total_seconds() == 33
     monkeypatch.setenv(variable("settle_seconds"), "4")
-    assert suspension.resume_delay().total_seconds() == 4
+    assert suspension.get_resume_delay().total_seconds() == 4
 
 
 def test_invalid_boolean_uses_default(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Airflow's boolean spellings are accepted, and other values leave the check enabled."""
-    settings._complain.cache_clear()
+    settings._log_invalid_value.cache_clear()
     monkeypatch.setenv(variable("guard_airflow_api"), "ja")
     with caplog.at_level(logging.ERROR):
-        assert settings.switch("guard_airflow_api") is True
+        assert settings.get_boolean("guard_airflow_api") is True
     assert "[handoff] guard_airflow_api = ja is not True or False: True is used instead" in caplog.text
     for word in ("False", "f", "0", "True", "t", "1"):
         monkeypatch.setenv(variable("guard_airflow_api"), word)
-        assert settings.switch("guard_airflow_api") is conf.getboolean("handoff", "guard_airflow_api")
+        assert settings.get_boolean("guard_airflow_api") is conf.getboolean("handoff", "guard_airflow_api")
 
 
 @pytest.mark.parametrize(("executor", "seconds"), [("CeleryExecutor", 0), ("EdgeExecutor", 8)])
@@ -100,7 +100,7 @@ def test_a_timer_waits_for_an_edge_worker(
     """Answers have no fixed delay on either executor."""
     monkeypatch.setattr(suspension, "HAS_EARLY_RESUME", True)
     monkeypatch.setenv("AIRFLOW__CORE__EXECUTOR", executor)
-    assert (suspension.timer_delay().total_seconds(), suspension.resume_delay().total_seconds()) == (
+    assert (suspension.get_timer_delay().total_seconds(), suspension.get_resume_delay().total_seconds()) == (
         seconds,
         0,
     )

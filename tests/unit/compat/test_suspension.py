@@ -12,7 +12,7 @@ import pytest
 
 from airflow_handoff.compat import suspension
 from airflow_handoff.compat.errors import TaskDeferred
-from airflow_handoff.compat.suspension import execution_timeout_paused, suspend_task, unusable_answer
+from airflow_handoff.compat.suspension import find_delivery_error, pause_execution_timeout, suspend_task
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
 
@@ -82,7 +82,7 @@ def test_only_an_unusable_answer_is_recognised(
     method: str, kwargs: dict[str, Any] | None, found: bool
 ) -> None:
     """Other ways to fail a waiting task stay failures."""
-    assert bool(unusable_answer(method, kwargs)) is found
+    assert bool(find_delivery_error(method, kwargs)) is found
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="earlier versions do not resume tasks this way")
@@ -92,7 +92,9 @@ def test_airflow_error_message_is_unchanged() -> None:
 
     from airflow.models import trigger
 
-    assert suspension._UNUSABLE in inspect.getsource(trigger.handle_event_submit.dispatch(object))
+    assert suspension._UNSERIALIZABLE_EVENT_ERROR in inspect.getsource(
+        trigger.handle_event_submit.dispatch(object)
+    )
 
 
 def test_timer_resumes_with_remaining_time() -> None:
@@ -101,7 +103,7 @@ def test_timer_resumes_with_remaining_time() -> None:
     before = signal.signal(signal.SIGALRM, lambda *_: struck.append(1))
     try:
         signal.setitimer(signal.ITIMER_REAL, 0.2)
-        with execution_timeout_paused():
+        with pause_execution_timeout():
             assert signal.getitimer(signal.ITIMER_REAL)[0] == 0
             signal.signal(signal.SIGALRM, signal.SIG_IGN)
             end = time.monotonic() + 0.3
@@ -120,6 +122,6 @@ def test_timer_resumes_with_remaining_time() -> None:
 
 def test_no_timer_without_execution_timeout() -> None:
     """Pausing does not start a timer."""
-    with execution_timeout_paused():
+    with pause_execution_timeout():
         pass
     assert signal.getitimer(signal.ITIMER_REAL) == (0, 0)

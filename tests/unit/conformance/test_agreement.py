@@ -16,7 +16,7 @@ from airflow_handoff.bundles.metadata import BundleMetadata, DagEntry, Sdk
 from airflow_handoff.bundles.readers import pack_executable
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.conformance.case import load_cases
-from airflow_handoff.conformance.runner import ZONE, make_target, run_case
+from airflow_handoff.conformance.runner import TIME_ZONE, make_target, run_case
 
 pytestmark = [
     pytest.mark.full,
@@ -93,7 +93,7 @@ def test_suite_agrees_with_airflow(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         "kwargs": {"path": str(tmp_path / "bundles")},
     }  # fmt: skip
     monkeypatch.setenv("AIRFLOW__DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST", json.dumps([bundle]))
-    monkeypatch.setenv("TZ", ZONE)
+    monkeypatch.setenv("TZ", TIME_ZONE)
 
     def airflow_has(program: Path, task: str) -> Any:
         # Airflow never replies to an invalid request, so the program must time out.

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from airflow_handoff.capabilities.dimensions import known_dimensions
-from airflow_handoff.conformance.case import choose, load_cases, parse_case
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
+from airflow_handoff.conformance.case import load_cases, parse_case, select_cases
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
 
@@ -35,11 +35,13 @@ def test_dimension_coverage():
     proven = Counter(case.proves for case in cases)
     negative = Counter(case.proves for case in cases if case.negative)
     shown = [
-        d.name for d in known_dimensions().dimensions if d.group in ("states", "runtime") and not d.opt_in
+        d.name
+        for d in load_known_dimensions().dimensions
+        if d.group in ("states", "runtime") and not d.opt_in
     ]
     assert {name: proven[name] for name in shown if proven[name] < 3} == {}
     assert [name for name in shown if not negative[name]] == []
-    native = {d.name for d in known_dimensions().dimensions if d.group == "native"}
+    native = {d.name for d in load_known_dimensions().dimensions if d.group == "native"}
     assert {*shown, *native} ^ set(proven) == {
         *("object-store", "trigger-dag-run", "dag-callbacks", "edge-labels", "task-loops"),
         *("asset-definition", "task-callbacks.dag-definition"),
@@ -76,12 +78,12 @@ def test_invalid_case_reports_location(change, says):
 def test_filter_by_area_dimension_tier_or_name():
     """A filter that matches nothing raises an error that lists the areas."""
     cases = load_cases()
-    assert {case.area for case in choose(cases, ["xcom"])} == {"xcom"}
-    assert {case.proves for case in choose(cases, ["skipped"])} == {"skipped"}
-    assert [case.name for case in choose(cases, ["xcom/text"])] == ["xcom/text"]
-    assert {case.tier for case in choose(cases, ["MUST"])} == {"MUST"}
+    assert {case.area for case in select_cases(cases, ["xcom"])} == {"xcom"}
+    assert {case.proves for case in select_cases(cases, ["skipped"])} == {"skipped"}
+    assert [case.name for case in select_cases(cases, ["xcom/text"])] == ["xcom/text"]
+    assert {case.tier for case in select_cases(cases, ["MUST"])} == {"MUST"}
     with pytest.raises(ConformanceError, match="areas are: arguments, assets"):
-        choose(cases, ["xcoms"])
+        select_cases(cases, ["xcoms"])
 
 
 def test_the_reference_states_a_rule_for_every_must_case():
@@ -101,7 +103,7 @@ def test_the_reference_states_a_rule_for_every_must_case():
 def test_timeout_factor_scales_only_timeouts():
     """Only the overall timeout and the exit timeout change."""
     case = next(case for case in load_cases() if case.name == "deadline/while-it-works")
-    patient = case.with_timeout_factor(4)
+    patient = case.scale_timeouts(4)
     assert (patient.limit, patient.expect.exits_within) == (4 * case.limit, 20)
     assert patient.then.exits_within is None
-    assert patient.with_timeout_factor(0.25) == case
+    assert patient.scale_timeouts(0.25) == case

@@ -15,12 +15,12 @@ import pytest
 from tests.tools import require_tools
 from tests.unit.conformance.projects import ROOT, run
 
-from airflow_handoff._scaffold.language import pieces
+from airflow_handoff._scaffold.language import build_scaffold_files
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
 from airflow_handoff.conformance.runner import make_target
 from airflow_handoff.conformance.target import TASKS
-from airflow_handoff.conformance.trial import try_task
+from airflow_handoff.conformance.trial import run_single_task
 from airflow_handoff.sdk_path import python_sdk_path
 
 FILES = [
@@ -64,9 +64,9 @@ def test_new_language_creates_four_files(checkout):
         "to write docs/language-sdks/sdk-cpp.md: how to write and build a task\n"
         "to write tests/system/test_sdk_cpp.py: BUILD, the command that builds the `double` task\n",
     )
-    for piece in pieces("cpp"):
+    for piece in build_scaffold_files("cpp"):
         path = checkout / piece.path
-        path.write_text(path.read_text().replace(piece.start or "\0", "\n"))
+        path.write_text(path.read_text().replace(piece.placeholder or "\0", "\n"))
     assert run("new-language", "--check", "cpp").exit_code == 0
     for path in FILES:
         (checkout / path).unlink()
@@ -116,8 +116,10 @@ def test_invalid_language_name(checkout, name):
 def doubled(command, dag="numbers", **more):
     """Run the task of a starter project and return what it returned."""
     has = Holdings(xcoms={"values": {"return_value": [1, 2, 3]}})
-    trial = try_task(make_target([str(word) for word in command], **more), f"{dag}.double", has=has)
-    assert trial.ended == "success", list(trial.record.lines())
+    trial = run_single_task(
+        make_target([str(word) for word in command], **more), f"{dag}.double", holdings=has
+    )
+    assert trial.outcome == "success", list(trial.record.format_trace())
     return trial.record.holdings["xcoms"]["return_value"]
 
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.conformance.match import mismatch, missing_from
+from airflow_handoff.conformance.match import describe_mismatch, find_first_unmet
 
 
 @pytest.mark.parametrize(
@@ -29,7 +29,7 @@ from airflow_handoff.conformance.match import mismatch, missing_from
 )
 def test_matching_values(expected, found):
     """These values match."""
-    assert mismatch(expected, found) is None
+    assert describe_mismatch(expected, found) is None
 
 
 @pytest.mark.parametrize(
@@ -50,35 +50,35 @@ def test_matching_values(expected, found):
 )
 def test_mismatch_reports_path(expected, found, says):
     """The message locates the difference."""
-    assert says in (mismatch(expected, found) or "it fits")
+    assert says in (describe_mismatch(expected, found) or "it fits")
 
 
 def test_timestamp_must_be_recent_and_have_a_time_zone():
     """A naive timestamp and one in the wrong time zone do not match."""
     now = datetime.now(timezone.utc)
-    assert mismatch({"$moment": 1}, now) is None
-    assert "got" in mismatch({"$moment": 1}, now.replace(tzinfo=None))
-    assert "got" in mismatch({"$moment": 1}, now + timedelta(minutes=345))
+    assert describe_mismatch({"$moment": 1}, now) is None
+    assert "got" in describe_mismatch({"$moment": 1}, now.replace(tzinfo=None))
+    assert "got" in describe_mismatch({"$moment": 1}, now + timedelta(minutes=345))
 
 
 def test_expectations_are_met_in_order_with_others_between():
     """The first unmet expectation is reported with the closest mismatch."""
     found = [{"type": "A"}, {"type": "B", "n": 1}, {"type": "A"}]
-    assert missing_from([{"type": "A"}, {"type": "A"}], found) is None
-    assert missing_from([{"type": "A"}, {"type": "A"}, {"type": "B"}], found) == (
+    assert find_first_unmet([{"type": "A"}, {"type": "A"}], found) is None
+    assert find_first_unmet([{"type": "A"}, {"type": "A"}, {"type": "B"}], found) == (
         2,
         "nothing similar was received",
     )
-    assert missing_from([{"type": "B", "n": 2}], found) == (0, "n: expected 2, got 1")
+    assert find_first_unmet([{"type": "B", "n": 2}], found) == (0, "n: expected 2, got 1")
     records = [{"event": "loading"}, {"event": "fields", "rows": "3"}, {"event": "done"}]
-    reported = missing_from([{"event": "fields", "rows": 3}], records)
+    reported = find_first_unmet([{"event": "fields", "rows": 3}], records)
     assert reported == (0, 'rows: expected 3, got "3"')
-    assert missing_from([{"event": "end"}], records) == (0, 'event: expected "end", got "done"')
+    assert find_first_unmet([{"event": "end"}], records) == (0, 'event: expected "end", got "done"')
 
 
 def test_matchers_are_described_in_words():
     """A failure is readable without knowing the case syntax."""
-    (reported,) = [mismatch({"people": {"$any": 1}}, {"people": None})]
+    (reported,) = [describe_mismatch({"people": {"$any": 1}}, {"people": None})]
     assert reported == "people: expected (anything), got null"
 
 
@@ -96,4 +96,4 @@ def test_matchers_are_described_in_words():
 )
 def test_a_sent_value_must_return_unchanged(sent, received, problem):
     """The problem shows the part that differs."""
-    assert mismatch({"$sent": sent}, received) == problem
+    assert describe_mismatch({"$sent": sent}, received) == problem

@@ -11,7 +11,7 @@ from functools import partial
 import pytest
 from tests.unit.conformance.miniatures import MINIATURES, Miniature, write_reference
 
-from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.runner import make_target, run_case, run_cases
@@ -39,10 +39,10 @@ def target_of(path):
 
 def run_patiently(case, target, *, hangs=False):
     """Run a case. A mutant that hangs gets a short timeout, provided that it has started."""
-    case = case.with_timeout_factor(TIMEOUT_FACTOR)
+    case = case.scale_timeouts(TIMEOUT_FACTOR)
     if hangs:
         result = run_case(case.model_copy(update={"limit": 6.0}), target)
-        if not any(record.startup_failed for record in result.records):
+        if not any(record.startup_failure for record in result.records):
             return result
     return run_case(case, target)
 
@@ -50,7 +50,7 @@ def run_patiently(case, target, *, hangs=False):
 def test_the_reference_target_passes_every_case(tmp_path):
     """A correct target passes in every area."""
     target = target_of(write_reference(tmp_path))
-    results = run_cases([case.with_timeout_factor(TIMEOUT_FACTOR) for case in CASES.values()], target)
+    results = run_cases([case.scale_timeouts(TIMEOUT_FACTOR) for case in CASES.values()], target)
     wrong = {result.case.name: result.problems for result in results if result.outcome != "passed"}
     assert wrong == {}
 
@@ -76,7 +76,7 @@ def write(content):
 def test_a_language_with_only_doubles_passes_the_required_cases(tmp_path):
     """It cannot tell 1 from 1.0, and rounds integers beyond 53 bits."""
     target = target_of(Miniature("doubles", "", "def write(content):\n", DOUBLES).write(tmp_path))
-    cases = [case.with_timeout_factor(TIMEOUT_FACTOR) for case in CASES.values() if case.tier == "MUST"]
+    cases = [case.scale_timeouts(TIMEOUT_FACTOR) for case in CASES.values() if case.tier == "MUST"]
     assert {result.case.name: result.problems for result in run_cases(cases, target) if result.problems} == {}
 
 
@@ -141,7 +141,9 @@ def test_every_area_and_dimension_has_a_mutant():
     assert len({miniature.what for miniature in MINIATURES}) == len(MINIATURES)
     killed = [CASES[miniature.caught_by] for miniature in MINIATURES]
     shown = {
-        d.name for d in known_dimensions().dimensions if d.group in ("states", "runtime") and not d.opt_in
+        d.name
+        for d in load_known_dimensions().dimensions
+        if d.group in ("states", "runtime") and not d.opt_in
     }
     assert shown - {case.proves for case in killed} == set()
     assert {case.area for case in CASES.values()} - {case.area for case in killed} == set()

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from airflow_handoff.conformance.case import load_cases
-from airflow_handoff.conformance.expectations import problems
-from airflow_handoff.conformance.record import Record
+from airflow_handoff.conformance.expectations import list_unmet_expectations
+from airflow_handoff.conformance.record import RunRecord
 from airflow_handoff.conformance.startup import PARSE_REQUEST
 from airflow_handoff.sdk_path import python_sdk_path
 
@@ -55,5 +55,6 @@ def test_each_case_detects_its_defect(reported: str, name: str) -> None:
     assert right in reported
     for text, is_right in ((reported, True), (reported.replace(right, wrong), False)):
         assert (
-            problems(CASES[name].expect, Record(exit_code=0, requests=[json.loads(text)])) == []
+            list_unmet_expectations(CASES[name].expect, RunRecord(exit_code=0, requests=[json.loads(text)]))
+            == []
         ) is is_right

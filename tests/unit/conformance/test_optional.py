@@ -9,7 +9,7 @@ from tests.unit.conformance.miniatures import REFERENCE, manifest_line, write
 
 from airflow_handoff.conformance import session
 from airflow_handoff.conformance.case import load_cases
-from airflow_handoff.conformance.report import summary_lines
+from airflow_handoff.conformance.report import format_summary
 
 NO_SKIP = ('    "skip": end("TaskState", state="skipped"),\n', "")
 NO_NUMBER = ('    "return_number": lambda: 5,\n', "")
@@ -32,7 +32,9 @@ def conform(tmp_path, monkeypatch):
         target = write(tmp_path, manifest_line(text), text)
         bundle = target if bundled else None
         command = [sys.executable, str(target)]
-        return session.conform(command, schema="2026-10-30", bundle=bundle, timeout_factor=6, **options)
+        return session.run_conformance_suite(
+            command, schema="2026-10-30", bundle=bundle, timeout_factor=6, **options
+        )
 
     return run
 
@@ -48,7 +50,7 @@ def test_must_does_not_require_native_dags(conform, name):
     """The summary says why the case did not apply."""
     report = conform(name, only=["MUST"])
     assert (report.exit_code, verdict(report)) == (0, "not applicable")
-    assert "native Dags are optional" in "\n".join(summary_lines(report))
+    assert "native Dags are optional" in "\n".join(format_summary(report))
 
 
 def test_wrong_native_dags_still_fail(conform):

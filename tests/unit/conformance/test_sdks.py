@@ -17,10 +17,10 @@ from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.capabilities.evidence import evidence_text, read_evidence_beside
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
-from airflow_handoff.conformance.report import case_lines, summary_lines
+from airflow_handoff.conformance.report import format_case, format_summary
 from airflow_handoff.conformance.runner import make_target
-from airflow_handoff.conformance.session import conform, write_evidence
-from airflow_handoff.conformance.trial import try_task
+from airflow_handoff.conformance.session import run_conformance_suite, write_evidence
+from airflow_handoff.conformance.trial import run_single_task
 
 ROOT = Path(__file__).resolve().parents[3]
 SDKS = ROOT / "sdks"
@@ -30,8 +30,8 @@ pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="once is enough: wi
 
 def assert_conforms(report, manifest):
     """Assert that all claims hold and that the recorded evidence matches this run."""
-    red = "\n".join(line for one in report.red for line in case_lines(one))
-    assert report.exit_code == 0, red + "\n" + "\n".join(summary_lines(report))
+    red = "\n".join(line for one in report.failures for line in format_case(one))
+    assert report.exit_code == 0, red + "\n" + "\n".join(format_summary(report))
     if os.environ.get("HANDOFF_WRITE_EVIDENCE"):
         write_evidence(report, manifest)
     remedy = "Run `make evidence` and commit the result."
@@ -64,7 +64,7 @@ def test_the_python_sdk_conforms(tmp_path):
     subprocess.run(pack, check=True, capture_output=True, env=env)
     command = [sys.executable, "-m", "airflow_handoff_sdk.run", str(bundle)]
     assert_airflow_stores_dags(command, **env)
-    report = conform(command, manifest=sdk / "capabilities.yaml", bundle=bundle, env=env)
+    report = run_conformance_suite(command, manifest=sdk / "capabilities.yaml", bundle=bundle, env=env)
     assert_conforms(report, sdk / "capabilities.yaml")
 
 
@@ -88,7 +88,7 @@ def test_the_rust_sdk_conforms(tmp_path):
     ]
     subprocess.run(pack, check=True, capture_output=True)
     assert_airflow_stores_dags([bundle])
-    report = conform([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
+    report = run_conformance_suite([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
     assert_conforms(report, sdk / "capabilities.yaml")
 
 
@@ -115,7 +115,7 @@ def test_the_go_sdk_conforms(tmp_path):
     sdk = SDKS / "go"
     bundle = build_go(tmp_path, sdk / "conformance")
     assert_airflow_stores_dags([bundle])
-    report = conform([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
+    report = run_conformance_suite([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
     assert_conforms(report, sdk / "capabilities.yaml")
 
 
@@ -128,7 +128,7 @@ def test_the_readme_of_the_go_sdk_leads_to_a_running_task(tmp_path):
     assert (folder / "main.go").read_text() == re.search(r"^```go\n(.*?)^```", readme, re.M | re.S)[1]
     bundle = build_go(tmp_path, folder)
     target, given = make_target([str(bundle)]), Holdings(xcoms={"values": {"return_value": [1, 2]}})
-    trial = try_task(target, "numbers.double", has=given)
-    assert (trial.ended, trial.record.holdings["xcoms"]) == ("success", {"return_value": [2, 4]})
-    waiting = try_task(target, "numbers.double", has=Holdings(), changes={"should_retry": True})
-    assert waiting.ended == "up_for_retry"
+    trial = run_single_task(target, "numbers.double", holdings=given)
+    assert (trial.outcome, trial.record.holdings["xcoms"]) == ("success", {"return_value": [2, 4]})
+    waiting = run_single_task(target, "numbers.double", holdings=Holdings(), changes={"should_retry": True})
+    assert waiting.outcome == "up_for_retry"

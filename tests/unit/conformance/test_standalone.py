@@ -58,7 +58,7 @@ def test_new_files_pass_the_hooks(name):
 def test_check_writes_nothing():
     """It lists every file as missing."""
     assert run("new-language", "--check", "zig").exit_code == 1
-    assert len(remaining()) == len(standalone.pieces("zig"))
+    assert len(remaining()) == len(standalone.build_scaffold_files("zig"))
     assert list(Path().iterdir()) == []
 
 

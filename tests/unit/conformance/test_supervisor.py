@@ -11,9 +11,9 @@ from tests.unit.wire.vectors import VECTORS, read
 
 from airflow_handoff.conformance import record
 from airflow_handoff.conformance.case import Holdings, Misbehaviour, load_cases
-from airflow_handoff.conformance.record import frame_text
+from airflow_handoff.conformance.record import format_frame
 from airflow_handoff.conformance.runner import make_target, run_case
-from airflow_handoff.conformance.startup import startup_details
+from airflow_handoff.conformance.startup import build_startup_details
 from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import FakeSupervisor
 from airflow_handoff.wire.messages import parse_response
@@ -49,10 +49,10 @@ def test_a_reply_has_the_shape_of_the_real_one(asked, reported):
     if asked["type"] in ELSEWHERE:
         return
     stores = Stores(HAS, "allmsgs")
-    given = stores.answer(asked)
+    given = stores.answer_request(asked)
     if reported is not None and reported["type"] == "ErrorResponse":
         stores = Stores(Holdings(), "allmsgs")
-        given = stores.answer(asked)
+        given = stores.answer_request(asked)
     if given is not None and reported is not None and given["type"] == "ErrorResponse" != reported["type"]:
         pytest.fail(f"the real supervisor fulfils {asked}, and the kit's answers {given}")
     assert (given is None) == (reported is None), (given, reported)
@@ -70,7 +70,7 @@ def test_a_reply_has_the_shape_of_the_real_one(asked, reported):
 def test_the_startup_details_have_exactly_the_real_ones_keys():
     """At every level that is always there."""
     real = read(VECTORS / "StartupDetails.json")[0].decoded[1]
-    ours = startup_details("task")
+    ours = build_startup_details("task")
     assert set(ours) == set(real)
     for key in ("ti", "bundle_info", "ti_context"):
         assert set(ours[key]) == set(real[key]), key
@@ -144,30 +144,30 @@ print(json.dumps(came))
 def test_fault_injection(wrong, expected):
     """Covers a duplicate startup message, and missing, reordered and replaced replies."""
     stores = Stores(Holdings(variables={"v1": "one", "v2": "two"}), "task")
-    supervisor = FakeSupervisor(startup_details("task"), stores, [Misbehaviour(**wrong)])
+    supervisor = FakeSupervisor(build_startup_details("task"), stores, [Misbehaviour(**wrong)])
     command = [sys.executable, "-c", ASKS_TWICE, str(len(expected))]
-    record = supervisor.run(command, dict(os.environ), None, 60.0)
-    (printed,) = record.logs("stdout")
+    record = supervisor.run_program(command, dict(os.environ), None, 60.0)
+    (printed,) = record.list_log_records("stdout")
     assert json.loads(printed["event"]) == expected
 
 
 @pytest.mark.slow
 def test_endless_output_is_terminated(monkeypatch):
     """The recorded data is bounded, even if a small frame decodes to many objects."""
-    monkeypatch.setattr(record, "MOST", 2**20)
+    monkeypatch.setattr(record, "MAX_RECORD_BYTES", 2**20)
     line = {"event": "much", "level": "info", "a": [[]] * 1000}
     talks = f"{CONNECTS}\nwhile True: logs.sendall({json.dumps(line).encode()} + b'\\n')"
-    supervisor = FakeSupervisor(startup_details("task"), Stores(Holdings(), "task"), max_frame=1000)
-    found = supervisor.run([sys.executable, "-c", talks], dict(os.environ), None, 60.0)
-    assert ["64 MiB" in problem for problem in found.broken] == [True]
-    assert len(found.logs("logs")) < 2**20 / (1000 * record.CONTAINER) + 1
+    supervisor = FakeSupervisor(build_startup_details("task"), Stores(Holdings(), "task"), max_frame=1000)
+    found = supervisor.run_program([sys.executable, "-c", talks], dict(os.environ), None, 60.0)
+    assert ["64 MiB" in problem for problem in found.violations] == [True]
+    assert len(found.list_log_records("logs")) < 2**20 / (1000 * record.EMPTY_CONTAINER_BYTES) + 1
 
 
 def test_startup_trace_shows_resume_data():
     """Trace lines are truncated, so the resume data comes first."""
     details = {"type": "StartupDetails", "ti": {"task_id": "x" * 400}}
     details["ti_context"] = {"dag_run": {}, "next_method": "woken", "next_kwargs": {"event": "done"}}
-    reported = frame_text([0, details, None])
+    reported = format_frame([0, details, None])
     assert reported.startswith(
         '#0 StartupDetails {"ti_context": {"next_method": "woken", "next_kwargs": {"event": "done"}'
     )

@@ -70,7 +70,7 @@ def test_invalid_frame_fails_early():
         + "logs = channel(sys.argv[-1]); comm.sendall(b'\\0\\0\\0\\1\\x80'); comm.recv(9); logs.recv(9)"
     )
     case = next(case for case in load_cases() if case.name == "handshake/succeeds")
-    result = run_case(case.with_timeout_factor(3), make_target([sys.executable, "-c", program]))
+    result = run_case(case.scale_timeouts(3), make_target([sys.executable, "-c", program]))
     assert result.seconds < 30
     broken, silent = result.problems
     assert "array, got a map" in broken
@@ -94,7 +94,7 @@ def test_missing_target_task_is_reported_briefly(tmp_path):
     program = tmp_path / "target.py"
     program.write_text(REFERENCE.read_text().replace('"retry_later"', '"other"'))
     case = next(case for case in load_cases() if case.name == "retries/asked-for")
-    result = run_case(case.with_timeout_factor(5), make_target([sys.executable, str(program)]))
+    result = run_case(case.scale_timeouts(5), make_target([sys.executable, str(program)]))
     lacks = "the target does not have the task 'retry_later': implement it, or do not claim `retry-policy`"
     assert (result.outcome, result.problems, result.records) == ("failed", (lacks,), ())
 

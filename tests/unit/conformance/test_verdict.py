@@ -10,15 +10,15 @@ import pytest
 
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.report import (
-    case_lines,
-    red_lines,
-    summary_lines,
-    to_html,
-    to_json,
-    to_junit,
+    format_case,
+    format_failures,
+    format_summary,
+    render_html,
+    render_json,
+    render_junit,
 )
 from airflow_handoff.conformance.runner import CaseResult
-from airflow_handoff.conformance.verdict import Known, Verdict, build_report, read_known
+from airflow_handoff.conformance.verdict import KnownFailure, Verdict, build_report, read_known_failures
 from airflow_handoff.exceptions import ConformanceError
 
 CASES = [case for case in load_cases() if case.proves in ("skipped", "failed")]
@@ -79,7 +79,7 @@ def test_claimed_and_not_shown_is_unproven():
     report = build_report(results(skipped="absent"), claims={"skipped": True, "failed": True})
     assert report.unproven == ("skipped",)
     assert report.exit_code == 1
-    (reported,) = (line for line in summary_lines(report) if "UNPROVEN  `skipped`" in line)
+    (reported,) = (line for line in format_summary(report) if "UNPROVEN  `skipped`" in line)
     assert reported.endswith(": why")
 
 
@@ -88,15 +88,15 @@ def test_unproven_claim_has_a_reason():
     report = build_report(
         results(skipped="absent"), claims={"skipped": True, "failed": True, "native-dag-authoring": True}
     )
-    reported = "\n".join(summary_lines(report))
+    reported = "\n".join(format_summary(report))
     assert "`native-dag-authoring` is claimed but no case verified it: no case covers it" in reported
 
 
 def test_claims_are_not_checked_without_manifest():
     """Cases only pass or fail."""
-    last = list(summary_lines(build_report(results(), schema="2026-06-16")))[-1]
+    last = list(format_summary(build_report(results(), schema="2026-06-16")))[-1]
     assert "6 passed. No manifest" in last
-    last = list(summary_lines(build_report(results(skipped="failed"), schema="2026-06-16")))[-1]
+    last = list(format_summary(build_report(results(skipped="failed"), schema="2026-06-16")))[-1]
     assert "3 passed, 3 failed. No manifest" in last
     assert "conform" not in last
 
@@ -119,36 +119,40 @@ def test_internal_error_has_own_exit_code():
 
 def test_a_known_failure_must_fail():
     """An outdated entry fails the run."""
-    known = [Known("states/skipped*", "not yet")]
-    report = build_report(results(skipped="failed"), claims={"skipped": True, "failed": True}, known=known)
+    known = [KnownFailure("states/skipped*", "not yet")]
+    report = build_report(
+        results(skipped="failed"), claims={"skipped": True, "failed": True}, known_failures=known
+    )
     assert verdicts(report, "skipped") == {Verdict.KNOWN}
-    report = build_report(results(), claims={"skipped": True, "failed": True}, known=known)
+    report = build_report(results(), claims={"skipped": True, "failed": True}, known_failures=known)
     assert verdicts(report, "skipped") == {Verdict.FAIL}
-    assert "remove 'states/skipped*'" in report.red[0].reasons[0]
+    assert "remove 'states/skipped*'" in report.failures[0].reasons[0]
 
 
 def test_a_known_failure_must_name_a_case(tmp_path):
     """A typo in the list is reported with its line number."""
     path = tmp_path / "known_failing.txt"
     path.write_text("# the list\nstates/skipped  # no skip yet\n")
-    assert read_known(path, CASES) == (Known("states/skipped", "no skip yet"),)
+    assert read_known_failures(path, CASES) == (KnownFailure("states/skipped", "no skip yet"),)
     for encoding in ("utf-8-sig", "utf-16"):  # Notepad's, PowerShell's
         path.write_bytes("states/skipped\N{NO-BREAK SPACE}# no skip yet\r\n".encode(encoding))
-        assert read_known(path, CASES) == (Known("states/skipped", "no skip yet"),)
+        assert read_known_failures(path, CASES) == (KnownFailure("states/skipped", "no skip yet"),)
     path.write_bytes(b"# caf\xe9")
     with pytest.raises(OSError, match="byte 5"):
-        read_known(path, CASES)
+        read_known_failures(path, CASES)
     path.write_text("states/skiped\n")
     with pytest.raises(ConformanceError, match=r"known_failing.txt:1: no case matches 'states/skiped'"):
-        read_known(path, CASES)
+        read_known_failures(path, CASES)
 
 
 def test_missing_tasks_are_listed():
     """Each task gets one line, and known failures are unaffected."""
     lacking = [replace(one, lacks_task=one.case.task == "skip") for one in results(skipped="failed")]
-    reported = list(red_lines(build_report(lacking)))
+    reported = list(format_failures(build_report(lacking)))
     assert reported == ["FAIL  3 cases: the target does not have the task `skip`. Skips itself."]
-    known = list(red_lines(build_report(lacking, known=[Known("states/skipped*", "later")])))
+    known = list(
+        format_failures(build_report(lacking, known_failures=[KnownFailure("states/skipped*", "later")]))
+    )
     assert len([line for line in known if line.startswith("KNOWN FAILURE  states/skipped")]) == 1
     assert known[-1].startswith("    and 2 more for this reason: states/skipped")
 
@@ -161,18 +165,18 @@ def test_the_report_in_four_forms():
         sdk="odd <sdk>",
         schema="2026-06-16",
     )
-    data = json.loads(to_json(report))
+    data = json.loads(render_json(report))
     assert data["tiers"]["SHOULD"]["fail"] == 3
     assert {case["verdict"] for case in data["cases"] if case["proves"] == "skipped"} == {"fail"}
-    suite = ElementTree.fromstring(to_junit(report))
+    suite = ElementTree.fromstring(render_junit(report))
     assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("6", "3", "0")
-    page = to_html(report)
+    page = render_html(report)
     assert "odd &lt;sdk&gt;" in page
     assert page.count('<tr class="red">') == 3
-    text = "\n".join(line for one in report.red for line in case_lines(one))
+    text = "\n".join(line for one in report.failures for line in format_case(one))
     assert "FAIL  states/skipped  (skipped, SHOULD" in text
     assert "handoff conformance explain states/skipped" in text
-    assert "does not conform" in "\n".join(summary_lines(report))
+    assert "does not conform" in "\n".join(format_summary(report))
 
 
 def test_junit_escapes_control_characters():
@@ -183,7 +187,7 @@ def test_junit_escapes_control_characters():
         )
         for one in results()
     ]
-    suite = ElementTree.fromstring(to_junit(build_report(odd, sdk="odd\x00")).encode())
+    suite = ElementTree.fromstring(render_junit(build_report(odd, sdk="odd\x00")).encode())
     assert suite.get("name") == r"conformance of odd\u0000"
     shown = r"bell \u0007, none \uffff, half \ud83d, whole 😀, <tab>" + "\t"
     assert suite[0][0].get("message") == shown

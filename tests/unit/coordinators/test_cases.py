@@ -17,7 +17,7 @@ from typing import Any
 import psutil
 import pytest
 
-from airflow_handoff._airflow.supervisor.config import newest_schema_version
+from airflow_handoff._airflow.supervisor.config import read_newest_schema_version
 from airflow_handoff.compat.versions import (
     HAS_COORDINATORS,
     HAS_REPORTED_TIMEOUT,
@@ -28,7 +28,7 @@ from airflow_handoff.process import Host
 
 pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
 
-NEWEST = newest_schema_version()
+NEWEST = read_newest_schema_version()
 LINGER = 'subprocess.Popen(["sleep", "600"]); subprocess.Popen(["sleep", "600"], start_new_session=True)\n'
 
 
@@ -549,7 +549,7 @@ def test_stray_peer(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
 
     def crowded(host: Host, *arguments: Any, **more: Any) -> None:
         for listener in ("comm", "logs"):
-            name, port = host.listeners.address(listener).split(":")
+            name, port = host.listeners.get_address(listener).split(":")
             strangers.extend(socket.create_connection((name, int(port))) for _ in range(15))
         launch(host, *arguments, **more)
 
@@ -764,7 +764,7 @@ def test_log_write_errors_do_not_fail_the_task(monkeypatch: pytest.MonkeyPatch) 
 
     logger = Full()
     monkeypatch.setattr(logs, "_copy_logger", lambda target: target)
-    logs.emitter((logger,))(20, "a line", {"a": 1})
+    logs.build_log_writer((logger,))(20, "a line", {"a": 1})
     assert logger.tried == 2
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from airflow_handoff._airflow.supervisor.import_errors import relocate
+from airflow_handoff._airflow.supervisor.import_errors import relocate_errors
 
 
 @pytest.mark.parametrize(
@@ -17,5 +17,5 @@ from airflow_handoff._airflow.supervisor.import_errors import relocate
 )
 def test_errors_move_only_if_a_dag_is_valid(dags, errors, expected):
     """The separate location is always reported as parsed, so that Airflow deletes a fixed error."""
-    result = relocate({"serialized_dags": dags, "import_errors": errors}, "sales")
+    result = relocate_errors({"serialized_dags": dags, "import_errors": errors}, "sales")
     assert (result["import_errors"], result["parsed_definitions"]) == (expected, ["sales/invalid-dags"])

@@ -8,7 +8,7 @@ import re
 import pytest
 from airflow.sdk.execution_time.supervisor import ActivitySubprocess
 
-from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API, probe
+from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API, check_supervisor_api
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.exceptions import EnvironmentUnfit
 
@@ -31,11 +31,11 @@ def test_probe_reports_changed_methods_and_attributes(monkeypatch: pytest.Monkey
     monkeypatch.setattr(ActivitySubprocess, "_handle_request", lambda self, msg, log: None)
     monkeypatch.delattr(ActivitySubprocess, "_terminal_state")
     with pytest.raises(EnvironmentUnfit, match=r"_handle_request .*req_id.*\._terminal_state "):
-        probe()
+        check_supervisor_api()
 
 
 def test_probe_covers_the_schema_migrator(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its private list of versions decides which programs can run."""
     monkeypatch.delattr("airflow.sdk.execution_time.schema.SchemaVersionMigrator._version_values")
     with pytest.raises(EnvironmentUnfit, match="_version_values"):
-        probe()
+        check_supervisor_api()

@@ -69,7 +69,7 @@ def bind(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Adds arguments to the startup details, as the schema after 2026-06-16 has them."""
     from airflow_handoff._airflow.supervisor.task import TaskSupervisor
 
-    begin = TaskSupervisor.begin
+    begin = TaskSupervisor.start_task
 
     def with_arguments(values: dict[str, Any]) -> None:
         bindings = [{"name": name, "kind": "literal", "value": value} for name, value in values.items()]
@@ -78,7 +78,7 @@ def bind(monkeypatch: pytest.MonkeyPatch) -> Any:
             body = begin(self, **details)
             return {**body, "ti_context": {**body["ti_context"], "arg_bindings": bindings}}
 
-        monkeypatch.setattr(TaskSupervisor, "begin", begin_with_them)
+        monkeypatch.setattr(TaskSupervisor, "start_task", begin_with_them)
 
     return with_arguments
 

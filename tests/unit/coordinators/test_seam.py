@@ -192,5 +192,5 @@ def test_get_xcom_matches_airflow_handler(stage: Any, key: str) -> None:
     task = {"what": SimpleNamespace(id=uuid4()), "client": client, "logger": None}
     supervisor = TaskSupervisor({**task, "subprocess_logs_to_stdout": False}, pid=1)
     expected, options = handle_get_xcom(client, request)
-    assert supervisor.answer(request, 1, None).body == expected.model_dump(**options)
+    assert supervisor.answer_request(request, 1, None).body == expected.model_dump(**options)
     assert urls[0] == urls[1]

@@ -37,8 +37,8 @@ def counted(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, str]]]
         assert timedelta(0) < took < timedelta(seconds=30)
         kept.append((name, tags))
 
-    monkeypatch.setattr(metrics, "incr", lambda name, tags: kept.append((name, tags)))
-    monkeypatch.setattr(metrics, "timing", timing)
+    monkeypatch.setattr(metrics, "increment_counter", lambda name, tags: kept.append((name, tags)))
+    monkeypatch.setattr(metrics, "record_duration", timing)
     return kept
 
 

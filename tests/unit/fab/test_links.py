@@ -19,7 +19,7 @@ from tests.unit.fab import accounts
 from tests.unit.server.conftest import Api
 from tests.unit.server.pages.forms import form_of, send
 
-from airflow_handoff._airflow.assignees import abandoned
+from airflow_handoff._airflow.assignees import find_abandoned_requests
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.question import Respondent
 
@@ -33,8 +33,8 @@ def _keys(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """A key to sign links with, and one for the forms; links that a test has ended hold in the next one."""
     from airflow_handoff.compat import secrets
 
-    monkeypatch.setattr(secrets, "link_keys", lambda: KEY)
-    monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
+    monkeypatch.setattr(secrets, "read_link_keys", lambda: KEY)
+    monkeypatch.setattr(secrets, "read_api_secret", lambda: "the-secret-of-the-api-server")
 
 
 def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, **asked: Any) -> str:
@@ -45,8 +45,8 @@ def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, 
         dag_id, "run", "ask", asked=question, signed_links=True, **asked
     )  # fmt: skip
     until = datetime.now(timezone.utc) + timedelta(hours=1)
-    claim = LinkClaim(ti_id, question.digest, person, until, made_at=made_at)
-    return f"/handoff/link?token={LinkKeys.parse(KEY).sign(claim)}"
+    claim = LinkClaim(ti_id, question.digest, person, until, created_at=made_at)
+    return f"/handoff/link?token={LinkKeys.parse(KEY).sign_claim(claim)}"
 
 
 async def approve(api: Api, page: httpx.Response) -> httpx.Response:
@@ -94,16 +94,16 @@ async def test_an_op_can_reassign_an_abandoned_request(api: Api, dag_id: str) ->
     """Only an Op can reassign a request whose only assignee has left."""
     from airflow_handoff._airflow import apiserver
 
-    assert apiserver.known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
+    assert apiserver.filter_known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
     rows.add_task(
-        dag_id, "run", "gate", asked=rows.question(form={}, assigned_users=(Respondent.of("carol"),))
+        dag_id, "run", "gate", asked=rows.question(form={}, assigned_users=(Respondent.from_value("carol"),))
     )
     path = f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate/hand-over"
     body = {"from": "carol", "to": "alice"}
-    assert [key.dag_id for key in abandoned()].count(dag_id) == 0
+    assert [key.dag_id for key in find_abandoned_requests()].count(dag_id) == 0
     assert (await api.call("POST", path, json=body, user="bob")).status_code == 403
     with accounts.deleted("carol"):
-        assert [key.dag_id for key in abandoned()].count(dag_id) == 1
+        assert [key.dag_id for key in find_abandoned_requests()].count(dag_id) == 1
         assert (await api.call("POST", path, json=body, user="bob")).status_code == 403
         given = await api.call("POST", path, json=body, user="admin")
         assert given.status_code == 200, given.text
@@ -132,7 +132,7 @@ async def test_link_is_checked_again_after_delay(
     rows.change_task(dag_id, "run", "ask", updated_at=rows.utcnow() + timedelta(seconds=3))
     with ExitStack() as later:
         left = accounts.deactivated("carol")
-        monkeypatch.setattr(telemetry, "held", lambda why: later.enter_context(left))
+        monkeypatch.setattr(telemetry, "count_delayed_answer", lambda why: later.enter_context(left))
         refused = await approve(api, page)
     assert (refused.status_code, responded_by(dag_id)) == (403, None)
 
@@ -164,7 +164,7 @@ async def test_revoke_links(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_departed_users_are_not_emailed(api: Api, dag_id: str) -> None:
     """The task looks up inactive users and the requester through reserved XCom keys."""
-    from airflow_handoff.hitl.delivery.revocations import key_of
+    from airflow_handoff.hitl.delivery.revocations import encode_users_key
     from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
     async def airflow(_: Request) -> JSONResponse:
@@ -177,7 +177,7 @@ async def test_departed_users_are_not_emailed(api: Api, dag_id: str) -> None:
     headers = {"authorization": f"Bearer {token}"}
     xcoms = f"http://airflow.example/execution/xcoms/{dag_id}/run/ask"
     async with httpx.AsyncClient(transport=httpx.ASGITransport(found), headers=headers) as task:
-        path = f"{xcoms}/{key_of([CAROL, BOB])}"
+        path = f"{xcoms}/{encode_users_key([CAROL, BOB])}"
         assert (await task.get(path)).status_code == 404, "nobody has left"
         for leaves in (accounts.deactivated, accounts.deleted):
             with leaves("carol"):

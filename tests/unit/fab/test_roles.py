@@ -48,13 +48,13 @@ def _groups(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     from airflow_handoff.compat import secrets
 
     monkeypatch.setattr(get_auth_manager(), "__class__", GroupsAuthManager)
-    monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
+    monkeypatch.setattr(secrets, "read_api_secret", lambda: "the-secret-of-the-api-server")
 
 
 def ask(dag_id: str) -> None:
     """Create a request for each of :data:`PEOPLE`."""
     for task_id, people in PEOPLE.items():
-        asked = rows.question(task_id, form={}, assigned_users=tuple(map(Respondent.of, people)))
+        asked = rows.question(task_id, form={}, assigned_users=tuple(map(Respondent.from_value, people)))
         rows.add_task(dag_id, "run", task_id, asked=asked)
 
 

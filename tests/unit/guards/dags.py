@@ -55,4 +55,4 @@ def parsed(build):
 
 def graph_of(build):
     """Return the graph of the serialized Dag."""
-    return graph.read(dump_dag(parsed(build)[0]))
+    return graph.read_graph(dump_dag(parsed(build)[0]))

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 from tests.unit.guards.dags import ask, graph_of, group, step
 
-from airflow_handoff.hitl.guards.clearing import Instance, also_needed
+from airflow_handoff.hitl.guards.clearing import Instance, find_tasks_to_clear
 from airflow_handoff.operators.hitl import HITLEntryOperator
 
 
@@ -43,13 +43,13 @@ CLEARS = {
 def test_clear_of_an_input(name):
     cleared, *kept, expected = CLEARS[name]
     graph = graph_of(lambda: step("total") >> step("describe") >> ask())
-    assert also_needed(graph, [cleared], kept) == expected
-    assert also_needed(graph, [cleared, *kept], []) == set()
+    assert find_tasks_to_clear(graph, [cleared], kept) == expected
+    assert find_tasks_to_clear(graph, [cleared, *kept], []) == set()
 
 
 def test_form_approves_nothing():
     graph = graph_of(lambda: step("total") >> HITLEntryOperator(task_id="ask", subject="Amount?"))
-    assert also_needed(graph, [ran("total", "success", 1, 2)], [PENDING]) == set()
+    assert find_tasks_to_clear(graph, [ran("total", "success", 1, 2)], [PENDING]) == set()
 
 
 @pytest.mark.parametrize(("index", "expected"), [(0, set()), (1, {"ask"})])
@@ -57,4 +57,4 @@ def test_item_of_a_group_needs_only_its_own_request(index, expected):
     graph = graph_of(lambda: group("g", [*"AB"], lambda: step("total") >> ask()))
     cleared = [ran("total", "success", 1, 2, index=0), ran("ask", "deferred", 5, index=index)]
     kept = [ran("total", "success", 1, 2, index=1), ran("ask", "deferred", 5, index=1 - index)]
-    assert also_needed(graph, cleared, kept) == expected
+    assert find_tasks_to_clear(graph, cleared, kept) == expected

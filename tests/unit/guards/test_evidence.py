@@ -6,10 +6,10 @@ import pytest
 from tests.unit.guards.dags import ONE, ask, ask_each, each, graph_of, review_each, step
 
 from airflow_handoff._schema.entries import Outcome
-from airflow_handoff.hitl.guards.earlier_formats import earlier_items
-from airflow_handoff.hitl.guards.evidence import NOT_ASKED, UNRECORDED, decision_of
+from airflow_handoff.hitl.guards.earlier_formats import derive_item_matches
+from airflow_handoff.hitl.guards.evidence import NOT_ASKED, UNRECORDED, derive_decision
 from airflow_handoff.hitl.guards.routing import Routing
-from airflow_handoff.hitl.guards.task_records import Records
+from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.hitl.presentation import text
 from airflow_handoff.operators.hitl import HITLOperator
 
@@ -18,12 +18,12 @@ SKIPS, NOTHING = Routing(frozenset({"pay"})).serialize(), Routing(frozenset()).s
 
 
 def asked(state="success", **fields):
-    return Records(state, has_request=True, **fields)
+    return TaskRecords(state, has_request=True, **fields)
 
 
 def read(found, approval=ask, name="pay"):
     graph = graph_of(lambda: approval() >> step("pay") >> step("book"))
-    decision = decision_of(graph, graph.nodes["ask"], found)
+    decision = derive_decision(graph, graph.nodes["ask"], found)
     return decision.state, decision.excludes(graph, graph.nodes["ask"], graph.nodes[name])
 
 
@@ -56,18 +56,18 @@ RECORDS = {
     "Reject in the row": (asked(chosen=["Reject"]), "success", True),
     "Approve in the row": (asked(chosen=["Approve"]), "success", False),
     "nothing after a timeout": (asked(), UNRECORDED, False),
-    "never asked": (Records("success"), "success", False),
-    "nothing after a retry": (Records("success", try_number=2), UNRECORDED, False),
+    "never asked": (TaskRecords("success"), "success", False),
+    "nothing after a retry": (TaskRecords("success", try_number=2), UNRECORDED, False),
     "a program's result": (asked(xcoms={"return_value": None}), "success", False),
     "marked while suspended": (asked(is_suspended=True), "success", False),
-    "marked before it started": (Records("success", has_started=False, try_number=2), "success", False),
+    "marked before it started": (TaskRecords("success", has_started=False, try_number=2), "success", False),
     "marked in the audit log": (asked(entries={"handoff_marked_success": {}}), "success", False),
     "overridden failure": (asked(xcoms={"handoff": FAILED}, chosen=["Reject"]), "success", False),
     "rejected, then marked as failed": (asked("failed", xcoms={"handoff_routing": SKIPS}), "failed", True),
     "cleared": (asked(None, xcoms={"handoff_routing": SKIPS}), None, False),
     "skipped by a timeout": (asked("skipped", xcoms={"handoff": None}), "skipped", False),
-    "skipped by the Dag": (Records("skipped"), NOT_ASKED, False),
-    "skipped by a user": (Records("skipped", entries={"handoff_marked_skipped": {}}), "skipped", True),
+    "skipped by the Dag": (TaskRecords("skipped"), NOT_ASKED, False),
+    "skipped by a user": (TaskRecords("skipped", entries={"handoff_marked_skipped": {}}), "skipped", True),
 }
 
 
@@ -94,7 +94,7 @@ def test_lost_rejection_reaches_as_far_as_the_recorded_one(all_levels):
     assert found == ("success", all_levels)
 
 
-NOTE = text.escaped(
+NOTE = text.escape_markdown(
     "ask 1: skipped all items of pay_all, because their map indexes cannot be matched with this"
 )
 VERSION_1 = {"version": 1, "skipped": ["pay_all"], "followed": [], "withholds": False}
@@ -113,7 +113,7 @@ EARLIER = {
 def test_runs_of_earlier_releases_match_as_they_did(name):
     xcoms, expected = EARLIER[name]
     graph = graph_of(lambda: ask_each([*"AB"]) >> each("pay_all", x=[1, 2]) >> each("book", ONE, x=[1, 2]))
-    assert earlier_items(graph, graph.nodes["ask"], [asked(xcoms=xcoms)]).same.keys() == expected
+    assert derive_item_matches(graph, graph.nodes["ask"], [asked(xcoms=xcoms)]).same.keys() == expected
 
 
 @pytest.mark.parametrize(
@@ -123,5 +123,5 @@ def test_runs_of_earlier_releases_match_as_they_did(name):
 )
 def test_earlier_rejection_does_not_exclude_the_approved_results(xcoms):
     graph = graph_of(lambda: each("pay", x=review_each(step("items"))))
-    decision = decision_of(graph, graph.nodes["ask"], asked(xcoms=xcoms, chosen=["Reject"]))
+    decision = derive_decision(graph, graph.nodes["ask"], asked(xcoms=xcoms, chosen=["Reject"]))
     assert decision.routing.absent == {"pay"}

@@ -69,7 +69,7 @@ def test_order_of_keys_does_not_matter():
 
     serialized = dump_dag(parsed(build)[0])
     for stored in (serialized, json.loads(json.dumps(serialized, sort_keys=True))):
-        nodes = graph.read(stored).nodes
+        nodes = graph.read_graph(stored).nodes
         assert [(nodes[name].producers, nodes[name].source) for name in ("ask", "pay")] == [
             ({"xs", "ys"}, None)
         ] * 2
@@ -87,7 +87,7 @@ def test_unknown_format_is_an_error_only_with_approvals(change):
     def read(build):
         text = json.dumps(dump_dag(parsed(build)[0]))
         assert CHANGES[change][0] in text
-        return graph.read(json.loads(text.replace(*CHANGES[change])))
+        return graph.read_graph(json.loads(text.replace(*CHANGES[change])))
 
     assert read(lambda: step("load") >> step("pay")) is None
     with pytest.raises(graph.UnreadableDag):
@@ -98,4 +98,4 @@ def test_dag_without_edges_may_name_its_tasks_in_options():
     found = graph_of(
         lambda: (hitl.HITLOperator(task_id="ask", subject="Which?", options=["pay"]), step("pay"))
     )
-    assert found.deciders_of == {"ask": set(), "pay": set()}
+    assert found.upstream_deciders == {"ask": set(), "pay": set()}

@@ -6,9 +6,9 @@ import pytest
 from airflow.sdk import Asset, task
 from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, review_each, step
 
-from airflow_handoff._request.expansion import matcher_of
+from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff.hitl.guards.routing import Items, Routing
+from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
 REGIONS, APPS = ["eu", "us"], ["web", "db"]
@@ -84,7 +84,7 @@ MATCHES = {
 def test_items_are_matched_or_the_author_is_warned(shape):
     build, expected = MATCHES[shape]
     dag, warnings = parsed(lambda: build(step("xs"), step("ys")))
-    assert matcher_of(dag.get_task("ask")).items().same.get("pay") == expected
+    assert build_index_matcher(dag.get_task("ask")).match_items().same.get("pay") == expected
     assert ["The items of pay cannot be matched" in one for one in warnings] == [True] * (
         expected is UNMATCHED
     )
@@ -105,8 +105,8 @@ ABSENT = {
 @pytest.mark.parametrize("shape", ABSENT)
 def test_tasks_over_results_have_no_instance_for_a_rejected_item(shape):
     build, expected = ABSENT[shape]
-    matcher = matcher_of(parsed(lambda: build(step("xs")))[0].get_task("ask"))
-    assert matcher.absent(matcher.downstream, has_result=False) == expected
+    matcher = build_index_matcher(parsed(lambda: build(step("xs")))[0].get_task("ask"))
+    assert matcher.find_absent_tasks(matcher.downstream, has_result=False) == expected
 
 
 @pytest.mark.parametrize(
@@ -138,15 +138,15 @@ def test_later_task_skips_all_items_only_if_it_uses_the_same_lists():
 
 
 def test_records_of_an_edited_dag_match_only_what_both_match():
-    before = Items({"pay": frozenset(), "book": frozenset()}, frozenset({"mail"}))
-    after = Items({"pay": frozenset({"load"})}, related=frozenset({"book"}))
-    merged = Items.parse(before.serialize()).merged(Items.parse(after.serialize()))
+    before = ItemMatches({"pay": frozenset(), "book": frozenset()}, frozenset({"mail"}))
+    after = ItemMatches({"pay": frozenset({"load"})}, related=frozenset({"book"}))
+    merged = ItemMatches.parse(before.serialize()).merge_with(ItemMatches.parse(after.serialize()))
     assert merged == after
-    assert [set(merged.confirmed({"load": count}, 3).same) for count in (3, 2)] == [{"pay"}, set()]
+    assert [set(merged.confirm_counts({"load": count}, 3).same) for count in (3, 2)] == [{"pay"}, set()]
 
 
 @pytest.mark.parametrize(
-    "record", [Items(), Routing(frozenset(), absent=frozenset({"pay"}))], ids=["items", "routing"]
+    "record", [ItemMatches(), Routing(frozenset(), absent=frozenset({"pay"}))], ids=["items", "routing"]
 )
 def test_record_of_a_later_release_is_refused(record):
     stored = record.serialize()

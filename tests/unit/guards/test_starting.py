@@ -6,10 +6,10 @@ import pytest
 from tests.unit.guards.dags import ONE, ask, ask_each, each, group, parsed, review_each, step
 
 from airflow_handoff._airflow.supervisor.serialization import dump_dag
-from airflow_handoff._request.expansion import matcher_of
+from airflow_handoff._request.expansion import build_index_matcher
 from airflow_handoff.hitl.guards import graph
-from airflow_handoff.hitl.guards.evidence import MARKED, NOT_ASKED, UNRECORDED, Decision, Evidence
-from airflow_handoff.hitl.guards.routing import Items, Routing
+from airflow_handoff.hitl.guards.evidence import MARKED, NOT_ASKED, UNRECORDED, Evidence, InstanceDecision
+from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.start_check import StartCheck
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator
 
@@ -21,28 +21,28 @@ ABC = [*"ABC"]
 
 def evidence_of(task, letters, counts):
     """Return what the task would have recorded."""
-    matcher, arguments = matcher_of(task), getattr(task, "partial_kwargs", None) or vars(task)
+    matcher, arguments = build_index_matcher(task), getattr(task, "partial_kwargs", None) or vars(task)
     all_levels = arguments.get("ignore_downstream_trigger_rules", False)
     targets = [
         task.dag.get_task(name) for name in (matcher.downstream if all_levels else task.downstream_task_ids)
     ]
     names = frozenset(one.task_id for one in targets if not one.is_teardown and one.task_id != "summary")
-    absent = matcher.absent(names, has_result=not matcher.withholds)
+    absent = matcher.find_absent_tasks(names, has_result=not matcher.withholds)
     routings = {
         "n": Routing(names, None, all_levels, arguments.get("reject_policy", "any"), absent),
         "c": Routing(frozenset()),
     }
     first = 0 if matcher.decider.axes else -1
-    decisions = {n: Decision(STATES[one], routings.get(one)) for n, one in enumerate(letters, first)}
-    items = matcher.items() if matcher.decider.axes and letters.strip("?") else Items()
+    decisions = {n: InstanceDecision(STATES[one], routings.get(one)) for n, one in enumerate(letters, first)}
+    items = matcher.match_items() if matcher.decider.axes and letters.strip("?") else ItemMatches()
     counts = dict.fromkeys(task.dag.task_ids, len(letters)) | counts
-    return Evidence(decisions, items.confirmed(counts, len(letters)))
+    return Evidence(decisions, items.confirm_counts(counts, len(letters)))
 
 
 def starts(build, decisions, instances, counts):
     """Return ``y`` for each instance of ``pay`` that starts, ``s`` for a skip and ``f`` for a failure."""
     dag = parsed(build)[0]
-    found = graph.read(dump_dag(dag))
+    found = graph.read_graph(dump_dag(dag))
     check = StartCheck(found, "pay")
     decisions = {"ask": decisions} if isinstance(decisions, str) else decisions
     evidence = {name: evidence_of(dag.get_task(name), one, counts) for name, one in decisions.items()}

@@ -9,20 +9,20 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.policy import Excluded, GroupRule, Level, Rules, rule_problems
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState
-from airflow_handoff.hitl.tables.authors import described as corrections
+from airflow_handoff.hitl.tables.authors import describe_corrections as corrections
 from airflow_handoff.hitl.verdict import (
     Approved,
     Corrected,
     Counted,
     Decision,
     Refused,
-    decide,
+    evaluate_event,
 )
-from airflow_handoff.hitl.verdict import after as becomes
+from airflow_handoff.hitl.verdict import apply_decision as becomes
 
 T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
 ADA, BOB, CLEO, DAN = (Respondent(id=name[0], name=name) for name in ("ada", "bob", "cleo", "dan"))
@@ -56,7 +56,7 @@ def say(
 ) -> Decision:
     """Return the decision for an answer by *person*."""
     answer = Answer(chosen_options=(option,), respondent=person, responded_at=at, comment=comment)
-    return decide(state, answer, at)
+    return evaluate_event(state, answer, at)
 
 
 def after(state: RequestState, person: Respondent, option: str = "Approve", **more: Any) -> RequestState:
@@ -90,7 +90,7 @@ def test_delegate_of_two_users_has_one_vote() -> None:
     """A link identifies dan by name, and a login by ID."""
     given = tuple(Delegation(delegator=name, receiver="dan", until=T0 + MINUTE) for name in ("ada", "bob"))
     state = waiting(ADA, BOB, required_approvals=2).model_copy(update={"delegations": given})
-    voted = after(state.model_copy(update={"row_people": open_to(state)}), DAN)
+    voted = after(state.model_copy(update={"row_people": list_assignees_and_delegates(state)}), DAN)
     for dan in (DAN, Respondent(id="dan", name="dan")):
         assert "you approved for ada" in refusal(say(voted, dan))
 

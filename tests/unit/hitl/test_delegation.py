@@ -5,7 +5,12 @@ from __future__ import annotations
 import json
 from datetime import datetime, timedelta, timezone
 
-from airflow_handoff.hitl.delegation import Delegated, concerning, read, written
+from airflow_handoff.hitl.delegation import (
+    Delegated,
+    parse_delegations,
+    select_for_request,
+    serialize_delegations,
+)
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Question, Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -35,7 +40,7 @@ def asking(*people: Respondent, out: str | None = None) -> RequestState:
 
 def delegators(state: RequestState, at: datetime = NOW) -> list[str]:
     """Return the users that bob may answer for."""
-    return [held.delegator for held in concerning([AWAY], state, at)]
+    return [held.delegator for held in select_for_request([AWAY], state, at)]
 
 
 def test_delegator_matches_by_id_or_name() -> None:
@@ -46,7 +51,7 @@ def test_delegator_matches_by_id_or_name() -> None:
     assert delegators(asking(BY_ID, BY_NAME)) == ["ada", "2"]
     assert delegators(asking(Respondent(id="7", name="2"))) == []
     assert delegators(asking(BY_BOTH), NOW + HOUR) == []
-    assert read(written([AWAY])) == (AWAY,)
+    assert parse_delegations(serialize_delegations([AWAY])) == (AWAY,)
 
 
 def test_excluded_user_cannot_delegate() -> None:
@@ -59,10 +64,12 @@ def test_excluded_user_cannot_delegate() -> None:
 def test_earlier_releases_ignore_a_scheduled_delegation() -> None:
     """They require ``until`` and ignore unknown keys, so they would otherwise apply it at once."""
     scheduled = AWAY.model_copy(update={"start": NOW + HOUR / 2})
-    stored, immediate = json.loads(text := written([scheduled, AWAY]))
+    stored, immediate = json.loads(text := serialize_delegations([scheduled, AWAY]))
     assert (stored["version"], "until" in stored) == (2, False)
     assert set(immediate) == {"from", "to", "until", "from_id", "from_email", "by", "at"}
-    assert read(text) == (scheduled, AWAY)
-    active = [bool(concerning([scheduled], asking(BY_NAME), NOW + HOUR * part)) for part in (0, 0.5, 1)]
+    assert parse_delegations(text) == (scheduled, AWAY)
+    active = [
+        bool(select_for_request([scheduled], asking(BY_NAME), NOW + HOUR * part)) for part in (0, 0.5, 1)
+    ]
     assert active == [False, True, False]
-    assert read([{**immediate, "version": 3}, immediate]) == (AWAY,)
+    assert parse_delegations([{**immediate, "version": 3}, immediate]) == (AWAY,)

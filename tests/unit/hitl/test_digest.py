@@ -19,13 +19,13 @@ VECTORS = json.loads(Path(__file__).with_name("digests.json").read_text(encoding
 def test_digest_formulas_are_stable(vector: dict[str, Any]) -> None:
     """The first digest is current, and the others come from earlier releases."""
     asked = Question.model_validate(vector["question"])
-    held = digest.of_value(vector["held"]) if "held" in vector else None
-    assert digest.of_question(asked, held) == vector["digests"][0]
+    held = digest.hash_value(vector["held"]) if "held" in vector else None
+    assert digest.hash_question(asked, held) == vector["digests"][0]
     other = asked.model_copy(update={"subject": "Another?"})
     for known in vector["digests"]:
-        assert digest.names(known, asked, held)
-        assert not digest.names(known, other, held)
-    assert not digest.names(vector["digests"][0], asked, "another result")
+        assert digest.matches_question(known, asked, held)
+        assert not digest.matches_question(known, other, held)
+    assert not digest.matches_question(vector["digests"][0], asked, "another result")
 
 
 @pytest.mark.parametrize(
@@ -39,5 +39,5 @@ def test_digest_formulas_are_stable(vector: dict[str, Any]) -> None:
 )
 def test_digest_is_independent_of_the_database(value: Any, same: Any) -> None:
     """Databases differ in key order and number formats."""
-    assert digest.of_value(value) == digest.of_value(same)
-    assert digest.of_value(value) != digest.of_value([value])
+    assert digest.hash_value(value) == digest.hash_value(same)
+    assert digest.hash_value(value) != digest.hash_value([value])

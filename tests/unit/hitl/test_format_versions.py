@@ -8,7 +8,7 @@ from datetime import datetime, timezone
 import pytest
 
 from airflow_handoff._schema.formats import FormatTooNew
-from airflow_handoff._store.audit_log import LogEntry, require_supported
+from airflow_handoff._store.audit_log import LogEntry, require_supported_format
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.delivery import callback, revocations, token
 from airflow_handoff.hitl.state import RequestState
@@ -19,13 +19,15 @@ KEY, NOW = "a-key-for-tests-only", datetime.now(timezone.utc)
 @pytest.mark.parametrize(
     "read",
     [
-        delegation.read,
-        revocations.read,
-        callback.queued,
-        lambda text: require_supported(
+        delegation.parse_delegations,
+        revocations.parse_revocations,
+        callback.parse_queue,
+        lambda text: require_supported_format(
             [LogEntry(NOW, "handoff_answer", "ada", "dag", "run", "ask", -1, 1, text)]
         ),
-        lambda text: token.LinkKeys.parse(KEY).read(token._signed(KEY, token.encoded(json.loads(text))), NOW),
+        lambda text: token.LinkKeys.parse(KEY).verify_token(
+            token._sign_body(KEY, token.encode_json(json.loads(text))), NOW
+        ),
     ],
 )
 def test_later_version_is_reported(read):

@@ -24,9 +24,9 @@ from airflow_handoff.hitl.verdict import (
     Revised,
     TimedOut,
     Wait,
-    after,
-    decide,
-    next_timer,
+    apply_decision,
+    evaluate_event,
+    find_next_timer,
 )
 
 T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
@@ -97,7 +97,7 @@ class PolicyMachine(RuleBasedStateMachine):
     def answer(self, person: Respondent, option: str) -> None:
         """Somebody answers."""
         before = self.state
-        decided = decide(before, Answer(chosen_options=(option,), respondent=person), self.now)
+        decided = evaluate_event(before, Answer(chosen_options=(option,), respondent=person), self.now)
         if isinstance(decided, Refused):
             assert decided.reasons[0]
             return
@@ -111,7 +111,7 @@ class PolicyMachine(RuleBasedStateMachine):
         elif isinstance(decided, (Approved, Rejected)):
             self.end = type(decided).__name__
         # A revision normally restarts the timers. Here all rounds share one clock.
-        self.state = after(before, decided, self.now).model_copy(update={"asked_at": T0})
+        self.state = apply_decision(before, decided, self.now).model_copy(update={"asked_at": T0})
 
     @precondition(lambda self: self.end is None)
     @rule(minutes=st.integers(0, 30))
@@ -126,9 +126,9 @@ class PolicyMachine(RuleBasedStateMachine):
         """Do nothing after the request has closed."""
 
     def _timer(self) -> None:
-        decided = decide(self.state, None, self.now)
+        decided = evaluate_event(self.state, None, self.now)
         if isinstance(decided, (Remind, Escalate)):
-            self.state = after(self.state, decided, self.now)
+            self.state = apply_decision(self.state, decided, self.now)
         elif isinstance(decided, TimedOut):
             assert self.state.deadline is not None
             assert self.now >= self.state.deadline
@@ -205,7 +205,7 @@ class PolicyMachine(RuleBasedStateMachine):
         if self.end is None:
             self._all_agree()
         for _ in range(STEPS):
-            wakes = next_timer(self.state)
+            wakes = find_next_timer(self.state)
             if self.end is not None or wakes is None:
                 break
             self.now = max(self.now, wakes)
@@ -219,7 +219,7 @@ class PolicyMachine(RuleBasedStateMachine):
         at = self.now + timedelta(hours=2)  # All steps have started, and all delegations have expired.
         votes = self.state
         for person in PEOPLE:
-            decided = decide(votes, Answer(chosen_options=("Approve",), respondent=person), at)
+            decided = evaluate_event(votes, Answer(chosen_options=("Approve",), respondent=person), at)
             if isinstance(decided, (Approved, Rejected)):
                 against = [vote for vote in decided.votes if not vote.approved]
                 assert isinstance(decided, Approved) or (decided.exhausted and against)

@@ -14,10 +14,10 @@ from airflow_handoff.hitl.question import (
     FormField,
     Question,
     Respondent,
-    default_problems,
-    form_problems,
-    json_problems,
-    option_problems,
+    find_default_problems,
+    find_form_problems,
+    find_json_problems,
+    find_option_problems,
 )
 
 JSON = st.recursive(
@@ -52,18 +52,18 @@ def question(**changes: object) -> Question:
 )
 def test_respondent_formats(value: object, expected: Respondent) -> None:
     """An ID can be a number, and a user can have only a name."""
-    assert Respondent.of(value) == expected  # type: ignore[arg-type]
+    assert Respondent.from_value(value) == expected  # type: ignore[arg-type]
 
 
 def test_respondent_matches_by_id_or_name() -> None:
     """Both are compared as strings."""
     assigned = (
-        Respondent.of({"id": 7, "name": "ada"}),
-        Respondent.of({"id": "ben@example.com", "name": "Ben"}),
+        Respondent.from_value({"id": 7, "name": "ada"}),
+        Respondent.from_value({"id": "ben@example.com", "name": "Ben"}),
     )
-    assert Respondent.of({"id": "7", "name": "Ada L."}).is_one_of(assigned)
-    assert Respondent.of({"id": "2", "name": "ben@example.com"}).is_one_of(assigned)
-    assert not Respondent.of({"id": "8", "name": "eve"}).is_one_of(assigned)
+    assert Respondent.from_value({"id": "7", "name": "Ada L."}).is_one_of(assigned)
+    assert Respondent.from_value({"id": "2", "name": "ben@example.com"}).is_one_of(assigned)
+    assert not Respondent.from_value({"id": "8", "name": "eve"}).is_one_of(assigned)
 
 
 def test_empty_names_do_not_match() -> None:
@@ -109,27 +109,27 @@ def test_values_are_frozen() -> None:
 )
 def test_invalid_options(options: list[object], word: str) -> None:
     """Each error is one sentence."""
-    (problem,) = option_problems(options)
+    (problem,) = find_option_problems(options)
     assert word in problem
 
 
 def test_good_options_and_defaults_have_no_problem() -> None:
     """Nothing is reported for a question that can be asked."""
-    assert option_problems(["a", "b"]) == []
-    assert default_problems(["a"], ["a", "b"], False) == []
-    assert default_problems(["a", "b"], ["a", "b"], True) == []
+    assert find_option_problems(["a", "b"]) == []
+    assert find_default_problems(["a"], ["a", "b"], False) == []
+    assert find_default_problems(["a", "b"], ["a", "b"], True) == []
 
 
 def test_invalid_defaults() -> None:
     """Unknown defaults and too many defaults have different errors."""
-    assert "subset" in default_problems(["z"], ["a"], False)[0]
-    assert "More than one" in default_problems(["a", "b"], ["a", "b"], False)[0]
+    assert "subset" in find_default_problems(["z"], ["a"], False)[0]
+    assert "More than one" in find_default_problems(["a", "b"], ["a", "b"], False)[0]
 
 
 @pytest.mark.parametrize("name", ["_options", "handoff:seen", *sorted(SERIALIZATION_KEYS)])
 def test_reserved_names_cannot_be_fields(name: str) -> None:
     """Names that Airflow or the form use are refused when the Dag is parsed."""
-    assert name in form_problems({name: FormField(name)})[0]
+    assert name in find_form_problems({name: FormField(name)})[0]
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_reserved_names_cannot_be_fields(name: str) -> None:
 )
 def test_invalid_fields(field: FormField, word: str) -> None:
     """Invalid schemas and non-JSON defaults are reported with the field name."""
-    (problem,) = form_problems({"a": field})
+    (problem,) = find_form_problems({"a": field})
     assert word in problem
     assert "'a'" in problem
 
@@ -152,32 +152,32 @@ def test_invalid_fields(field: FormField, word: str) -> None:
 @given(JSON)
 def test_plain_json_has_no_problem(value: object) -> None:
     """Any JSON without reserved keys is valid."""
-    assert json_problems(value) == []
+    assert find_json_problems(value) == []
 
 
 @given(JSON, st.sampled_from(sorted(SERIALIZATION_KEYS)), JSON)
 def test_a_reserved_key_is_found_at_any_depth(inner: object, key: str, outer: object) -> None:
     """A serialization key cannot hide below lists and dictionaries."""
-    assert any(key in problem for problem in json_problems([outer, {"a": [{key: inner}]}]))
+    assert any(key in problem for problem in find_json_problems([outer, {"a": [{key: inner}]}]))
 
 
 @pytest.mark.parametrize("text", ["a\0b", "\ud800"])
 def test_unstorable_text(text: str) -> None:
     """NUL characters and half surrogates would fail the task when its result is stored."""
-    assert json_problems({"a": text})
-    assert json_problems({text: "a"})
+    assert find_json_problems({"a": text})
+    assert find_json_problems({text: "a"})
 
 
 @pytest.mark.parametrize("number", [2**64, -(2**63) - 1, 10**400])
 def test_oversized_integers_are_rejected(number: int) -> None:
     """They would crash the supervisor, which encodes answers as MessagePack."""
-    assert json_problems({"n": [number]})
+    assert find_json_problems({"n": [number]})
 
 
 @pytest.mark.parametrize("number", [2**64 - 1, -(2**63), True, 1e300])
 def test_a_number_that_the_supervisor_encodes_is_fine(number: float) -> None:
     """The bounds themselves are allowed."""
-    assert json_problems({"n": number}) == []
+    assert find_json_problems({"n": number}) == []
 
 
 def test_very_deep_input_is_invalid_without_recursion() -> None:
@@ -185,7 +185,7 @@ def test_very_deep_input_is_invalid_without_recursion() -> None:
     value: list[object] = []
     for _ in range(100_000):
         value = [value]
-    assert json_problems(value) == ["is nested deeper than 32 levels"]
+    assert find_json_problems(value) == ["is nested deeper than 32 levels"]
 
 
 def test_channel_accepts_its_old_name() -> None:

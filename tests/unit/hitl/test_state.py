@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff.exceptions import UnknownStateVersion
-from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.policy import Level, Rules
 from airflow_handoff.hitl.question import FormField, Question, Respondent, Vote
 from airflow_handoff.hitl.state import HANDOFF_KEY, Delegation, InvalidAnswer, RequestState
@@ -74,7 +74,7 @@ def test_the_state_is_read_through_the_envelopes_of_both_serializations() -> Non
     kwargs = STATE.to_kwargs()
     assert RequestState.from_kwargs(old_envelope(kwargs)) == STATE
     wrapped = {"__classname__": "builtins.tuple", "__version__": 1, "__data__": [1, {"a": 2}]}
-    assert unwrapped({"x": wrapped}) == {"x": [1, {"a": 2}]}
+    assert strip_envelopes({"x": wrapped}) == {"x": [1, {"a": 2}]}
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_the_state_is_read_through_the_envelopes_of_both_serializations() -> Non
 )
 def test_serialized_datetime_is_unwrapped_to_a_string(stored: dict[str, Any]) -> None:
     """A run that ends with an approval reports the answer time in a standard format."""
-    assert unwrapped({"responded_at": stored}) == {"responded_at": "2026-01-01T00:00:00.250000+00:00"}
+    assert strip_envelopes({"responded_at": stored}) == {"responded_at": "2026-01-01T00:00:00.250000+00:00"}
 
 
 @pytest.mark.parametrize("stored_as", [lambda value: value, old_envelope])
@@ -106,13 +106,13 @@ def test_authorized_user_is_added_to_stored_kwargs(stored_as: Any) -> None:
     """Other fields and the input are unchanged."""
     stored = stored_as({**STATE.to_kwargs(), "other": {"a": [1]}})
     before = json.dumps(stored)
-    once = RequestState.amended(stored, admitted=["7"])
-    twice = RequestState.amended(once, admitted=["8"])
+    once = RequestState.amend_kwargs(stored, admitted=["7"])
+    twice = RequestState.amend_kwargs(once, admitted=["8"])
     assert RequestState.from_kwargs(twice) == STATE.model_copy(update={"admitted": ("7", "8")})
-    assert unwrapped(twice)["other"] == {"a": [1]}
+    assert strip_envelopes(twice)["other"] == {"a": [1]}
     assert json.dumps(stored) == before
     with pytest.raises(ValueError, match="expected a mapping"):
-        RequestState.amended(None, admitted=["1"])
+        RequestState.amend_kwargs(None, admitted=["1"])
 
 
 @pytest.mark.parametrize("kwargs", [None, {}, {"event": {}}, {"handoff": None}, {"handoff": "x"}])
@@ -172,8 +172,8 @@ def test_delegations_are_written_into_stored_kwargs(envelope: Any) -> None:
     """A new delegation is readable with each of Airflow's serialization formats."""
     stored = envelope(STATE.model_copy(update={"delegations": ()}).to_kwargs())
     given = Delegation(delegator="ada", receiver="7", until=WHEN)
-    state = RequestState.from_kwargs(RequestState.amended(stored, delegations=[given], admitted=["7"]))
+    state = RequestState.from_kwargs(RequestState.amend_kwargs(stored, delegations=[given], admitted=["7"]))
     assert state is not None
     assert state.delegations == (given,)
     assert state.admitted == ("7",)
-    assert [person.id for person in open_to(state)] == ["1", "7"]
+    assert [person.id for person in list_assignees_and_delegates(state)] == ["1", "7"]

@@ -11,7 +11,7 @@ import pytest
 
 from airflow_handoff.hitl import values
 from airflow_handoff.hitl.question import FormField
-from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.hitl.values import describe_schema_errors
 
 COSTLY = "^(a|aa)+$"
 
@@ -40,7 +40,7 @@ def test_slow_pattern_times_out(schema: dict[str, Any], value: Any, monkeypatch:
     other = threading.Thread(target=turn)
     other.start()
     began = time.monotonic()
-    reasons = list(value_reasons(FormField("f", schema), value))
+    reasons = list(describe_schema_errors(FormField("f", schema), value))
     took = time.monotonic() - began
     over.set()
     other.join()
@@ -65,7 +65,7 @@ def test_slow_pattern_times_out(schema: dict[str, Any], value: Any, monkeypatch:
 def test_patterns_follow_json_schema(schema: dict[str, Any], value: Any) -> None:
     """The results and error paths match the library's validator."""
     theirs = list(jsonschema.Draft202012Validator(schema).iter_errors(value))
-    ours = list(value_reasons(FormField("f", schema), value))
+    ours = list(describe_schema_errors(FormField("f", schema), value))
     assert bool(ours) == bool(theirs)
     if theirs:
         assert "".join(f"[{step!r}]" for step in theirs[0].absolute_path) in ours[0]
@@ -83,7 +83,7 @@ def test_patterns_follow_json_schema(schema: dict[str, Any], value: Any) -> None
 )
 def test_validation_messages_are_readable(schema: dict[str, Any], value: Any, said: str) -> None:
     """They avoid schema terminology."""
-    assert list(value_reasons(FormField("f", schema), value)) == [f"field 'f': {said}."]
+    assert list(describe_schema_errors(FormField("f", schema), value)) == [f"field 'f': {said}."]
 
 
 @pytest.mark.parametrize(
@@ -104,4 +104,4 @@ def test_date_time_without_an_offset(format: str, texts: list[str]) -> None:
     schema = {"type": "string", "format": format}
     for text in texts:
         taken = sdk.Param(text, **schema).resolve(suppress_exception=True) is not None
-        assert taken is not any(value_reasons(FormField("f", schema), text)), text
+        assert taken is not any(describe_schema_errors(FormField("f", schema), text)), text

@@ -17,8 +17,8 @@ from airflow_handoff.hitl.verdict import (
     Accepted,
     Decision,
     Refused,
-    allowed,
-    decide,
+    describe_allowed_answers,
+    evaluate_event,
     validate_answer,
     validate_defaults,
 )
@@ -51,7 +51,11 @@ def test_required_field() -> None:
     asked = state(NOTE)
     assert "'note' is required" in reasons(validate_answer(asked, answer("a")))
     fields = {"note": {"required": True, "schema": {"type": "string"}}}
-    assert allowed(asked.question) == {"options": ["a", "b"], "multiple": False, "fields": fields}
+    assert describe_allowed_answers(asked.question) == {
+        "options": ["a", "b"],
+        "multiple": False,
+        "fields": fields,
+    }
 
 
 @pytest.mark.parametrize("key", ["_options", *sorted(SERIALIZATION_KEYS)])
@@ -94,19 +98,19 @@ ADA, EVE = (Respondent(id=str(n), name=name) for n, name in enumerate(("ada", "e
 
 def given_by(state: RequestState, person: Respondent) -> Decision:
     """Return the verdict for an answer by *person*, without access to the auth manager."""
-    return decide(state, Answer(chosen_options=("a",), respondent=person), datetime.now(timezone.utc))
+    return evaluate_event(state, Answer(chosen_options=("a",), respondent=person), datetime.now(timezone.utc))
 
 
 def test_auth_manager_decision_is_trusted() -> None:
     """Airflow has checked the user against the same assignees."""
-    asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.of("ada"),)})
+    asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.from_value("ada"),)})
     for person in (ADA, EVE):
         assert isinstance(given_by(asked, person), Accepted)
 
 
 def test_assignees_are_checked_if_the_row_is_outdated() -> None:
     """A name match or the plugin's authorization is sufficient."""
-    asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.of("1"),)})
+    asked = state(assigned_users=("ada",)).model_copy(update={"row_people": (Respondent.from_value("1"),)})
     assert isinstance(given_by(asked, ADA), Accepted)
     assert "Assignees: ada" in reasons(given_by(asked, EVE))
     reported = asked.model_copy(update={"admitted": (EVE.id,)})

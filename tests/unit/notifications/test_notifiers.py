@@ -23,16 +23,16 @@ from dev.receivers import mail_server, web_server
 from dev.slack_workspace import workspace
 from tests.rules.play import aged, suspended_with
 
-from airflow_handoff.hitl.delivery.revocations import users_of
+from airflow_handoff.hitl.delivery.revocations import decode_users_key
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent
 from airflow_handoff.hitl.signature import is_genuine
 from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState, ShownResult
 from airflow_handoff.notifications import builder as builder_module
-from airflow_handoff.notifications.base import NotSent, RequestNotifier, cut
+from airflow_handoff.notifications.base import NotSent, RequestNotifier, truncate_at_word
 from airflow_handoff.notifications.builder import NothingAsked, Notification, build_notifications
-from airflow_handoff.notifications.content import INCOMPLETE
+from airflow_handoff.notifications.content import INCOMPLETE_NOTICE
 from airflow_handoff.notifications.teams import RequestTeamsMessage
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator
 
@@ -45,8 +45,8 @@ ADA, BOB = Respondent(id="ada@example.org", name="Ada"), Respondent(id="bob", na
 def masked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Configure a key and base URL, and return the masked secrets."""
     hidden: list[str] = []
-    monkeypatch.setattr(builder_module.secrets, "link_keys", lambda: KEY)
-    monkeypatch.setattr(builder_module.secrets, "mask", hidden.append)
+    monkeypatch.setattr(builder_module.secrets, "read_link_keys", lambda: KEY)
+    monkeypatch.setattr(builder_module.secrets, "mask_in_logs", hidden.append)
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "https://airflow.example/prod")
     return hidden
 
@@ -78,7 +78,7 @@ def claim_of(link: str) -> LinkClaim:
     """Return the claim of a signed link."""
     address = urlsplit(link)
     assert f"{address.scheme}://{address.netloc}{address.path}" == "https://airflow.example/prod/handoff/link"
-    return LinkKeys.parse(KEY).read(parse_qs(address.query)["token"][0], datetime.now(timezone.utc))
+    return LinkKeys.parse(KEY).verify_token(parse_qs(address.query)["token"][0], datetime.now(timezone.utc))
 
 
 def test_only_personal_recipients_get_signed_links(masked: list[str]) -> None:
@@ -89,10 +89,10 @@ def test_only_personal_recipients_get_signed_links(masked: list[str]) -> None:
     assert shared.page.endswith("/handoff/answer?dag_id=d&run_id=a%2Bb&task_id=pay")
     for notification, person in ((ada, ADA), (bob, BOB)):
         claim = claim_of(notification.link)
-        assert (claim.person, claim.option) == (person, None)
+        assert (claim.user, claim.option) == (person, None)
         assert claim.digest == asked["task"].current_request.digest
         assert {claim_of(link).option for link in notification.option_links.values()} == {"Approve", "Reject"}
-        assert {claim_of(link).person for link in notification.option_links.values()} == {person}
+        assert {claim_of(link).user for link in notification.option_links.values()} == {person}
         assert parse_qs(urlsplit(notification.link).query)["token"][0] in masked
     assert KEY in masked
     assert "token=" not in repr(ada)
@@ -120,7 +120,7 @@ def test_signed_links_are_opt_in() -> None:
     )
     (notification,) = build_notifications(context(BOB), {"bob": "B"}, signed=False)
     assert not notification.signed
-    builder_module.secrets.link_keys = lambda: ""  # type: ignore[assignment]
+    builder_module.secrets.read_link_keys = lambda: ""  # type: ignore[assignment]
     with pytest.raises(NoKey, match="secret_key"):
         build_notifications(context(BOB), {"bob": "B"})
 
@@ -145,7 +145,9 @@ def test_deactivated_users_are_not_notified(monkeypatch: pytest.MonkeyPatch) -> 
     """Explicit recipients of unsigned messages are exempt."""
     places = {"ada@example.org": "A", "bob": "B"}
     monkeypatch.setattr(
-        builder_module.comms, "pull_plainly", lambda ti, key: [one.id for one in users_of(key)][1:]
+        builder_module.comms,
+        "pull_from_database",
+        lambda ti, key: [one.id for one in decode_users_key(key)][1:],
     )
     assert [notification.person for notification in build_notifications(context(ADA, BOB), places)] == [ADA]
     assert [
@@ -203,7 +205,7 @@ def test_email_has_text_and_html_with_working_links(monkeypatch: pytest.MonkeyPa
     for part in (text, html):
         found = re.findall(r"https://airflow\.example/prod/handoff/link\?token=[\w.-]+", part)
         assert {claim_of(link).option for link in found} == {None, "Approve", "Reject"}
-        assert {claim_of(link).person for link in found} == {ADA}
+        assert {claim_of(link).user for link in found} == {ADA}
 
 
 def test_webhook_is_signed_and_retried(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -227,7 +229,7 @@ def test_webhook_is_signed_and_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not is_genuine("webhook-secret", "x", signature, last["body"], now)
     content = json.loads(last["body"])
     assert (last["path"], content["subject"], content["person"]["id"]) == ("/hook", "Pay <b>7</b>?", "bob")
-    assert claim_of(content["link"]).person == BOB
+    assert claim_of(content["link"]).user == BOB
     with web_server(302) as (url, caught):
         monkeypatch.setenv("AIRFLOW_CONN_HOOK", json.dumps({**conn, "host": url}))
         with pytest.raises(NotSent):
@@ -273,7 +275,7 @@ def test_apprise_message_uses_the_recipient_tag(monkeypatch: pytest.MonkeyPatch)
     content = json.loads(message["body"])
     assert content["title"] == "Pay <b>7</b>?"
     (link,) = set(re.findall(r"without a login: (\S+)", content["message"]))
-    assert claim_of(link).person == BOB
+    assert claim_of(link).user == BOB
 
 
 @pytest.mark.parametrize(
@@ -342,7 +344,7 @@ def test_signed_links_are_not_emailed_to_shared_addresses(
     from airflow_handoff.notifications import smtp
 
     sent: list[Any] = []
-    monkeypatch.setattr(smtp.mail, "send", lambda conn_id, message, sender: sent.append(message))
+    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, sender: sent.append(message))
     places = {"bob": place, **more.pop("addresses", {})}
     with pytest.raises(NotSent, match=said):
         smtp.RequestMail(addresses=places, **more)(context(BOB))
@@ -409,8 +411,8 @@ def test_long_chat_messages_are_truncated(monkeypatch: pytest.MonkeyPatch) -> No
 )
 def test_truncation_uses_word_boundaries(text: str, kept: str | None) -> None:
     """Text without spaces is cut at the limit."""
-    assert len(cut(text, 12)) <= 12
-    assert kept in (None, cut(text, 12))
+    assert len(truncate_at_word(text, 12)) <= 12
+    assert kept in (None, truncate_at_word(text, 12))
 
 
 @pytest.mark.parametrize(("most", "signed"), [(3_000, True), (300, False)])
@@ -431,7 +433,7 @@ def test_long_apprise_messages_are_truncated(
     text = json.loads(message["body"])["message"]
     assert len(text) <= most
     assert "words…" in text
-    assert INCOMPLETE in text
+    assert INCOMPLETE_NOTICE in text
     assert ("/handoff/link?token=" if signed else "/handoff/answer?") in text
 
 
@@ -490,7 +492,9 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
 
     sent: list[Any] = []
     arrived = partial(email.message_from_bytes, policy=email.policy.default)
-    monkeypatch.setattr(smtp.mail, "send", lambda _, mail, sender: sent.append(arrived(mail.as_bytes())))
+    monkeypatch.setattr(
+        smtp.mail, "send_email", lambda _, mail, sender: sent.append(arrived(mail.as_bytes()))
+    )
     people = ("ada", "mira", "zoe")
     tell = [
         smtp.RequestMail(addresses={name: f"{name}@example.org" for name in people}),
@@ -638,7 +642,7 @@ def test_webhook_connection_uri(monkeypatch: pytest.MonkeyPatch, written: Any, a
     from airflow_handoff.notifications import http
 
     monkeypatch.setenv("AIRFLOW_CONN_HOOK", written if isinstance(written, str) else json.dumps(written))
-    assert http._address(BaseHook.get_connection("hook")) == address
+    assert http._build_url(BaseHook.get_connection("hook")) == address
 
 
 def test_webhook_extras_become_headers(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -659,7 +663,7 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
     from airflow_handoff.notifications import smtp
 
     sent: list[Any] = []
-    monkeypatch.setattr(smtp.mail, "send", lambda conn_id, message, sender: sent.append(message))
+    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, sender: sent.append(message))
     form = {
         n: FormField(n, {}, None, True, v) for n, v in {"amount": 1234567.8, "api_key": "hunter2"}.items()
     }
@@ -694,7 +698,7 @@ def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, bo
     assert "token=" not in str(channel)
     assert ["Do not forward" in str(card) for card in (channel, personal)] == [False, True]
     assert "Requested by" in str(personal)
-    assert {(one["type"], claim_of(one["url"]).person) for one in personal["actions"]} == {
+    assert {(one["type"], claim_of(one["url"]).user) for one in personal["actions"]} == {
         ("Action.OpenUrl", BOB)
     }
 
@@ -713,7 +717,7 @@ def test_teams_url_as_a_connection_uri_keeps_its_query(monkeypatch: pytest.Monke
 def test_teams_signature_is_masked(monkeypatch: pytest.MonkeyPatch, is_uri: bool) -> None:
     """Airflow masks neither a connection's host nor an extra named ``sig``."""
     masked: list[str] = []
-    monkeypatch.setattr("airflow_handoff.compat.secrets.mask", masked.append)
+    monkeypatch.setattr("airflow_handoff.compat.secrets.mask_in_logs", masked.append)
     with web_server() as (url, _):
         url += "/workflows/1?api-version=1&sig=abcdef123"
         connection = url if is_uri else json.dumps({"conn_type": "http", "host": url})
@@ -745,7 +749,9 @@ def test_message_ids_of_a_long_host_are_not_encoded(monkeypatch: pytest.MonkeyPa
     from airflow_handoff.notifications.smtp import RequestMail
 
     sent: list[str] = []
-    monkeypatch.setattr("airflow_handoff._airflow.mail.send", lambda *call: sent.append(call[1].as_string()))
+    monkeypatch.setattr(
+        "airflow_handoff._airflow.mail.send_email", lambda *call: sent.append(call[1].as_string())
+    )
     asked = {**context(ADA), THREADS: {}}
     for _ in range(2):
         RequestMail(base_url=f"https://{'a' * 60}.example.org")(asked)
@@ -781,11 +787,11 @@ def test_webhook_applies_connection_options_and_masks_its_url(masked: list[str])
             conn_id="hook", conn_type="http", host=f"{url}?sig=abc", extra=json.dumps({"proxy": proxy})
         )
         with pytest.raises(NotSent, match=r"^The webhook of connection hook returned 401\.$"):
-            http.post(conn, b"{}")
+            http.post_json(conn, b"{}")
     assert (len(proxied), direct) == (1, [])
     assert masked[-1].endswith("?sig=abc")
-    options = http._client_options({"verify": "False", "timeout": "2"}, "https")
+    options = http._build_client_options({"verify": "False", "timeout": "2"}, "https")
     assert (options["verify"].check_hostname, options["timeout"], options["headers"]) == (False, 2, {})
     for name in ("verify", "cert"):
         with pytest.raises(FileNotFoundError):
-            http._client_options({name: "missing.pem"}, "https")
+            http._build_client_options({name: "missing.pem"}, "https")

@@ -10,8 +10,15 @@ from airflow.sdk import DAG, Param
 from hypothesis import given
 from hypothesis import strategies as st
 
-from airflow_handoff._request.arguments import check_literals, is_literal, key, question, texts, timeout
-from airflow_handoff._request.assignees import people
+from airflow_handoff._request.arguments import (
+    build_question,
+    check_literals,
+    is_literal,
+    parse_duration,
+    to_string_list,
+    validate_approval_key,
+)
+from airflow_handoff._request.assignees import parse_users
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import Respondent
 
@@ -62,7 +69,7 @@ def test_missing_and_templated_arguments_are_not_checked() -> None:
 )
 def test_rendered_values_are_converted_to_strings(value: Any, read: list[str]) -> None:
     """A native template turns text into numbers, and an element into a list."""
-    assert texts(value) == read
+    assert to_string_list(value) == read
 
 
 @pytest.mark.parametrize(
@@ -79,7 +86,7 @@ def test_rendered_values_are_converted_to_strings(value: Any, read: list[str]) -
 )
 def test_assignees_accept_one_or_several_users(value: Any, read: tuple[Respondent, ...]) -> None:
     """Mappings and ids."""
-    assert people(value) == read
+    assert parse_users(value) == read
 
 
 @pytest.mark.parametrize(
@@ -98,14 +105,14 @@ def test_assignees_accept_one_or_several_users(value: Any, read: tuple[Responden
 def test_invalid_assignees_are_rejected(value: Any) -> None:
     """The message says what is expected."""
     with pytest.raises(InvalidQuestion, match="assigned_users"):
-        people(value)
+        parse_users(value)
 
 
 @pytest.mark.parametrize("value", ["", "soon", timedelta(0), -1, [], "0", "²"])
 def test_invalid_timeouts_are_rejected(value: Any) -> None:
     """A timeout is positive."""
     with pytest.raises(InvalidQuestion, match="response_timeout"):
-        timeout(value)
+        parse_duration(value)
 
 
 @given(st.timedeltas(min_value=timedelta(seconds=1), max_value=timedelta(days=3000)))
@@ -113,16 +120,16 @@ def test_a_timeout_keeps_its_value(value: timedelta) -> None:
     """As timedelta, as seconds and as the ISO text that an XCom may hold."""
     from pydantic import TypeAdapter
 
-    assert timeout(value) == value
-    assert timeout(TypeAdapter(timedelta).dump_json(value).decode().strip('"')) == value
-    assert abs(timeout(value.total_seconds()) - value) <= timedelta(milliseconds=1)  # type: ignore[operator]
+    assert parse_duration(value) == value
+    assert parse_duration(TypeAdapter(timedelta).dump_json(value).decode().strip('"')) == value
+    assert abs(parse_duration(value.total_seconds()) - value) <= timedelta(milliseconds=1)  # type: ignore[operator]
 
 
 @pytest.mark.parametrize("value", ["", "a/b", "a\n", "x" * 251, None, 5])
 def test_approval_keys_must_be_url_safe(value: Any) -> None:
     """The approve route has the key in its path."""
     with pytest.raises(InvalidQuestion, match="approval_key"):
-        key(value)
+        validate_approval_key(value)
 
 
 def test_invalid_rendered_question_reports_all_errors() -> None:
@@ -136,12 +143,12 @@ def test_invalid_rendered_question_reports_all_errors() -> None:
         "defaults": None,
     }
     with pytest.raises(InvalidQuestion, match=r"empty.*subset"):
-        question(**{**asked, "options": [], "defaults": ["a"]})
+        build_question(**{**asked, "options": [], "defaults": ["a"]})
     with pytest.raises(InvalidQuestion, match="render_template_as_native_obj"):
-        question(**{**asked, "options": "['a', 'b']"})
+        build_question(**{**asked, "options": "['a', 'b']"})
     with pytest.raises(InvalidQuestion, match="subject"):
-        question(**{**asked, "options": ["a"], "subject": None})
-    assert question(**{**asked, "options": (1, "b"), "subject": 5}).options == ("1", "b")
+        build_question(**{**asked, "options": ["a"], "subject": None})
+    assert build_question(**{**asked, "options": (1, "b"), "subject": 5}).options == ("1", "b")
 
 
 @pytest.mark.parametrize(
@@ -165,11 +172,11 @@ def test_unstorable_text_fails_before_the_request_opens(part: str, value: Any) -
         "assigned_users": None,
     }
     with pytest.raises(InvalidQuestion, match=f'"{part}" contains'):
-        question(**{**asked, part: value})
+        build_question(**{**asked, part: value})
 
 
 @pytest.mark.parametrize("value", [timedelta.max, 999_999_999 * 86_400, True, "P99999999D"])
 def test_overflowing_timeout_is_rejected(value: Any) -> None:
     """It would otherwise fail at run time, when the deadline is computed."""
     with pytest.raises(InvalidQuestion, match="response_timeout"):
-        timeout(value)
+        parse_duration(value)

@@ -29,7 +29,7 @@ def waits(**arguments: Any) -> ExternalCallbackOperator:
 
 def posted(status: str, payload: Any) -> dict[str, Any]:
     """The event that a post resumes the task with."""
-    by = {"id": callback.SYSTEM.id, "name": "callback"}
+    by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     return {**event(callback.RECEIVED, status=status, payload=payload), "responded_by_user": by}
 
 
@@ -48,7 +48,7 @@ def test_the_payload_is_the_value(driver: Driver) -> None:
     assert suspended.state == SUSPENDED
     row = driver.supervisor.row
     assert row.body == "Of order 7.\n\n*Another system answers this, not a person.*"
-    assert [user.id for user in row.assigned_users] == [callback.SYSTEM.id]
+    assert [user.id for user in row.assigned_users] == [callback.CALLBACK_RESPONDENT.id]
     ended = driver.resume(task, suspended, posted("success", {"id": 7}))
     assert ended.state == "success", ended.error
     assert driver.supervisor.xcom("paid") == {"id": 7}
@@ -156,7 +156,7 @@ def test_url_and_secret_are_available_in_advance(monkeypatch: pytest.MonkeyPatch
     assert task.callback_url(context, 3) == f"{url}?map_index=3"
     secret = task.callback_secret(context)
     keys = LinkKeys.parse("a key that only this test knows")
-    assert secret == callback.secret_of(keys, Address("d", "r 1", "payment of 7"))
+    assert secret == callback.create_sender_secret(keys, Address("d", "r 1", "payment of 7"))
     assert secret != task.callback_secret(context, 0)
 
 

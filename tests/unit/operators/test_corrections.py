@@ -13,9 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, SecretStr, create_model
 
-from airflow_handoff._request.arguments import errors_from, form_fields
+from airflow_handoff._request.arguments import build_form_fields, collect_errors
 from airflow_handoff._results import corrections, modelform
-from airflow_handoff.hitl.values import input_reasons
+from airflow_handoff.hitl.values import describe_input_errors
 
 NOON = datetime(2027, 1, 15, 12, tzinfo=timezone.utc)
 
@@ -45,9 +45,9 @@ class Login(BaseModel, strict=True):
 
 def edit(result: Any, hint: Any = None, **changes: Any) -> Any:
     """Validate the changes as the API server does, then apply them as the task does."""
-    form = form_fields(corrections.correction_params(result, list(changes), hint))
-    errors = [error for name, value in changes.items() for error in input_reasons(form[name], value)]
-    return ValueError(errors) if errors else corrections.corrected(result, changes, list(form), hint)
+    form = build_form_fields(corrections.build_correction_params(result, list(changes), hint))
+    errors = [error for name, value in changes.items() for error in describe_input_errors(form[name], value)]
+    return ValueError(errors) if errors else corrections.apply_corrections(result, changes, list(form), hint)
 
 
 @pytest.mark.parametrize(
@@ -116,7 +116,7 @@ def test_untouched_model_fields_are_unchanged() -> None:
 def test_decimal_constraints_agree_with_pydantic(limits: Any, amount: Decimal) -> None:
     """The API server accepts exactly the amounts that the task's model does."""
     model = create_model("Payment", amount=(Decimal, Field(**limits)))
-    field = form_fields(modelform.params_of(model))["amount"]
-    assert any(input_reasons(field, str(amount))) == any(
-        errors_from(model.model_validate, {"amount": amount})
+    field = build_form_fields(modelform.convert_form_to_params(model))["amount"]
+    assert any(describe_input_errors(field, str(amount))) == any(
+        collect_errors(model.model_validate, {"amount": amount})
     )

@@ -14,7 +14,7 @@ from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.conversation import AskingFunctionOperator, ask
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator, HumanTimeout
-from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, decorator
+from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, create_decorator
 
 
 def choose(cls: type[HITLOperator] = HITLOperator, **arguments: Any) -> Any:
@@ -98,7 +98,9 @@ def test_recovered_approval_applies_only_to_the_same_result(driver: Driver, same
         return returned[-1]
 
     with DAG("d"):
-        gate = decorator(ApprovalFunctionOperator, draft, {"task_id": "ask", "retries": 1, "body": "Pay?"})()
+        gate = create_decorator(
+            ApprovalFunctionOperator, draft, {"task_id": "ask", "retries": 1, "body": "Pay?"}
+        )()
     put_off(driver, driver.start(gate.operator), {"chosen_options": ["Approve"], "stands": True})
     driver.try_number, driver.rescheduled = 2, 0
     if not same:
@@ -192,7 +194,7 @@ def test_callback_is_recovered(driver: Driver) -> None:
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask")
     values = {callback.STATUS: "success", callback.PAYLOAD: {"id": 7}}
-    system = {"id": callback.SYSTEM.id, "name": "callback"}
+    system = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     answer = {
         "chosen_options": [callback.RECEIVED],
         "params_input": values,
@@ -209,7 +211,7 @@ def test_fatal_callback_awaiting_a_decision_is_recovered(driver: Driver, answere
     """The sender will not retry, and Airflow clears the stored payload."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
-    by = {"id": callback.SYSTEM.id, "name": "callback"}
+    by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     fatal = {**event(callback.RECEIVED, status="fatal", payload={"reason": "lost"}), "responded_by_user": by}
     asked = driver.resume(paid, driver.start(paid), fatal)
     put_off(driver, asked, *([{"chosen_options": ["Approve"], "stands": True}] if answered else []))
@@ -227,7 +229,7 @@ def test_fatal_callback_is_discarded_by_a_clear(driver: Driver) -> None:
     """The task waits for a new callback."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
-    by = {"id": callback.SYSTEM.id, "name": "callback"}
+    by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     fatal = {**event(callback.RECEIVED, status="fatal", payload=None), "responded_by_user": by}
     assert driver.resume(paid, driver.start(paid), fatal).handoff["kind"] == "approval"
     driver.ti_id = uuid.uuid4()
@@ -243,7 +245,7 @@ def test_a_function_that_asks_keeps_all_its_answers(driver: Driver) -> None:
         return f"{where}, {ask('When?', options=['now', 'later']).choice}"
 
     with DAG("d"):
-        trip = decorator(AskingFunctionOperator, plan, {"task_id": "ask"})().operator
+        trip = create_decorator(AskingFunctionOperator, plan, {"task_id": "ask"})().operator
     first = driver.start(trip)
     put_off(driver, first, {"chosen_options": ["sea"], "stands": True})
     second = driver.start(trip)
@@ -269,7 +271,7 @@ def test_timed_out_question_does_not_discard_later_answers(driver: Driver) -> No
         return f"{where}, {ask('When?', options=['now', 'later']).choice}"
 
     with DAG("d"):
-        trip = decorator(AskingFunctionOperator, plan, {"task_id": "ask"})().operator
+        trip = create_decorator(AskingFunctionOperator, plan, {"task_id": "ask"})().operator
     second = driver.resume(trip, driver.start(trip), TIMEOUT)
     assert second.handoff["question"]["subject"] == "When?"
     put_off(driver, second, {"chosen_options": ["later"], "stands": True})

@@ -14,7 +14,7 @@ from pydantic import BaseModel
 
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
-from airflow_handoff.operators.taskflow import RESULT_KEY, ApprovalFunctionOperator, decorator
+from airflow_handoff.operators.taskflow import RESULT_KEY, ApprovalFunctionOperator, create_decorator
 
 MIRA, OLAF = {"to": "Mira", "amount": 42}, {"to": "Olaf", "amount": 4200}
 
@@ -34,7 +34,7 @@ def held(value: Any, **arguments: Any) -> Any:
 
     draft.__annotations__["return"] = type(value)
     with DAG("d"):
-        return decorator(ApprovalFunctionOperator, draft, {"task_id": "ask", **arguments})().operator
+        return create_decorator(ApprovalFunctionOperator, draft, {"task_id": "ask", **arguments})().operator
 
 
 def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
@@ -106,7 +106,7 @@ def test_fatal_callback_releases_the_displayed_payload(driver: Driver) -> None:
     """The payload is also stored until a user decides."""
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
-    by = {"id": callback.SYSTEM.id, "name": "callback"}
+    by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     fatal = {**event(callback.RECEIVED, status="fatal", payload=MIRA), "responded_by_user": by}
     asked = driver.resume(paid, driver.start(paid), fatal)
     driver.supervisor.xcoms["ask", -1, "fatal"] = OLAF
@@ -132,7 +132,7 @@ def test_repeated_request_shows_the_new_result(driver: Driver) -> None:
         return next(values)
 
     with DAG("d"):
-        task = decorator(ApprovalFunctionOperator, draft, {"task_id": "ask"})().operator
+        task = create_decorator(ApprovalFunctionOperator, draft, {"task_id": "ask"})().operator
     again = exchanged(driver, task, event("Approve"))
     assert "pay Zoe" in driver.supervisor.row.body
     assert "pay Mira" not in driver.supervisor.row.body

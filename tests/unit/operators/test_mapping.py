@@ -15,7 +15,7 @@ from airflow_handoff.operators.hitl import (
     HITLEntryOperator,
     HITLOperator,
 )
-from airflow_handoff.operators.mapping import MOST, UNKNOWN, known_instances
+from airflow_handoff.operators.mapping import MAX_CHECKED_INSTANCES, UNKNOWN, iter_instance_arguments
 
 
 @pytest.mark.parametrize(
@@ -90,16 +90,16 @@ def test_a_checked_mapping_is_an_ordinary_mapped_operator() -> None:
 def test_mapping_checks_are_bounded_and_deduplicated() -> None:
     """Irrelevant arguments do not multiply the combinations."""
     wide = {"options": [[str(n)] for n in range(200)], "defaults": [["0"]] * 200, "subject": ["s"] * 10_000}
-    assert len(list(known_instances({}, wide, ("options", "defaults")))) == MOST
-    assert list(known_instances({"a": 1}, {"subject": ["s"] * 3}, ("options",))) == [
+    assert len(list(iter_instance_arguments({}, wide, ("options", "defaults")))) == MAX_CHECKED_INSTANCES
+    assert list(iter_instance_arguments({"a": 1}, {"subject": ["s"] * 3}, ("options",))) == [
         {"a": 1, "subject": UNKNOWN}
     ]
     ends_badly = [["a", "b"]] * 5_000 + [["a", ""]]
     with DAG("wide"), pytest.raises(InvalidQuestion):
         HITLOperator.partial(task_id="ask", subject="s").expand(options=ends_badly)
     later = object()
-    assert list(known_instances({"a": 1}, later, ("a",))) == [{"a": 1}]
-    assert list(known_instances({"a": 1}, later, ("a",), final=False)) == []
+    assert list(iter_instance_arguments({"a": 1}, later, ("a",))) == [{"a": 1}]
+    assert list(iter_instance_arguments({"a": 1}, later, ("a",), final=False)) == []
 
 
 def test_a_function_has_one_form_mapped_or_not() -> None:

@@ -15,7 +15,7 @@ from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import ApprovalPolicy, EscalationStep, Group
 from airflow_handoff.hitl.question import Answer
-from airflow_handoff.hitl.state import LOOK_UP, NOTIFY
+from airflow_handoff.hitl.state import NOTIFY_KEY, REFRESH_ASSIGNEES_KEY
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     ApprovalSummaryOperator,
@@ -205,7 +205,9 @@ def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
     if grown:
         people["group:ops"] = [BOB, CLEO]
     known = {**suspended.handoff, "people_at": "2026-01-01T00:00:00Z"}
-    suspended = driver.resume_with(task, {"handoff": known, "event": {**TIMEOUT, LOOK_UP: True}})
+    suspended = driver.resume_with(
+        task, {"handoff": known, "event": {**TIMEOUT, REFRESH_ASSIGNEES_KEY: True}}
+    )
     state = asked(suspended)
     assert state["people_at"] > "2026-01-02"
     assert (state["reminders"], notified) == (0, ["asked"])
@@ -222,7 +224,9 @@ def test_new_assignee_is_notified(driver: Driver, options: dict[str, Any]) -> No
     notifiers = [lambda context: notified.append("asked")]
     task = ask(assigned_users=["1", "2"], notifiers=notifiers, response_timeout=9 * HOUR, **options)
     suspended = driver.start(task)
-    suspended = driver.resume_with(task, {"handoff": suspended.handoff, "event": {**TIMEOUT, NOTIFY: True}})
+    suspended = driver.resume_with(
+        task, {"handoff": suspended.handoff, "event": {**TIMEOUT, NOTIFY_KEY: True}}
+    )
     assert (asked(suspended)["reminders"], notified) == (0, ["asked", "asked"])
 
 
@@ -349,7 +353,7 @@ def test_a_reminder_that_is_due_with_an_escalation(
     driver: Driver, monkeypatch: pytest.MonkeyPatch, exclusive: bool, reminded: list[str]
 ) -> None:
     """Each eligible user is notified exactly once."""
-    monkeypatch.setattr(traces, "recording", lambda: True)
+    monkeypatch.setattr(traces, "is_recording", lambda: True)
     notified: list[tuple[str, str]] = []
 
     def people(context: Any) -> None:

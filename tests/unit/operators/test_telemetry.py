@@ -34,10 +34,12 @@ def test_a_request_belongs_to_its_task(
     """This holds even if the task resumes before the scheduler sees its first process exit."""
     provider, sent = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(sent))
-    monkeypatch.setattr(traces, "_provider", lambda: provider)
+    monkeypatch.setattr(traces, "_get_tracer_provider", lambda: provider)
     asked = Question(subject="Go?", options=("yes",))
-    state = telemetry.asked(context(ASKED), RequestState(approval_key="k", kind="hitl", question=asked))
-    telemetry.ended(context(reported), state, "answered", None, timedout=False)
+    state = telemetry.record_opening(
+        context(ASKED), RequestState(approval_key="k", kind="hitl", question=asked)
+    )
+    telemetry.emit_request_span(context(reported), state, "answered", None, timedout=False)
     (span,) = sent.get_finished_spans()
     assert span.parent is not None
     assert f"{span.parent.span_id:016x}" == parent.split("-")[2]
@@ -51,9 +53,11 @@ def test_span_status_reports_a_failed_request(
     """It has the outcome's code. A successful request has no status."""
     provider, sent = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(sent))
-    monkeypatch.setattr(traces, "_provider", lambda: provider)
+    monkeypatch.setattr(traces, "_get_tracer_provider", lambda: provider)
     asked = Question(subject="Go?", options=("yes",))
-    state = telemetry.asked(context(ASKED), RequestState(approval_key="k", kind="hitl", question=asked))
-    telemetry.ended(context(ASKED), state, "rejected", None, timedout=False, error=error)
+    state = telemetry.record_opening(
+        context(ASKED), RequestState(approval_key="k", kind="hitl", question=asked)
+    )
+    telemetry.emit_request_span(context(ASKED), state, "rejected", None, timedout=False, error=error)
     (span,) = sent.get_finished_spans()
     assert (span.status.status_code.name, span.status.description) == (status, error)

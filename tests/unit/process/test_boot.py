@@ -53,7 +53,7 @@ def test_closed_host_leaks_nothing() -> None:
     host = Host(Deaf())  # type: ignore[arg-type]
     host.launch(["sh", "-c", "exit 3"], {"PATH": os.environ["PATH"]})
     while host.phase is not Phase.ENDED:
-        host.step(1)
+        host.handle_events(1)
     host.close()
     assert host.exit_code == 3
     assert not psutil.pid_exists(host.pid)

@@ -91,7 +91,7 @@ class Stage:
         end = time.monotonic() + limit
         while not condition():
             assert time.monotonic() < end, f"not within {limit} s: {self.listener.heard}"
-            self.host.step(0.05)
+            self.host.handle_events(0.05)
 
     def to_the_end(self) -> None:
         """Run the host until the process tree has exited."""
@@ -324,7 +324,7 @@ def test_slow_receiver_gets_all_output(monkeypatch: pytest.MonkeyPatch) -> None:
     class Slow(Listener):
         def logs(self, data: bytes) -> None:
             time.sleep(0.05)  # meanwhile the runtime ends, and its watchdog says so
-            clock[0] += 2 * host_module.DRAIN_IDLE_TIMEOUT
+            clock[0] += 2 * host_module.DRAIN_IDLE_SECONDS
             super().logs(data)
 
     stage = Stage(Slow())
@@ -338,7 +338,7 @@ def test_wait_without_timeout(stage: Stage) -> None:
     """The wait ends when the program exits."""
     stage.python("comm, logs = meet(); time.sleep(0.2)")
     while stage.host.phase is not Phase.ENDED:
-        stage.host.step(float("inf"))
+        stage.host.handle_events(float("inf"))
     assert stage.host.exit_code == 0
 
 
@@ -354,7 +354,7 @@ def test_grandchild_holding_output_causes_no_delay(stage: Stage) -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can open the pipe of another process")
 def test_draining_output_is_bounded(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     """Reading ends even if an unrelated process keeps writing."""
-    monkeypatch.setattr(host_module, "DRAIN_LIMIT", 1.0)
+    monkeypatch.setattr(host_module, "MAX_DRAIN_SECONDS", 1.0)
     stage.python("comm, logs = meet(); comm.recv(100)")
     stage.until(lambda: stage.host.phase is Phase.RUNNING)
     done = threading.Event()
@@ -385,15 +385,15 @@ def test_listener_with_no_descriptor_left_does_not_spin(stage: Stage) -> None:
             raise OSError(errno.EMFILE, "Too many open files")
 
     begun = time.monotonic()
-    stage.host.listeners._accept("comm", Full())  # type: ignore[arg-type]
-    assert time.monotonic() - begun >= listeners_module.POLL_INTERVAL
+    stage.host.listeners._accept_connections("comm", Full())  # type: ignore[arg-type]
+    assert time.monotonic() - begun >= listeners_module.POLL_INTERVAL_SECONDS
 
 
 def test_stray_peer(stage: Stage) -> None:
     """Fifteen unrelated connections per listener are rejected without delay."""
     strangers = []
     for listener in ("comm", "logs"):
-        host, port = stage.host.listeners.address(listener).split(":")
+        host, port = stage.host.listeners.get_address(listener).split(":")
         strangers += [socket.create_connection((host, int(port))) for _ in range(15)]
     started = time.monotonic()
     stage.python('comm, logs = meet(); comm.sendall(b"us"); time.sleep(600)')
@@ -409,7 +409,7 @@ def test_stray_peer(stage: Stage) -> None:
 
 def test_unrelated_peer_is_ignored(stage: Stage) -> None:
     """Its data never reaches the receiver."""
-    host, port = stage.host.listeners.address("comm").split(":")
+    host, port = stage.host.listeners.get_address("comm").split(":")
     with socket.create_connection((host, int(port))) as stranger:
         stranger.sendall(b"evil")
         stage.python('comm, logs = meet(); comm.sendall(b"good")')
@@ -450,7 +450,7 @@ def test_backpressure(stage: Stage) -> None:
     stage.listener.on_comm = answer
     stage.until(lambda: b"full" in stage.listener.heard["logs"])
     for _ in range(20):
-        stage.host.step(0.01)
+        stage.host.handle_events(0.01)
     assert 1 <= answers <= 2
     stage.host.stop(0)
     stage.to_the_end()
@@ -469,7 +469,7 @@ def test_waking_from_another_thread(stage: Stage) -> None:
     started = time.monotonic()
     threading.Timer(0.2, call).start()
     while not called.is_set():
-        stage.host.step(30)
+        stage.host.handle_events(30)
     assert time.monotonic() - started < 10
 
 

@@ -8,10 +8,10 @@ import pytest
 from airflow_handoff.process.peers import (
     Address,
     Connection,
-    address,
-    owned_by_process,
-    owned_by_tree,
-    unread,
+    count_unread_bytes,
+    filter_owned_by_process,
+    filter_owned_by_tree,
+    normalize_address,
 )
 
 
@@ -27,13 +27,13 @@ from airflow_handoff.process.peers import (
 )
 def test_addresses_are_normalized(seen: tuple[object, ...], host: str) -> None:
     """IPv4-mapped addresses are converted to IPv4."""
-    assert address(seen) == Address(host, 80)
+    assert normalize_address(seen) == Address(host, 80)
 
 
 def test_invalid_addresses() -> None:
     """Unix socket peers and malformed addresses have no owner."""
-    assert address("") is None
-    assert address(("::zz", 1)) is None
+    assert normalize_address("") is None
+    assert normalize_address(("::zz", 1)) is None
 
 
 @pytest.mark.parametrize("family", [socket.AF_INET, socket.AF_INET6])
@@ -48,16 +48,17 @@ def test_process_owns_its_connection(family: socket.AddressFamily) -> None:
         with conn:
             wanted = Connection(Address(*peer), Address("127.0.0.1", port))
             stranger = Connection(Address("127.0.0.1", 1), Address("127.0.0.1", port))
-            assert owned_by_process(os.getpid(), {wanted, stranger}) == {wanted}
-            assert owned_by_process(os.getppid(), {wanted}) == set()
-            assert owned_by_tree(os.getpid(), {wanted}) == set()
-            assert owned_by_tree(os.getppid(), {wanted}) == {wanted}
+            assert filter_owned_by_process(os.getpid(), {wanted, stranger}) == {wanted}
+            assert filter_owned_by_process(os.getppid(), {wanted}) == set()
+            assert filter_owned_by_tree(os.getpid(), {wanted}) == set()
+            assert filter_owned_by_tree(os.getppid(), {wanted}) == {wanted}
 
 
 def test_exited_process_owns_nothing() -> None:
     """An unused PID is not an error."""
     assert (
-        owned_by_process(2**22 - 1, {Connection(Address("127.0.0.1", 1), Address("127.0.0.1", 2))}) == set()
+        filter_owned_by_process(2**22 - 1, {Connection(Address("127.0.0.1", 1), Address("127.0.0.1", 2))})
+        == set()
     )
 
 
@@ -69,8 +70,8 @@ def test_unread_bytes() -> None:
         listener.accept()[0] as server,
     ):
         connection = Connection(Address(*client.getsockname()), Address(*listener.getsockname()))
-        if unread(connection) is None:
+        if count_unread_bytes(connection) is None:
             pytest.skip("this kernel has no sock_diag for TCP")
         server.sendall(b"12345")
-        assert (client.recv(2), unread(connection)) == (b"12", 3)
-        assert unread(Connection(connection.remote, Address("127.0.0.1", 1))) is None
+        assert (client.recv(2), count_unread_bytes(connection)) == (b"12", 3)
+        assert count_unread_bytes(Connection(connection.remote, Address("127.0.0.1", 1))) is None

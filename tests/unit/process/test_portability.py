@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
-from airflow_handoff.process import Host, Phase, allowed_environment, boot, watchdog
+from airflow_handoff.process import Host, Phase, boot, build_allowed_environment, watchdog
 
 HIDE_LINUX = """
 import builtins, os, sys
@@ -33,7 +33,7 @@ sys.exit(3)
 @pytest.mark.needs("ps")
 def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) -> None:
     """The exit code arrives, the orphaned child is terminated, and ``ps`` is not seen as a survivor."""
-    monkeypatch.setattr(boot, "_BOOT", HIDE_LINUX + boot._BOOT)
+    monkeypatch.setattr(boot, "_BOOT_SCRIPT", HIDE_LINUX + boot._BOOT_SCRIPT)
     monkeypatch.delattr(socket, "AF_NETLINK", raising=False)
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     output, messages = bytearray(), []
@@ -43,7 +43,7 @@ def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) ->
         host._handle_control = lambda message: (messages.append(message), handle(message))
         host.launch([sys.executable, "-c", PROGRAM], {"PATH": os.environ["PATH"]}, startup_timeout=60)
         while host.phase is not Phase.ENDED:
-            host.step(1)
+            host.handle_events(1)
     assert messages[1:] == [(watchdog.EXITED, 3), (watchdog.GONE, 0)]
     with contextlib.suppress(psutil.NoSuchProcess):
         assert psutil.Process(int(output)).status() == psutil.STATUS_ZOMBIE
@@ -52,4 +52,4 @@ def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) ->
 def test_ca_certificates_are_passed_but_credentials_are_not() -> None:
     """Programs can verify servers that use a company CA."""
     host = dict.fromkeys(("SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "AWS_CA_BUNDLE", "AWS_ROLE_ARN"), "x")
-    assert allowed_environment(host).withheld == ("AWS_ROLE_ARN",)
+    assert build_allowed_environment(host).withheld_names == ("AWS_ROLE_ARN",)

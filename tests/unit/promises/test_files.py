@@ -9,7 +9,7 @@ from pathlib import Path
 from airflow_handoff.bundles.index import BundleIndex
 from airflow_handoff.bundles.metadata import Bundle
 from airflow_handoff.bundles.readers import read_executable
-from airflow_handoff.client.profile import resolve
+from airflow_handoff.client.profile import resolve_connection
 
 FILES = Path(__file__).parents[2] / "upgrade_fixtures" / "commit_769aa2f" / "files"
 #: When the program was packed: the index knows it by that, and git keeps no times.
@@ -40,5 +40,5 @@ def test_a_profile(tmp_path: Path) -> None:
     """A profile saved by an earlier ``handoff login`` loads."""
     file = shutil.copy(FILES / "profiles.yaml", tmp_path)
     Path(file).chmod(0o600)
-    found = resolve(environ={"HANDOFF_PROFILES": str(file)})
+    found = resolve_connection(environ={"HANDOFF_PROFILES": str(file)})
     assert (found.url, found.token) == ("http://airflow.example.org", "a-token")

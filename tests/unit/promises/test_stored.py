@@ -18,19 +18,19 @@ from dev import invoices
 
 from airflow_handoff._request import recovery
 from airflow_handoff._results import display
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store.audit_log import LogEntry
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.delivery.callback import Address
 from airflow_handoff.hitl.delivery.token import LinkKeys
-from airflow_handoff.hitl.presentation.result import ENGLISH, rendered
+from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.operators import callback
 from airflow_handoff.operators.conversation import AskedAnswer, Conversation
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.tasks.recovery import _from_entry
+from airflow_handoff.server.services.tasks.recovery import _build_answer_from_entry
 from airflow_handoff.triggers.hitl import HITLTrigger
 
 FIXTURES = Path(__file__).parents[2] / "upgrade_fixtures"
@@ -51,7 +51,7 @@ def rows(request: pytest.FixtureRequest) -> Rows:
 
 def plain(cell: Any) -> Any:
     """A cell as a reader gets it: parsed, without the envelopes of Airflow's serializations."""
-    return unwrapped(json.loads(cell) if isinstance(cell, str) else cell)
+    return strip_envelopes(json.loads(cell) if isinstance(cell, str) else cell)
 
 
 def lost(stored: Any, read: Any, place: str = "") -> Iterator[str]:
@@ -104,8 +104,8 @@ def test_other_resume_kwargs(rows: Rows) -> None:
     found = resumed(rows)
     # What the code leaves to the next process today has the same names, and is read by them.
     run = SimpleNamespace(extra_kwargs={})
-    known = [recovery.read(item) for item in found["known", -1]["known"]]
-    Conversation(None, run, answered=[], known=known)._keep({})
+    known = [recovery.parse_recovered_answer(item) for item in found["known", -1]["known"]]
+    Conversation(None, run, answered=[], recovered_answers=known)._save_progress({})
     assert found["known", -1].keys() - {"handoff"} == run.extra_kwargs.keys()
     assert found["asking", -1].keys() - {"handoff"} == run.extra_kwargs.keys() - {"known"}
     for task_id in ("edited", "invoice"):
@@ -113,7 +113,7 @@ def test_other_resume_kwargs(rows: Rows) -> None:
     (answered,) = found["asking", -1]["answered"]
     assert not list(lost(answered["answer"], dumped(AskedAnswer.model_validate(answered["answer"]))))
     for known in found["known", -1]["known"]:
-        assert not list(lost(known, recovery.read(known).serialize()))
+        assert not list(lost(known, recovery.parse_recovered_answer(known).serialize()))
 
 
 @pytest.mark.parametrize("version", ["3.1", "3.2"])
@@ -150,11 +150,13 @@ def test_xcoms(rows: Rows) -> None:
 def test_variables(rows: Rows) -> None:
     """Delegations and early callbacks load."""
     stored = {row["key"]: row["val"] for row in rows["variable"]}
-    delegations = delegation.read(stored.pop(delegation.VARIABLE))
+    delegations = delegation.parse_delegations(stored.pop(delegation.VARIABLE))
     assert [(one.delegator, one.receiver) for one in delegations] == [("grace", "mira")]
     addresses = [Address("requests", "march", "early"), Address("more", "april", "delivery")]
     assert [address.variable for address in addresses] == list(stored)
-    posts = [callback._answer(post).params_input for kept in stored.values() for post in json.loads(kept)]
+    posts = [
+        callback._build_answer(post).params_input for kept in stored.values() for post in json.loads(kept)
+    ]
     assert posts == [
         {"status": "success", "payload": {"id": 8}},
         {"status": "fatal", "payload": {"reason": "lost on the way"}},
@@ -165,9 +167,9 @@ def test_signed_links(rows: Rows) -> None:
     """A link that was already emailed stays valid."""
     (link,) = (plain(row["value"]) for row in rows["xcom"] if row["key"] == "link")
     (token,) = parse_qs(urlsplit(link).query)["token"]
-    claim = LinkKeys.parse("throwaway-key-of-the-parked-data").read(token, datetime.now(timezone.utc))
+    claim = LinkKeys.parse("throwaway-key-of-the-parked-data").verify_token(token, datetime.now(timezone.utc))
     state = resumed(rows)["signed", -1]["handoff"]
-    assert (claim.ti_id, claim.digest, claim.person.id) == (state["ti_id"], state["digest"], "ada")
+    assert (claim.ti_id, claim.digest, claim.user.id) == (state["ti_id"], state["digest"], "ada")
 
 
 def test_audit_lines(rows: Rows) -> None:
@@ -179,9 +181,12 @@ def test_audit_lines(rows: Rows) -> None:
             name: row[name]
             for name in ("event", "dag_id", "run_id", "task_id", "map_index", "try_number", "extra")
         }
-        line = LogEntry(when=_time(row["dttm"]), who=row["owner"], **named)
+        line = LogEntry(logged_at=_time(row["dttm"]), owner=row["owner"], **named)
         stored = json.loads(row["extra"])
-        for read in (_from_entry(line, line.details), dumped(AuditEntry(**reading.fields_of(line)))):
+        for read in (
+            _build_answer_from_entry(line, line.details),
+            dumped(AuditEntry(**reading.extract_audit_fields(line))),
+        ):
             assert read is not None
             known = {name: value for name, value in stored.items() if name in read}
             assert {"chosen_options", "params_input", "digest"} <= known.keys()
@@ -196,6 +201,6 @@ def test_the_layout_in_v2_digests_is_unchanged() -> None:
         "text": "a\nb",
         "odd": [{"a": 1}, {"b": None}],
     }
-    body = rendered(display.shown(result, is_private=False, markdown=False), ENGLISH)
+    body = render_result(display.build_shown_result(result, is_private=False, markdown=False), ENGLISH)
     expected = "ea86146d52086400f4da0d1bb0d236e128f0375c296c3fff43039fc191989432"
     assert hashlib.sha256(body.encode()).hexdigest() == expected

@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 from airflow.sdk import DAG
 
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff.compat import decimals
 from airflow_handoff.operators.hitl import ApprovalOperator, BusinessHours
 
@@ -21,15 +21,15 @@ except ImportError:  # Airflow 3.1
 @pytest.mark.parametrize("digits", ["1250.50", "1.25", "12", "12.00", "0.10", "-0.50", "1E+3", "9" * 19])
 def test_a_decimal_in_the_result_of_a_run_is_a_number(digits):
     """That release stored what Airflow's serializer writes. Python tasks now get every digit too."""
-    stored, before = serialize(decimals.preserved(Decimal(digits))), serialize(Decimal(digits))
-    assert repr(unwrapped(stored)) == repr(before["__data__"])
+    stored, before = serialize(decimals.preserve_digits(Decimal(digits))), serialize(Decimal(digits))
+    assert repr(strip_envelopes(stored)) == repr(before["__data__"])
     assert f"{deserialize(stored):f}" == f"{Decimal(digits):f}"
 
 
 def test_a_decimal_that_a_number_would_round_is_a_string():
     """That release rounded it."""
     digits = "0.12345678901234567890"
-    assert unwrapped(serialize(decimals.preserved(Decimal(digits)))) == digits
+    assert strip_envelopes(serialize(decimals.preserve_digits(Decimal(digits)))) == digits
 
 
 @pytest.mark.parametrize(

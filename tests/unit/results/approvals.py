@@ -11,7 +11,7 @@ from dev.harness import SUSPENDED, event
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.tables.review import Review
-from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, decorator
+from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, create_decorator
 
 
 class Approval:
@@ -27,7 +27,7 @@ class Approval:
 
         review.__annotations__ = {"return": returns} if returns else {}
         with DAG("d"):
-            self.task = decorator(ApprovalFunctionOperator, review, arguments)().operator
+            self.task = create_decorator(ApprovalFunctionOperator, review, arguments)().operator
         self.driver = driver
         driver.supervisor.xcoms.clear()
         driver.supervisor.messages.clear()
@@ -96,4 +96,4 @@ class Approval:
         from airflow_handoff._request import uploads  # The corpus also runs on 0.3.0, which lacks it.
 
         ti = SimpleNamespace(dag_id="d", task_id="review", run_id="manual__1", map_index=-1)
-        return uploads.pull(ti, file)
+        return uploads.pull_file(ti, file)

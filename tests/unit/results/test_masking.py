@@ -31,4 +31,4 @@ def test_counts_and_flags_are_shown_and_secrets_are_not(driver, name, value, exp
     """The rule is the same for fields and columns."""
     assert Approval(driver, {name: value}).shown == {name: expected}
     assert Approval(driver, [{"id": 1, name: value}], row_key="id").shown[0][name] == expected
-    assert masking.masked({name: value}) == {name: expected}
+    assert masking.mask_values({name: value}) == {name: expected}

@@ -179,10 +179,10 @@ def load_dag_file(tmp_path, monkeypatch):
 def test_a_parameter_may_have_a_type_that_is_not_imported(load_dag_file):
     """The class in the return annotation is still registered."""
     row = load_dag_file("eu").Row(id=1)
-    assert comms.as_pulled(row) == row
+    assert comms.round_trip_xcom(row) == row
 
 
 def test_dag_files_with_one_name_keep_their_own_classes(load_dag_file):
     """A DagBag loads both in one process."""
     classes = [load_dag_file(folder).Row for folder in ("eu", "us")]
-    assert [type(comms.as_pulled(cls(id=1))) for cls in classes] == classes
+    assert [type(comms.round_trip_xcom(cls(id=1))) for cls in classes] == classes

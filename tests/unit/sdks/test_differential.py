@@ -13,7 +13,7 @@ from tests.unit.sdks.descriptions import DAG_OPTIONS, TASK_OPTIONS, Generator, w
 
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
-from airflow_handoff.testing.native import native_dags
+from airflow_handoff.testing.native import load_native_dags
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="requires native Dags")]
 
@@ -116,7 +116,7 @@ def test_local_dags_match_python_dags(tmp_path):
         name = entry["data"]["dag"]["dag_id"]
         expected = expectations[name]
         try:
-            dag = native_dags(programs.reporting(tmp_path / "described", entry))[name]
+            dag = load_native_dags(programs.reporting(tmp_path / "described", entry))[name]
         except DagFileUnreadable as error:
             differences += [] if isinstance(expected, Exception) else [f"{name}: {error}"]
             continue

@@ -15,7 +15,7 @@ from airflow_handoff._scaffold.starter import write_starter
 from airflow_handoff.conformance import run_cli
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.sdk_path import python_sdk_path
-from airflow_handoff.testing.native import native_dags
+from airflow_handoff.testing.native import load_native_dags
 
 STUB = """
 from airflow_handoff_sdk import task
@@ -54,7 +54,7 @@ def test_run_accepts_dots_in_all_ids(tmp_path: Path) -> None:
 def test_native_dag_may_print(tmp_path: Path) -> None:
     """The output is not mistaken for the Dag's description."""
     (tmp_path / "sales.py").write_text(NATIVE)
-    assert native_dags(tmp_path / "sales.py")["sales"].task_ids == ["load"]
+    assert load_native_dags(tmp_path / "sales.py")["sales"].task_ids == ["load"]
 
 
 @pytest.mark.parametrize("language", ["java", "typescript"])

@@ -29,8 +29,8 @@ def test_an_editable_install_finds_the_source_tree():
 
 def test_missing_sdk_error(monkeypatch, tmp_path):
     """The error names both locations that were searched."""
-    monkeypatch.setattr("airflow_handoff.sdk_path._HERE", tmp_path)
-    monkeypatch.setattr("airflow_handoff.sdk_path._SDKS", tmp_path)
+    monkeypatch.setattr("airflow_handoff.sdk_path._PACKAGE_DIR", tmp_path)
+    monkeypatch.setattr("airflow_handoff.sdk_path._SDKS_DIR", tmp_path)
     with pytest.raises(EnvironmentUnfit, match="reinstall Handoff"):
         python_sdk_path()
 

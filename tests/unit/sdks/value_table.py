@@ -19,7 +19,7 @@ import pendulum
 import pydantic
 import yaml
 
-from airflow_handoff.conformance.case import CASES
+from airflow_handoff.conformance.case import CASES_DIR
 
 FIELDS = {"amount": int, "price": Decimal, "due": date}
 Order = dataclasses.make_dataclass("Order", FIELDS.items())
@@ -109,7 +109,7 @@ def cases() -> dict[Path, str]:
             start={"should_retry": True, "max_tries": 2},
             expect={"end": {"type": "RetryTask", "retry_reason": {"$matches": field}}},
         )
-    return {CASES / "values" / f"{name}.yaml": text for name, text in texts.items()}
+    return {CASES_DIR / "values" / f"{name}.yaml": text for name, text in texts.items()}
 
 
 if __name__ == "__main__":

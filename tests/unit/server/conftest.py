@@ -100,7 +100,7 @@ def running(env: Mapping[str, str], build: Callable[[], Api]) -> Iterator[tuple[
         connect()
         from airflow_handoff.server.services.answers.answer import AnswerService
 
-        AnswerService.configured.cache_clear()  # another test may have built our routes with other settings
+        AnswerService.from_settings.cache_clear()  # another test may have built our routes with other settings
         app = build()
     try:
         yield app, env
@@ -119,7 +119,7 @@ def built(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Api, Mappi
 @pytest.fixture
 def api(built: tuple[Api, Mapping[str, str]], monkeypatch: pytest.MonkeyPatch) -> Api:
     """Airflow's application, with its environment set and nothing left over from earlier tests."""
-    from airflow_handoff.server.limits import Rate
+    from airflow_handoff.server.limits import RateLimiter
     from airflow_handoff.server.pages import link
     from airflow_handoff.server.services.lists import inbox
 
@@ -127,8 +127,8 @@ def api(built: tuple[Api, Mapping[str, str]], monkeypatch: pytest.MonkeyPatch) -
     for name, value in env.items():
         monkeypatch.setenv(name, value)
     empty_database()
-    inbox._counted.clear()
-    monkeypatch.setattr(link, "_INVALID_TOKENS", Rate())
+    inbox._count_cache.clear()
+    monkeypatch.setattr(link, "_INVALID_TOKEN_LIMITER", RateLimiter())
     return app
 
 
@@ -147,14 +147,14 @@ def locks_in_turn(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     from airflow_handoff._store import answers
     from airflow_handoff.server.services.answers.answer import AnswerService
 
-    turn: Any = AnswerService.configured().turn
-    lock, in_turn = answers._locked_task, list[bool]()
+    turn: Any = AnswerService.from_settings().write_limiter
+    lock, in_turn = answers._lock_task, list[bool]()
 
     def watched(*arguments: Any) -> Any:
         in_turn.append(any(place.locked() for place in turn._semaphores.values()))
         return lock(*arguments)
 
-    monkeypatch.setattr(answers, "_locked_task", watched)
+    monkeypatch.setattr(answers, "_lock_task", watched)
     return in_turn
 
 

@@ -55,7 +55,7 @@ class Server:
         """Run ``handoff backup``, and return the content of each file in the archive."""
         client = HandoffClient("http://airflow.example", transport=httpx.MockTransport(self._forward))
         command = [str(self._backup), *arguments, "--url=http://airflow.example", "--token=t"]
-        with mock.patch.object(backup, "client_of", return_value=client):
+        with mock.patch.object(backup, "create_client", return_value=client):
             result = CliRunner().invoke(backup.backup, command, catch_exceptions=False)
         assert result.exit_code == 0, result.output
         with zipfile.ZipFile(self._backup) as archive:
@@ -97,7 +97,9 @@ class Journey:
 
     def write_notification(self):
         """Return the text that emails and chat messages share."""
-        return content.body(self.state, is_open=True) + content.form_values(self.state, {"event": "asked"})
+        return content.render_body(self.state, is_open=True) + content.render_form_values(
+            self.state, {"event": "asked"}
+        )
 
     def download_rows(self, page):
         """Return the rows of each download that a page offers, without the headings."""
@@ -156,4 +158,4 @@ class Journey:
             if key.startswith(XCom.FILE) and key not in self._pushed:
                 self._pushed.add(key)
                 rows.add_xcom(self.dag_id, "review", key, value)
-                request_files.keep_pushed(self._read_record(), key.removeprefix(XCom.FILE), value)
+                request_files.archive_pushed_file(self._read_record(), key.removeprefix(XCom.FILE), value)

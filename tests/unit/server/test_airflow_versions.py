@@ -10,7 +10,7 @@ from dev import rows
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import keys
 from airflow_handoff._store import variables
-from airflow_handoff._store.records import _request_columns, task_columns
+from airflow_handoff._store.records import _build_request_query, select_task_columns
 from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
 from airflow_handoff.doctor import examination
 from airflow_handoff.doctor.imports import check_imports
@@ -40,8 +40,8 @@ async def test_renamed_model_blocks_only_handoff_requests(api: Any, dag_id: str,
     rows.add_task(dag_id, "run", "ours")
     rows.add_task(dag_id, "run", "standard", ours=False, asked=rows.question(form={}))
     monkeypatch.delattr("airflow.models.hitl.HITLDetail")
-    _request_columns.cache_clear()
-    task_columns.cache_clear()
+    _build_request_query.cache_clear()
+    select_task_columns.cache_clear()
     assert (await api.patch(dag_id, "ours", ["Approve"])).status_code == 503
     assert (await api.patch(dag_id, "standard", ["Approve"])).status_code == 200
 
@@ -52,7 +52,7 @@ async def test_renamed_authentication_blocks_only_mark_success(
 ) -> None:
     """A user who cannot be identified can edit a Dag run, but cannot bypass an approval."""
     rows.add_task(dag_id, "run", "ours")
-    apiserver._authenticator.cache_clear()
+    apiserver._build_authenticator_app.cache_clear()
     monkeypatch.delattr("airflow.api_fastapi.core_api.security.get_user")
     from airflow_handoff.server.middleware.marks import guard_state_changes
 
@@ -77,18 +77,20 @@ async def test_renamed_authentication_blocks_only_mark_success(
 def test_untested_version_is_a_warning(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The health endpoint runs the same check."""
     monkeypatch.setattr(examination, "IS_UNTESTED", True)
-    assert ("untested-version", "warning") in {(item.check, item.level) for item in examination.server()}
+    assert ("untested-version", "warning") in {
+        (item.check, item.level) for item in examination.check_server()
+    }
 
 
 def test_unreadable_revocation_list_is_an_error(api: Any) -> None:
     """Signed links stop working in this state."""
     name = keys.Variable.REVOKED_LINKS
-    before = variables.stored(name) or "{}"
-    variables.change(name, lambda _: "[")
+    before = variables.read_from_database(name) or "{}"
+    variables.update_variable(name, lambda _: "[")
     try:
-        assert [finding.subject for finding in examination.stored_variables()] == [f"Variable {name}"]
+        assert [finding.subject for finding in examination.check_variables()] == [f"Variable {name}"]
     finally:
-        variables.change(name, lambda _: before)
+        variables.update_variable(name, lambda _: before)
 
 
 @pytest.mark.parametrize("required", [False, True])
@@ -105,8 +107,8 @@ def test_reading_requests_needs_task_access_since_3_4_1(api: Any, required: bool
     )
     assert apiserver.may_access(object(), "GET", "HITL_DETAIL", "sales") is not required
     app = FastAPI()
-    app.dependency_overrides[apiserver.user_dependency()] = lambda: object()
-    app.get("/{dag_id}", dependencies=[Depends(apiserver.access_dependency("GET", "HITL_DETAIL"))])(
+    app.dependency_overrides[apiserver.get_user_dependency()] = lambda: object()
+    app.get("/{dag_id}", dependencies=[Depends(apiserver.build_access_dependency("GET", "HITL_DETAIL"))])(
         lambda: None
     )
     assert TestClient(app).get("/sales").status_code == (403 if required else 200)

@@ -9,7 +9,7 @@ import threading
 import pytest
 from dev import rows
 
-from airflow_handoff.server.client import run_apart
+from airflow_handoff.server.client import run_in_second_loop
 from airflow_handoff.server.services.answers import answer
 
 pytestmark = pytest.mark.asyncio
@@ -28,12 +28,12 @@ async def test_blocking_call_does_not_block_main_loop():
         raise LookupError("inside")
 
     WHO.set("ada")
-    call = asyncio.ensure_future(run_apart(stops()))
+    call = asyncio.ensure_future(run_in_second_loop(stops()))
     await asyncio.sleep(0)
     released.set()
     assert await call == "ada"
     with pytest.raises(LookupError, match="inside"):
-        await run_apart(fails())
+        await run_in_second_loop(fails())
 
 
 async def test_sqlite_accepts_answers_while_tasks_start(api, dag_id, monkeypatch):
@@ -44,7 +44,7 @@ async def test_sqlite_accepts_answers_while_tasks_start(api, dag_id, monkeypatch
     from airflow_handoff._store import answers
 
     assert answers.is_sqlite()
-    monkeypatch.setattr(answer, "ATTEMPTS", 1)
+    monkeypatch.setattr(answer, "MAX_WRITE_ATTEMPTS", 1)
     rows.add_task(dag_id, "run", "gate")
 
     async def other_request() -> None:
@@ -61,8 +61,8 @@ async def test_an_answer_that_sqlite_rolled_back_is_retried(api, dag_id, monkeyp
     """The user gets an error only if the database stays locked."""
     rows.add_task(dag_id, "run", "gate")
     rows.add_task(dag_id, "run", "stuck")
-    monkeypatch.setattr(answer, "AFTER_ROLLBACK", 0.01)
-    real, failing = answer.answers.write, {"gate": 2, "stuck": 99}
+    monkeypatch.setattr(answer, "ROLLBACK_RETRY_SECONDS", 0.01)
+    real, failing = answer.answers.store_answers, {"gate": 2, "stuck": 99}
 
     def locked(valid, triggers):
         task_id = valid[0].record.task_id
@@ -71,7 +71,7 @@ async def test_an_answer_that_sqlite_rolled_back_is_retried(api, dag_id, monkeyp
             raise answer.OperationalError("UPDATE", {}, Exception("database is locked"))
         return real(valid, triggers)
 
-    monkeypatch.setattr(answer.answers, "write", locked)
+    monkeypatch.setattr(answer.answers, "store_answers", locked)
     assert (await api.approve(dag_id, "gate")).status_code == 200
     stuck = await api.approve(dag_id, "stuck")
     assert (stuck.status_code, stuck.headers["retry-after"]) == (503, "5")

@@ -24,5 +24,5 @@ async def test_identity_header_of_a_proxy_is_forwarded():
         "if-none-match": "abc",
     }
     scope = {"type": "http", "headers": [(name.encode(), value.encode()) for name, value in sent.items()]}
-    reply = await AirflowClient(echo, scope).call("dags")
-    assert reply.json() == [["x-goog-iap-jwt-assertion", "signed"], ["accept", "application/json"]]
+    reply = await AirflowClient(echo, scope).call_api("dags")
+    assert reply.parse_json() == [["x-goog-iap-jwt-assertion", "signed"], ["accept", "application/json"]]

@@ -16,7 +16,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services.answers import answer
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import Access
 
 
@@ -45,9 +45,9 @@ def test_limit_works_across_event_loops(at_once: int) -> None:
 def test_concurrent_answers_are_limited(monkeypatch: pytest.MonkeyPatch, sqlite: bool, at_once: int) -> None:
     """Each may hold a database connection while it waits for a lock: the pool has 15 by default."""
     monkeypatch.setattr(answer.answers, "is_sqlite", lambda: sqlite)
-    service = answer.AnswerService.configured.__wrapped__(answer.AnswerService)
-    assert isinstance(service.turn, WriteLimiter)
-    assert service.turn.at_once == at_once
+    service = answer.AnswerService.from_settings.__wrapped__(answer.AnswerService)
+    assert isinstance(service.write_limiter, WriteLimiter)
+    assert service.write_limiter.max_concurrent == at_once
 
 
 def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,17 +72,17 @@ def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> 
         return SimpleNamespace(state=state, **idle)
 
     monkeypatch.setattr(answer.telemetry, "record_answer_error", note)
-    monkeypatch.setattr(OpenRequest, "at", read)
-    monkeypatch.setattr("airflow_handoff._store.tickets.read", lambda record: [])
+    monkeypatch.setattr(StoredRequest, "load", read)
+    monkeypatch.setattr("airflow_handoff._store.tickets.read_tickets", lambda record: [])
     monkeypatch.setattr(answer, "evaluate_answer", refuse)
     monkeypatch.setattr(
-        answer.Viewer, "access", lambda viewer, request: Access(request, Respondent.of("ada"))
+        answer.Viewer, "check_access", lambda viewer, request: Access(request, Respondent.from_value("ada"))
     )
-    service = answer.AnswerService(timedelta(0), turn=WriteLimiter(2))
+    service = answer.AnswerService(timedelta(0), write_limiter=WriteLimiter(2))
 
     async def many() -> list[Any]:
         place, given = TaskKey("d", "r", "t"), Submission(object(), ("a",), {}, "handoff")
-        answers = (service.answer(place, given) for _ in range(12))
+        answers = (service.submit_answer(place, given) for _ in range(12))
         return await asyncio.gather(*answers, return_exceptions=True)
 
     assert [found.status for found in asyncio.run(many())] == [409] * 12

@@ -321,7 +321,7 @@ def test_fallback_polling_if_api_server_resumes(row: Row, caplog: Any) -> None:
     """It polls rarely. Finding an old answer switches all triggers to the normal rate."""
 
     async def scenario() -> None:
-        poll = hitl.poller(hitl.configured_pace)
+        poll = hitl.get_poller(hitl.configured_pace)
         waiting = asyncio.ensure_future(event_of(a_trigger(resumed_by_server=True)))
         await asyncio.sleep(200)
         before = row.reads
@@ -329,7 +329,7 @@ def test_fallback_polling_if_api_server_resumes(row: Row, caplog: Any) -> None:
         row.answer("yes")
         row.stored = replace(row.stored, responded_at=clock() - timedelta(seconds=60))
         assert (await waiting)["chosen_options"] == ["yes"]
-        assert poll.distrusts
+        assert poll.is_fallback_disabled
         row.stored = None
         again = asyncio.ensure_future(event_of(a_trigger(resumed_by_server=True)))
         await asyncio.sleep(20)

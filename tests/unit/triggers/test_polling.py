@@ -11,7 +11,7 @@ import pytest
 from tests.unit.triggers.virtual_time import run
 
 from airflow_handoff.triggers import polling
-from airflow_handoff.triggers.polling import Pace, Poller, poller
+from airflow_handoff.triggers.polling import Pace, Poller, get_poller
 
 PACE = Pace(shortest=3.0, longest=30.0, per_second=8.0)
 
@@ -373,7 +373,7 @@ def test_all_triggers_of_a_loop_share_one_poller_and_other_loops_have_their_own(
     """The rate is bounded for the process, which has one loop."""
 
     async def both() -> tuple[Poller, Poller]:
-        return poller(lambda: PACE), poller(lambda: PACE)
+        return get_poller(lambda: PACE), get_poller(lambda: PACE)
 
     first, second = run(both())
     assert first is second
@@ -393,7 +393,7 @@ def test_stuck_poll_is_reported_and_isolated() -> None:
         assert now() < 1_240
         assert ledger.counts()["stuck"] == 1
         assert ledger.counts()["other"] > 10
-        assert stuck.hung == [polling.HANGS_AFTER]
+        assert stuck.hung == [polling.STUCK_AFTER_SECONDS]
         hanging.cancel()
         await asyncio.sleep(1)
         assert stuck.interrupted == 0
@@ -409,7 +409,7 @@ def test_a_read_that_returns_late_still_counts() -> None:
         late = ScriptedRequest(ledger, "late", takes=100.0, answered_at=now() + 150.0)
         assert await Poller(PACE, now).wait(late) == "answered"
         assert len(ledger.times("late")) == 2
-        assert late.hung == [polling.HANGS_AFTER] * 2
+        assert late.hung == [polling.STUCK_AFTER_SECONDS] * 2
 
     run(scenario())
 
@@ -423,7 +423,7 @@ def test_stuck_polls_are_limited() -> None:
         loop_poller = Poller(PACE, now)
         waits = [asyncio.ensure_future(loop_poller.wait(request)) for request in stuck]
         await asyncio.sleep(3_000)
-        assert len(ledger.reads) == polling.MOST_HANGING
+        assert len(ledger.reads) == polling.MAX_STUCK_POLLS
         for request in stuck:
             request.takes = 0.0
         assert await asyncio.gather(*waits) == ["answered"] * 20
@@ -438,15 +438,15 @@ def test_fallback_polling_speeds_up_after_missed_answer() -> None:
         ledger = Ledger()
         loop_poller = Poller(PACE, now)
         quiet = ScriptedRequest(ledger, "quiet", answered_at=now() + 1_600.0)
-        wait = asyncio.ensure_future(loop_poller.wait(quiet, safety_net=300.0))
+        wait = asyncio.ensure_future(loop_poller.wait(quiet, fallback_seconds=300.0))
         await asyncio.sleep(1_500)
         assert len(ledger.reads) <= 7
-        loop_poller.distrust()
+        loop_poller.disable_fallback()
         assert await wait == "answered"
         assert now() < 2_640
         begun = now()
         usual = ScriptedRequest(ledger, "usual", answered_at=begun)
-        assert await loop_poller.wait(usual, safety_net=300.0) == "answered"
+        assert await loop_poller.wait(usual, fallback_seconds=300.0) == "answered"
         assert now() - begun < 5
 
     run(scenario())
@@ -460,13 +460,14 @@ def test_fallback_polling_has_separate_rate_limit() -> None:
         ledger = Ledger()
         shared = Poller(PACE, now)
         nets = [ScriptedRequest(ledger, f"net{n}") for n in range(1000)]
-        tasks = [asyncio.create_task(shared.wait(request, safety_net=300.0)) for request in nets]
+        tasks = [asyncio.create_task(shared.wait(request, fallback_seconds=300.0)) for request in nets]
         await asyncio.sleep(2000)
         times = ledger.times()
         assert all(
-            later - earlier >= 1 / polling.NETS_PER_SECOND - 1e-9 for earlier, later in pairwise(times)
+            later - earlier >= 1 / polling.FALLBACK_POLLS_PER_SECOND - 1e-9
+            for earlier, later in pairwise(times)
         )
-        assert len(times) == pytest.approx(polling.NETS_PER_SECOND * 2000, rel=0.2)
+        assert len(times) == pytest.approx(polling.FALLBACK_POLLS_PER_SECOND * 2000, rel=0.2)
         assert max(ledger.counts().values()) <= 2
 
         asked = now()
@@ -486,11 +487,11 @@ def test_deadline_bypasses_fallback_interval() -> None:
         ledger = Ledger()
         shared = Poller(PACE, now)
         nets = [ScriptedRequest(ledger, f"net{n}") for n in range(1000)]
-        tasks = [asyncio.create_task(shared.wait(request, safety_net=300.0)) for request in nets]
+        tasks = [asyncio.create_task(shared.wait(request, fallback_seconds=300.0)) for request in nets]
         await asyncio.sleep(100)
         deadline = now() + 61.0
         late = ScriptedRequest(ledger, "late", deadline=deadline, broken_until=deadline + 4.0)
-        assert await shared.wait(late, safety_net=300.0) == "timed out"
+        assert await shared.wait(late, fallback_seconds=300.0) == "timed out"
         assert now() - deadline < 20
         for task in tasks:
             task.cancel()

@@ -12,9 +12,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.unit.wire.vectors import WELL_FORMED, Vector
 
-from airflow_handoff._airflow.supervisor.config import newest_schema_version
+from airflow_handoff._airflow.supervisor.config import read_newest_schema_version
 from airflow_handoff.compat.versions import HAS_COORDINATORS
-from airflow_handoff.wire.limits import MAX_NESTING
+from airflow_handoff.wire.limits import MAX_NESTING_DEPTH
 from airflow_handoff.wire.messages import (
     REQUESTS,
     RESPONSES,
@@ -27,7 +27,7 @@ from airflow_handoff.wire.messages import (
 from airflow_handoff.wire.requests import AwaitInputTask, DeferTask, GetVariable, SetXCom
 from airflow_handoff.wire.values import Message
 
-NEWEST = newest_schema_version()
+NEWEST = read_newest_schema_version()
 NOW = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
 
 
@@ -121,7 +121,7 @@ def test_xcom_must_be_json(value: Any, reason: str) -> None:
 def test_nesting_limit_matches_airflow() -> None:
     """Deeper requests get a readable error, and the program continues."""
     value: Any = 1
-    for _ in range(MAX_NESTING):
+    for _ in range(MAX_NESTING_DEPTH):
         value = [value]
     body = {"type": "SetXCom", "key": "k", "dag_id": "d", "run_id": "r", "task_id": "t", "value": value}
     parse_request(body)

@@ -15,8 +15,8 @@ from airflow_handoff.cli import handoff
 from airflow_handoff.conformance.case import Expected, Holdings, load_cases
 from airflow_handoff.conformance.runner import make_target, run_cases
 from airflow_handoff.wire.messages import REQUESTS, RESPONSES, InvalidMessage, parse_request, parse_response
-from airflow_handoff.wire.readable import frames_in, plain
-from airflow_handoff.wire.reference import json_schema
+from airflow_handoff.wire.readable import read_frames, to_json_value
+from airflow_handoff.wire.reference import build_json_schema
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE = (ROOT / "docs" / "reference/messages.md").read_text(encoding="utf-8")
@@ -39,7 +39,7 @@ def test_example_frames_are_valid():
     found = re.findall(r"^### (\w+)\n.*?<br>([0-9a-f]+)</pre>", PAGE, re.M | re.S)
     assert len(found) == len(set(REQUESTS) | set(RESPONSES))
     for name, text in found:
-        ((_, content),) = frames_in(bytes.fromhex(text))
+        ((_, content),) = read_frames(bytes.fromhex(text))
         assert content[1]["type"] == name
         (parse_request if name in REQUESTS else parse_response)(content[1])
 
@@ -55,13 +55,13 @@ def sound(body):
 
 def test_schema_accepts_captured_requests():
     """Airflow's supervisor accepted them too."""
-    schema = json_schema()
+    schema = build_json_schema()
     for name in ("SetXCom", "GetVariable", "DeferTask", "TaskState", "PutVariable"):
         validator = jsonschema.Draft202012Validator({"$ref": f"#/$defs/{name}", "$defs": schema["$defs"]})
         for vector in read(VECTORS / f"{name}.json"):
             body = vector.decoded[1] if vector.from_task and vector.decoded else None
             if body and body.get("type") == name and sound(body):
-                assert [error.message for error in validator.iter_errors(plain(body))] == [], body
+                assert [error.message for error in validator.iter_errors(to_json_value(body))] == [], body
     assert json.loads(run("wire", "schema").output)["x-replies"]["GetXCom"] == "XComResult"
 
 
@@ -123,7 +123,7 @@ def test_minimal_program_passes_the_cases_of_its_tasks(tmp_path):
         "expect": Expected(logs=[{**record, "event": "doubling in Perl"}], messages=[stored]),
     }
     cases += [known["states/removed"], known["logging/says-when"].model_copy(update=double)]
-    results = run_cases([case.with_timeout_factor(6) for case in cases], make_target(["perl", str(program)]))
+    results = run_cases([case.scale_timeouts(6) for case in cases], make_target(["perl", str(program)]))
     assert {result.case.name: result.problems for result in results if result.outcome != "passed"} == {}
 
 

@@ -6,10 +6,10 @@ import contextlib
 import json
 from typing import Any
 
-from airflow_handoff._schema.envelopes import content, tasks_of
+from airflow_handoff._schema.envelopes import list_serialized_tasks, unwrap_mapping
 
 
-def _normalized(asset: dict[str, Any]) -> dict[str, Any]:
+def _normalize_asset(asset: dict[str, Any]) -> dict[str, Any]:
     from airflow.sdk import Asset
 
     if not asset.get("uri") and asset.get("name") != "":  # Airflow reports an empty name.
@@ -24,25 +24,27 @@ def normalize_dag_assets(dag: dict[str, Any]) -> None:
 
     :raises ValueError: If Airflow does not accept an asset's name or URI.
     """
-    _normalize_nested(dag.get("timetable"))
-    for task in tasks_of(dag):
+    _normalize_nested_assets(dag.get("timetable"))
+    for task in list_serialized_tasks(dag):
         for options in (task, task.get("partial_kwargs", {})):
-            _normalize_nested([options.get("inlets"), options.get("outlets")])
+            _normalize_nested_assets([options.get("inlets"), options.get("outlets")])
     for dependency in dag.get("dag_dependencies") or ():
         if dependency["dependency_type"] == "asset" and dependency["dependency_id"].startswith("{"):
-            dependency["dependency_id"] = json.dumps(_normalized(json.loads(dependency["dependency_id"])))
+            dependency["dependency_id"] = json.dumps(
+                _normalize_asset(json.loads(dependency["dependency_id"]))
+            )
 
 
-def _normalize_nested(value: object) -> None:
+def _normalize_nested_assets(value: object) -> None:
     if isinstance(value, dict) and value.get("__type") == "asset":
-        asset = content(value)
-        asset.update(_normalized(asset))
+        asset = unwrap_mapping(value)
+        asset.update(_normalize_asset(asset))
     elif isinstance(value, dict):
         for child in value.values():
-            _normalize_nested(child)
+            _normalize_nested_assets(child)
     elif isinstance(value, list):
         for child in value:
-            _normalize_nested(child)
+            _normalize_nested_assets(child)
 
 
 def normalize_outlets(body: dict[str, Any]) -> None:
@@ -51,4 +53,4 @@ def normalize_outlets(body: dict[str, Any]) -> None:
         event_assets = [event.get("dest_asset_key") or {} for event in body.get("outlet_events") or ()]
         outlets = body.get("task_outlets") or ()
         for asset in (*outlets, *event_assets):
-            asset.update(_normalized(asset))
+            asset.update(_normalize_asset(asset))

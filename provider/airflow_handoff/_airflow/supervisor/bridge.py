@@ -2,7 +2,7 @@
 Forward a program's requests through the supervisor of the Python task that runs it.
 
 The operator returns or raises to put Airflow's task runner into the state that the program reported.
-:func:`ending` then copies the program's fields into the runner's terminal message, so that
+:func:`amend_terminal_message` then copies the program's fields into the runner's terminal message, so that
 the outcome is the same as under a coordinator.
 """
 
@@ -24,17 +24,23 @@ from airflow.sdk.execution_time import task_runner as _runner
 from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
-from airflow_handoff._airflow.supervisor.config import custom_xcom_backend
+from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend
 from airflow_handoff._airflow.supervisor.lookups import Lookups
 from airflow_handoff._airflow.supervisor.masking import mask_secrets
-from airflow_handoff._airflow.supervisor.replies import Emit, Reply, completed, failure, refusal
+from airflow_handoff._airflow.supervisor.replies import (
+    LogWriter,
+    Reply,
+    build_error_reply,
+    convert_validation_error,
+    sanitize_request_body,
+)
 from airflow_handoff._schema.keys import bypasses_xcom_backend
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
 
-__all__ = ["TaskBridge", "ending", "revived", "startup_details"]
+__all__ = ["TaskBridge", "amend_terminal_message", "build_startup_details", "deserialize_value"]
 
-_NOT_OFFERED = frozenset({"ResendLoggingFD"})
-_BYPASSED = (
+_UNSUPPORTED_REQUESTS = frozenset({"ResendLoggingFD"})
+_BACKEND_BYPASS_WARNING = (
     "The program bypasses the XCom backend {}. "
     "Only a return value without dates, decimals or other Python objects is stored through it."
 )
@@ -42,7 +48,7 @@ _LEVELS = {10: "debug", 20: "info", 30: "warning", 40: "error", 50: "critical"}
 
 
 @functools.cache
-def _requests() -> Any:
+def _get_request_adapter() -> Any:
     return TypeAdapter(_comms.ToSupervisor)
 
 
@@ -50,13 +56,13 @@ class TaskBridge:
     """Handles a program's requests through the supervisor of its Python task."""
 
     def __init__(self) -> None:
-        self.emit: Emit = _emitter()
+        self.log_message: LogWriter = _build_log_writer()
         #: The most recent HITL request.
-        self.asked: dict[str, Any] = {}
-        self._lookups = Lookups(self.emit)
+        self.last_hitl_request: dict[str, Any] = {}
+        self._lookups = Lookups(self.log_message)
         self._has_pushed = False
 
-    def parse(self, body: dict[str, Any]) -> Any:
+    def parse_request(self, body: dict[str, Any]) -> Any:
         """
         Return Airflow's model of a request.
 
@@ -65,37 +71,39 @@ class TaskBridge:
         if not HAS_AWAITING_INPUT and body.get("type") == "AwaitInputTask":
             return None  # The session keeps the message, and the operator defers to a trigger.
         try:
-            return _requests().validate_python(_for_this_airflow(completed(body)))
+            return _get_request_adapter().validate_python(
+                _drop_unsupported_fields(sanitize_request_body(body))
+            )
         except ValidationError as error:
-            raise refusal(error) from error
+            raise convert_validation_error(error) from error
 
-    def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
         if type(model).__name__ == "SetXCom" and not (self._has_pushed or bypasses_xcom_backend(model.key)):
             self._has_pushed = True
-            if backend := custom_xcom_backend():
-                self.emit(logging.WARNING, _BYPASSED.format(backend), {})
-        return self._lookups.answer(model, self._forward)
+            if backend := get_custom_xcom_backend():
+                self.log_message(logging.WARNING, _BACKEND_BYPASS_WARNING.format(backend), {})
+        return self._lookups.answer_request(model, self._forward_request)
 
-    def _forward(self, model: Any) -> Reply:
+    def _forward_request(self, model: Any) -> Reply:
         from airflow.sdk.exceptions import AirflowRuntimeError
 
         name = type(model).__name__
-        if name in _NOT_OFFERED:
-            return failure("file descriptors cannot be sent over TCP", 400)
+        if name in _UNSUPPORTED_REQUESTS:
+            return build_error_reply("file descriptors cannot be sent over TCP", 400)
         if name == "CreateHITLDetailPayload":
-            self.asked = model.model_dump(exclude={"type"})
+            self.last_hitl_request = model.model_dump(exclude={"type"})
         if name == "MaskSecret":
             mask_secret(model.value, model.name)
         try:
-            with _uninterrupted():
+            with _block_timeout_alarm():
                 message = _runner.SUPERVISOR_COMMS.send(model)
             if not bypasses_xcom_backend(getattr(model, "key", "")):
-                message = _fetched(message)
+                message = _resolve_xcom_references(message)
         except AirflowRuntimeError as error:
             return Reply(error=error.error.model_dump(mode="json"))
         except Exception as error:
-            return failure(f"{type(error).__name__}: {error}", None)
+            return build_error_reply(f"{type(error).__name__}: {error}", None)
         if message is None:
             return Reply()
         mask_secrets(message)
@@ -104,7 +112,7 @@ class TaskBridge:
         return Reply(body={**body, "type": message.type})
 
 
-def _for_this_airflow(body: dict[str, Any]) -> dict[str, Any]:
+def _drop_unsupported_fields(body: dict[str, Any]) -> dict[str, Any]:
     """Remove optional fields from newer schemas that this Airflow version does not accept."""
     model_class = getattr(_comms, str(body.get("type")), None)
     if body.get("type") in ("RetryTask", "DeferTask") and isinstance(model_class, type):
@@ -114,7 +122,7 @@ def _for_this_airflow(body: dict[str, Any]) -> dict[str, Any]:
     return body
 
 
-def _fetched(message: Any) -> Any:
+def _resolve_xcom_references(message: Any) -> Any:
     """Resolve references stored by a custom XCom backend to their values."""
     from airflow.sdk.bases.xcom import BaseXCom
     from airflow.sdk.execution_time.xcom import XCom
@@ -122,7 +130,7 @@ def _fetched(message: Any) -> Any:
     def load_value(stored_xcom: Any) -> Any:
         if stored_xcom.value is None:
             return None
-        return encoded(XCom.deserialize_value(stored_xcom))
+        return serialize_value(XCom.deserialize_value(stored_xcom))
 
     if XCom is BaseXCom:
         return message
@@ -137,7 +145,7 @@ def _fetched(message: Any) -> Any:
 
 
 @contextlib.contextmanager
-def _uninterrupted() -> Iterator[None]:
+def _block_timeout_alarm() -> Iterator[None]:
     """Block the ``execution_timeout`` alarm, which could leave a reply unread for the next request."""
     previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGALRM})
     try:
@@ -146,7 +154,7 @@ def _uninterrupted() -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
-def _emitter() -> Emit:
+def _build_log_writer() -> LogWriter:
     """Return a function that writes to the task log at any level. The program filters its own records."""
     configured_processors = structlog.get_config()["processors"]
     processors = [
@@ -173,14 +181,14 @@ def _emitter() -> Emit:
 # -- the start
 
 
-def startup_details(
-    ti: Any, *, resumed: tuple[str, Mapping[str, Any]] | None, bindings: list[dict[str, Any]]
+def build_startup_details(
+    ti: Any, *, resume_call: tuple[str, Mapping[str, Any]] | None, bindings: list[dict[str, Any]]
 ) -> dict[str, Any]:
     """
     Build the startup details that Airflow's supervisor would send.
 
     :param ti: The running task instance.
-    :param resumed: The method name and keyword arguments if the task is resuming, otherwise None.
+    :param resume_call: The method name and keyword arguments if the task is resuming, otherwise None.
     :param bindings: The task's arguments. The key is omitted if there are none.
     """
     server_context = getattr(ti, "_ti_context_from_server", None)
@@ -197,21 +205,21 @@ def startup_details(
     context.pop("upstream_map_indexes", None)
     context["next_method"] = None
     context["next_kwargs"] = None
-    if resumed is not None:
-        next_method, next_kwargs = resumed
+    if resume_call is not None:
+        next_method, next_kwargs = resume_call
         context["next_method"] = next_method
         raw_kwargs = getattr(server_context, "next_kwargs", None)
         if HAS_RAW_NEXT_KWARGS and isinstance(raw_kwargs, dict) and raw_kwargs:
             context["next_kwargs"] = raw_kwargs
         else:
-            context["next_kwargs"] = encoded(dict(next_kwargs))
+            context["next_kwargs"] = serialize_value(dict(next_kwargs))
     if bindings:
         context["arg_bindings"] = bindings
     bundle = getattr(ti, "bundle_instance", None)
     return {
         "type": "StartupDetails",
-        "ti": _instance(ti),
-        "dag_rel_path": dag_rel_path(ti),
+        "ti": _dump_task_instance(ti),
+        "dag_rel_path": get_dag_rel_path(ti),
         "bundle_info": {
             "name": getattr(bundle, "name", "") or "",
             "version": getattr(bundle, "version", None),
@@ -222,7 +230,7 @@ def startup_details(
     }
 
 
-def _instance(ti: Any) -> dict[str, Any]:
+def _dump_task_instance(ti: Any) -> dict[str, Any]:
     names = (
         "id",
         "task_id",
@@ -241,7 +249,7 @@ def _instance(ti: Any) -> dict[str, Any]:
     return {**fields, "map_index": map_index, "queue": queue}
 
 
-def dag_rel_path(ti: Any) -> str:
+def get_dag_rel_path(ti: Any) -> str:
     """Return the path of the Dag file, relative to its bundle if known."""
     path = str(getattr(ti.task.dag, "fileloc", "") or "")
     root = getattr(getattr(ti, "bundle_instance", None), "path", None)
@@ -250,23 +258,23 @@ def dag_rel_path(ti: Any) -> str:
     return path
 
 
-def encoded(value: Any) -> Any:
+def serialize_value(value: Any) -> Any:
     """Convert a value to JSON types, serializing timestamps and other objects as Airflow 3.3 does."""
     if isinstance(value, Mapping):
-        return {str(key): encoded(item) for key, item in value.items()}
+        return {str(key): serialize_value(item) for key, item in value.items()}
     if isinstance(value, (list, tuple, set, frozenset)):
-        return [encoded(item) for item in value]
+        return [serialize_value(item) for item in value]
     if value is None or isinstance(value, (str, int, float, bool)):
         return value
     if isinstance(value, datetime):  # Airflow 3.1 uses a different datetime class.
         value = datetime.fromisoformat(value.isoformat())
     try:
-        return _serde().serialize(value)
+        return _import_serde().serialize(value)
     except Exception:
         return str(value)
 
 
-def _serde() -> Any:
+def _import_serde() -> Any:
     try:
         from airflow.sdk import serde
     except ImportError:  # Airflow 3.1
@@ -277,31 +285,31 @@ def _serde() -> Any:
 # -- the end
 
 
-class _Ending:
+class _TerminalMessageInterceptor:
     """Wraps the task's supervisor channel to modify one terminal message, then removes itself."""
 
     def __init__(self, channel: Any, message_type: str, amend_message: Callable[[Any], Any]) -> None:
         self._channel = channel
-        self._kind = message_type
-        self._change = amend_message
+        self._message_type = message_type
+        self._amend_message = amend_message
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._channel, name)
 
     def send(self, msg: BaseModel, *args: Any, **kwargs: Any) -> Any:
-        if type(msg).__name__ in _TERMINAL and getattr(_runner, "SUPERVISOR_COMMS", None) is self:
+        if type(msg).__name__ in _TERMINAL_TYPES and getattr(_runner, "SUPERVISOR_COMMS", None) is self:
             _runner.SUPERVISOR_COMMS = self._channel
-        if type(msg).__name__ == self._kind:
-            msg = self._change(msg)
+        if type(msg).__name__ == self._message_type:
+            msg = self._amend_message(msg)
         return self._channel.send(msg, *args, **kwargs)
 
 
-_TERMINAL = frozenset(
+_TERMINAL_TYPES = frozenset(
     {"SucceedTask", "TaskState", "RetryTask", "RescheduleTask", "DeferTask", "AwaitInputTask"}
 )
 
 
-def ending(body: Mapping[str, Any]) -> None:
+def amend_terminal_message(body: Mapping[str, Any]) -> None:
     """
     Copy the program's fields into the terminal message that Airflow's task runner sends next.
 
@@ -311,25 +319,25 @@ def ending(body: Mapping[str, Any]) -> None:
     """
     message_type = str(body["type"])
     amend_message = {
-        "SucceedTask": _succeeded,
-        "TaskState": _stated,
-        "RetryTask": _fields("retry_delay_seconds", "retry_reason"),
-        "DeferTask": _deferred,
-        "AwaitInputTask": _fields("next_kwargs"),
+        "SucceedTask": _merge_outlets,
+        "TaskState": _copy_state,
+        "RetryTask": _build_field_copier("retry_delay_seconds", "retry_reason"),
+        "DeferTask": _copy_next_kwargs,
+        "AwaitInputTask": _build_field_copier("next_kwargs"),
     }.get(message_type)
     if message_type == "AwaitInputTask" and not HAS_AWAITING_INPUT:
         message_type = "DeferTask"  # The operator defers on this Airflow version.
     if amend_message is not None:
-        _runner.SUPERVISOR_COMMS = _Ending(  # type: ignore[assignment]
+        _runner.SUPERVISOR_COMMS = _TerminalMessageInterceptor(  # type: ignore[assignment]
             _runner.SUPERVISOR_COMMS, message_type, lambda message: amend_message(message, body)
         )
 
 
-def _stated(message: Any, body: Mapping[str, Any]) -> Any:
+def _copy_state(message: Any, body: Mapping[str, Any]) -> Any:
     return type(message).model_validate({**message.model_dump(), "state": body["state"]})
 
 
-def _fields(*names: str) -> Callable[[Any, Mapping[str, Any]], Any]:
+def _build_field_copier(*names: str) -> Callable[[Any, Mapping[str, Any]], Any]:
     def copy_fields(message: BaseModel, body: Mapping[str, Any]) -> BaseModel:
         supported_names = [name for name in names if name in type(message).model_fields]
         return message.model_copy(
@@ -339,9 +347,9 @@ def _fields(*names: str) -> Callable[[Any, Mapping[str, Any]], Any]:
     return copy_fields
 
 
-def _succeeded(message: Any, body: Mapping[str, Any]) -> Any:
+def _merge_outlets(message: Any, body: Mapping[str, Any]) -> Any:
     """Add the program's outlets to those of the Dag."""
-    program_message = _requests().validate_python(_plain(body))
+    program_message = _get_request_adapter().validate_python(_convert_outlets_to_dicts(body))
     dag_outlets = {(outlet.name, outlet.uri) for outlet in message.task_outlets or []}
     added_outlets = [
         outlet
@@ -356,12 +364,12 @@ def _succeeded(message: Any, body: Mapping[str, Any]) -> Any:
     return message.model_copy(update=update)
 
 
-def _deferred(message: Any, body: Mapping[str, Any]) -> Any:
+def _copy_next_kwargs(message: Any, body: Mapping[str, Any]) -> Any:
     # Leave the trigger arguments alone, because Airflow 3.1 and 3.2 can only read their own encoding.
     return message.model_copy(update={"next_kwargs": body.get("next_kwargs") or {}})
 
 
-def revived(value: Any) -> Any:
+def deserialize_value(value: Any) -> Any:
     """Deserialize values in either of Airflow's serialization formats."""
     if isinstance(value, dict):
         if value.keys() == {"__type", "__var"}:
@@ -369,14 +377,14 @@ def revived(value: Any) -> Any:
 
             return BaseSerialization.deserialize(value)
         if "__classname__" in value:
-            return _serde().deserialize(value)
-        return {key: revived(item) for key, item in value.items()}
+            return _import_serde().deserialize(value)
+        return {key: deserialize_value(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [revived(item) for item in value]
+        return [deserialize_value(item) for item in value]
     return value
 
 
-def _plain(body: Mapping[str, Any]) -> dict[str, Any]:
+def _convert_outlets_to_dicts(body: Mapping[str, Any]) -> dict[str, Any]:
     """Return a message with the outlets as maps."""
     outlets = []
     for outlet in body.get("task_outlets") or []:

@@ -9,7 +9,7 @@ import os
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from airflow_handoff.compat.versions import HAS_COORDINATORS, installed_airflow, require_airflow
+from airflow_handoff.compat.versions import HAS_COORDINATORS, get_airflow_version, require_airflow
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 require_airflow("Running non-Python tasks")
@@ -19,10 +19,10 @@ __all__ = [
     "SCHEMA_WITH_ARGUMENTS",
     "BaseCoordinator",
     "NoCoordinators",
-    "configured",
-    "host_environment",
-    "known_schema_versions",
-    "logging_environment",
+    "build_logging_environment",
+    "get_host_environment",
+    "list_known_schema_versions",
+    "read_json_option",
 ]
 
 #: The schema to use on Airflow versions that do not have versioned schemas.
@@ -42,7 +42,7 @@ class NoCoordinators(EnvironmentUnfit):
     """Raised when a coordinator is used on an Airflow version that does not support them."""
 
     def __init__(self) -> None:
-        version = installed_airflow()
+        version = get_airflow_version()
         version_text = ".".join(map(str, version)) if version else "none"
         super().__init__(
             "Coordinators require Apache Airflow 3.3 or later, but "
@@ -66,7 +66,7 @@ else:
 
 
 @functools.cache
-def newest_schema_version() -> str:
+def read_newest_schema_version() -> str:
     """
     Return the newest supervisor schema that the installed Airflow supports.
 
@@ -78,28 +78,28 @@ def newest_schema_version() -> str:
         schema = importlib.resources.files("airflow.sdk.execution_time.schema") / "schema.json"
         return str(json.loads(schema.read_bytes())["api_version"])
     except (OSError, ValueError, KeyError, ModuleNotFoundError):
-        return max(_translatable())
+        return max(_list_translatable_schemas())
 
 
-def _translatable() -> tuple[str, ...]:
+def _list_translatable_schemas() -> tuple[str, ...]:
     from airflow.sdk.execution_time.schema import get_schema_version_migrator
 
     return tuple(str(version) for version in get_schema_version_migrator()._version_values)
 
 
-def known_schema_versions(schema: str | None = None) -> tuple[str, ...]:
+def list_known_schema_versions(schema: str | None = None) -> tuple[str, ...]:
     """
     Return the supervisor schemas that Airflow can translate, newest first.
 
     :param schema: The runtime's schema. Versions that are irrelevant to it may be omitted.
     """
-    newest = newest_schema_version()
+    newest = read_newest_schema_version()
     if not HAS_COORDINATORS or schema is None or schema >= newest:
         return (newest,)
-    return tuple(sorted(_translatable(), reverse=True))
+    return tuple(sorted(_list_translatable_schemas(), reverse=True))
 
 
-def _conf() -> Any:
+def _import_conf() -> Any:
     try:
         from airflow.sdk.configuration import conf
     except ImportError:  # Airflow 3.1
@@ -107,13 +107,13 @@ def _conf() -> Any:
     return conf
 
 
-def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
+def build_logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     """
     Return Airflow's logging settings, and others that SDKs read, as environment variables.
 
     :param settings: Additional ``[logging]`` options to include if they are set.
     """
-    conf = _conf()
+    conf = _import_conf()
     values = {
         "logging_level": conf.get("logging", "logging_level", fallback="INFO"),
         "namespace_levels": conf.get("logging", "namespace_levels", fallback=""),
@@ -131,27 +131,27 @@ def logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     return variables
 
 
-def custom_xcom_backend() -> str | None:
+def get_custom_xcom_backend() -> str | None:
     """Return the class path of the configured XCom backend, unless it is Airflow's default."""
-    path = str(_conf().get("core", "xcom_backend", fallback="") or "")
+    path = str(_import_conf().get("core", "xcom_backend", fallback="") or "")
     is_default = path.startswith("airflow.") and path.endswith(".BaseXCom")
     if not path or is_default:
         return None
     return path
 
 
-def host_environment() -> Mapping[str, str]:
+def get_host_environment() -> Mapping[str, str]:
     """Return the environment of this process."""
     return os.environ
 
 
-def configured(section: str, name: str) -> Any:
+def read_json_option(section: str, name: str) -> Any:
     """
     Return the value of a JSON option, or an empty dictionary if it is not set.
 
     :raises ValueError: If the value is not valid JSON.
     """
-    text = _conf().get(section, name, fallback=None)
+    text = _import_conf().get(section, name, fallback=None)
     if not text:
         return {}
     try:

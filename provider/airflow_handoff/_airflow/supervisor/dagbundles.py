@@ -30,7 +30,7 @@ class OpenedBundle(msgspec.Struct, frozen=True):
     path: Path
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """A description for log messages."""
         if self.version:
             return f"the Dag bundle {self.name!r} at {self.version[:12]}"
@@ -38,7 +38,7 @@ class OpenedBundle(msgspec.Struct, frozen=True):
 
 
 @contextlib.contextmanager
-def opened(bundle_info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
+def open_dag_bundle(bundle_info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
     """
     Make a Dag bundle available on this worker for the duration of the context.
 
@@ -66,12 +66,12 @@ def opened(bundle_info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
     version_data = getattr(bundle_info, "version_data", None)
     if bundle_version is None:
         # Pin the version, because the tracking directory can change while a program is running.
-        with _locked(bundle_name, None) as latest_bundle:
+        with _initialize_and_lock_bundle(bundle_name, None) as latest_bundle:
             current_version = latest_bundle.get_current_version()
             # The current version is a string before Airflow 3.3.
             bundle_version = getattr(current_version, "version", current_version)
             version_data = getattr(current_version, "data", None)
-    with _locked(bundle_name, bundle_version, version_data) as bundle:
+    with _initialize_and_lock_bundle(bundle_name, bundle_version, version_data) as bundle:
         directory = Path(bundle.path)
         if not directory.exists():
             raise DagBundleUnavailable(f"the Dag bundle {bundle_name!r} has no content at {directory}")
@@ -79,7 +79,7 @@ def opened(bundle_info: Any, name: str | None = None) -> Iterator[OpenedBundle]:
 
 
 @contextlib.contextmanager
-def _locked(name: str, version: str | None, version_data: Any = None) -> Iterator[Any]:
+def _initialize_and_lock_bundle(name: str, version: str | None, version_data: Any = None) -> Iterator[Any]:
     """Initialize a bundle version, or the latest content, and lock it against cleanup."""
     from airflow.dag_processing.bundles.base import BundleVersionLock
     from airflow.dag_processing.bundles.manager import DagBundlesManager

@@ -12,14 +12,14 @@ import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from airflow_handoff._airflow.supervisor.native import is_native
+from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff._schema.keys import Call
 from airflow_handoff.exceptions import HandoffError
 
 #: The entry in the ignored options for the arguments of ``expand()`` and ``partial()``.
 MAPPED_ARGUMENTS = "mapped arguments"
 #: The entry for arguments that contain braces.
-TEMPLATES = "templates in its arguments"
+TEMPLATED_ARGUMENTS = "templates in its arguments"
 #: Attribute names in a serialized task.
 _PYTHON_ONLY_OPTIONS = (
     "outlets",
@@ -40,7 +40,7 @@ class LimitUnknown(HandoffError):
     """Raised when the API server does not provide a task's options."""
 
 
-def ask_limit(client: Any, ti: Any) -> tuple[float | None, list[str]]:
+def fetch_timeout_and_ignored_options(client: Any, ti: Any) -> tuple[float | None, list[str]]:
     """
     Fetch a task's timeout in seconds (or None) and its ignored options. This runs on the worker.
 
@@ -55,7 +55,7 @@ def ask_limit(client: Any, ti: Any) -> tuple[float | None, list[str]]:
     return timeout_seconds, [str(name) for name in options[1:]]
 
 
-def read_limit(ti_id: str) -> list[Any]:
+def read_timeout_and_ignored_options(ti_id: str) -> list[Any]:
     """
     Return the timeout followed by the ignored options. This runs on the API server.
 
@@ -67,10 +67,10 @@ def read_limit(ti_id: str) -> list[Any]:
     timeout_seconds = None
     if task.execution_timeout is not None:
         timeout_seconds = float(task.execution_timeout.total_seconds())
-    return [timeout_seconds, *ignored_options(task)]
+    return [timeout_seconds, *list_ignored_options(task)]
 
 
-def ignored_options(task: Any) -> list[str]:
+def list_ignored_options(task: Any) -> list[str]:
     """
     Return the options of a stub that have no effect because only the Python task runner applies them.
 
@@ -84,11 +84,11 @@ def ignored_options(task: Any) -> list[str]:
         if any(key_read_pattern.search(f"{vars(downstream)}") for downstream in task.downstream_list):
             option_names.append("multiple_outputs")
     if task.is_mapped:
-        if not is_native(task.dag.fileloc):  # The program of a native Dag resolves them itself.
+        if not is_native_dag_file(task.dag.fileloc):  # The program of a native Dag resolves them itself.
             option_names.append(MAPPED_ARGUMENTS)
     elif hasattr(task, "arg_bindings"):
         if any("{{" in str(binding.get("value")) for binding in task.arg_bindings or ()):
-            option_names.append(TEMPLATES)
+            option_names.append(TEMPLATED_ARGUMENTS)
     else:  # Airflow 3.3 derives only dependencies from the arguments.
         op_args = getattr(task, "op_args", None) or ()
         op_kwargs = getattr(task, "op_kwargs", None) or {}
@@ -106,7 +106,7 @@ class Stub(NamedTuple):
     ignored_options: Sequence[str] = ()
 
 
-def used_queues() -> dict[str, list[Stub]]:
+def read_stubs_by_queue() -> dict[str, list[Stub]]:
     """
     Return the stub tasks in the metadata database, grouped by queue.
 
@@ -117,6 +117,6 @@ def used_queues() -> dict[str, list[Stub]]:
     stubs_by_queue: dict[str, list[Stub]] = {}
     for task in dags.read_all_tasks():
         if (getattr(task, "operator_name", None) or task.task_type) in ("@task.stub", "_StubOperator"):
-            stub = Stub(task.dag_id, task.task_id, ignored_options(task))
+            stub = Stub(task.dag_id, task.task_id, list_ignored_options(task))
             stubs_by_queue.setdefault(str(task.queue or "default"), []).append(stub)
     return stubs_by_queue

@@ -12,10 +12,10 @@ from airflow.sdk._shared.logging.structlog import reconfigure_logger
 from airflow.sdk._shared.secrets_masker import redact
 from airflow.sdk.log import mask_logs
 
-from airflow_handoff._airflow.supervisor.replies import Emit
+from airflow_handoff._airflow.supervisor.replies import LogWriter
 
 
-def emitter(targets: Iterable[Any]) -> Emit:
+def build_log_writer(targets: Iterable[Any]) -> LogWriter:
     """Return a function that writes to Airflow's loggers at any level. The program filters its records."""
     loggers = tuple(map(_copy_logger, targets))
 
@@ -34,11 +34,11 @@ def emitter(targets: Iterable[Any]) -> Emit:
 def _copy_logger(target: Any) -> Any:
     """Copy a logger for one task, without call site information and with faster masking."""
     logger = reconfigure_logger(target, structlog.processors.CallsiteParameterAdder, level_override=0).bind()
-    logger._processors = [_masker() if step is mask_logs else step for step in logger._processors]
+    logger._processors = [_build_masker() if step is mask_logs else step for step in logger._processors]
     return logger
 
 
-def _masker() -> Callable[..., dict[str, Any]]:
+def _build_masker() -> Callable[..., dict[str, Any]]:
     """Return an equivalent of ``mask_logs`` that checks each field name once instead of on every line."""
 
     @functools.lru_cache(1000)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.masking import mask_secrets
-from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure
+from airflow_handoff._airflow.supervisor.replies import LogWriter, Reply, build_error_reply
 
 _ENVIRONMENT_BACKEND = "airflow.secrets.environment_variables.EnvironmentVariablesBackend"
 _CONNECTION_FIELDS = ("host", "schema", "login", "password", "port", "extra")
@@ -27,12 +27,12 @@ class Lookups:
     :param log_message: Writes to the task log.
     """
 
-    def __init__(self, log_message: Emit) -> None:
-        self._emit = log_message
+    def __init__(self, log_message: LogWriter) -> None:
+        self._log_message = log_message
         #: The tasks whose results are arguments of the program.
         self.argument_tasks: Collection[str] = ()
 
-    def answer(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
+    def answer_request(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
         """
         Handle a request.
 
@@ -40,13 +40,13 @@ class Lookups:
         """
         name = type(request).__name__
         if name in ("GetVariable", "GetConnection"):
-            return self._from_worker(request) or forward(request)
+            return self._read_from_worker_secrets(request) or forward(request)
         reply = forward(request)
-        if name == "GetXCom" and request.map_index is None and _is_missing(reply):
-            return self._pull_mapped(request, forward)
+        if name == "GetXCom" and request.map_index is None and _is_missing_xcom(reply):
+            return self._pull_mapped_xcoms(request, forward)
         return reply
 
-    def _pull_mapped(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
+    def _pull_mapped_xcoms(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
         """Return the values of all instances of a task, as ``xcom_pull`` does without ``map_indexes``."""
         from airflow.sdk.execution_time.comms import GetXComSequenceSlice
 
@@ -84,24 +84,26 @@ class Lookups:
         ]
 
     @functools.cached_property
-    def _environment(self) -> frozenset[str]:
+    def _environment_names(self) -> frozenset[str]:
         return frozenset(os.environ)
 
     def _is_in_environment(self, request: Any) -> bool:
         if type(request).__name__ == "GetVariable":
-            return f"AIRFLOW_VAR_{request.key}".upper() in self._environment
-        return f"AIRFLOW_CONN_{request.conn_id}".upper() in self._environment
+            return f"AIRFLOW_VAR_{request.key}".upper() in self._environment_names
+        return f"AIRFLOW_CONN_{request.conn_id}".upper() in self._environment_names
 
     def _select_backends(self, request: Any) -> list[Any]:
         if self._is_in_environment(request):
             return self._backends
         return self._other_backends
 
-    def _from_worker(self, request: Any) -> Reply | None:
+    def _read_from_worker_secrets(self, request: Any) -> Reply | None:
         try:
             backends = self._select_backends(request)
         except Exception as error:
-            return failure(f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None)
+            return build_error_reply(
+                f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None
+            )
         for backend in backends:
             try:
                 secret = _read_secret(backend, request)
@@ -109,8 +111,8 @@ class Lookups:
                 # The message is omitted because it can contain a connection URI.
                 problem = f"The secrets backend {type(backend).__name__} raised {type(error).__name__}"
                 if any(cls.__name__ == "AirflowSecretsBackendAccessDenied" for cls in type(error).__mro__):
-                    return failure(problem, 403)
-                self._emit(_WARNING, f"{problem}. Trying the next source.", {})
+                    return build_error_reply(problem, 403)
+                self._log_message(_WARNING, f"{problem}. Trying the next source.", {})
                 continue
             if secret is not None:
                 mask_secrets(secret)
@@ -118,7 +120,7 @@ class Lookups:
         return None
 
 
-def _is_missing(reply: Reply) -> bool:
+def _is_missing_xcom(reply: Reply) -> bool:
     return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
 
 
@@ -130,7 +132,7 @@ def _read_secret(backend: Any, request: Any) -> Any:
         value = backend.get_variable(key=request.key)
         if value is None:
             return None
-        return VariableResult(key=request.key, value=_as_text(value))
+        return VariableResult(key=request.key, value=_to_text(value))
     connection = backend.get_connection(conn_id=request.conn_id)
     if not connection:
         return None
@@ -138,7 +140,7 @@ def _read_secret(backend: Any, request: Any) -> Any:
     return ConnectionResult(conn_id=request.conn_id, conn_type=connection.conn_type or "", **fields)
 
 
-def _as_text(value: object) -> str:
+def _to_text(value: object) -> str:
     """Convert a Variable to a string. Backends that read JSON or YAML files can return other types."""
     if isinstance(value, str):
         return value

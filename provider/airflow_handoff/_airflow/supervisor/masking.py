@@ -11,81 +11,81 @@ from urllib.parse import quote, quote_plus
 
 #: The characters that URL libraries leave unencoded in a password: none, Python's default, Go's,
 #: JavaScript's ``encodeURIComponent``, and the URL standard that Node.js and Rust's ``url`` follow.
-_UNENCODED = ("", "/", "$&+,;=", "!'()*", "!$%&'()*+,")
-_STRUCTURED = {"ConnectionResult": "extra", "VariableResult": "value"}
+_UNENCODED_CHARACTER_SETS = ("", "/", "$&+,;=", "!'()*", "!$%&'()*+,")
+_JSON_FIELD_BY_REPLY = {"ConnectionResult": "extra", "VariableResult": "value"}
 #: What remains of a character that was cut in the middle.
 _PARTIAL_CHARACTER = re.compile(r"(?:(?:\\x[0-9a-f]{2}){1,3}|\?)\Z")
-_TRUNCATED = "... [truncated: "
+_TRUNCATION_MARKER = "... [truncated: "
 #: The length of a retry reason in Airflow's database, at which many SDKs cut it.
-REASON_LENGTH = 500
+MAX_REASON_CHARS = 500
 
 
 def mask_secrets(message: Any) -> None:
     """Mask a connection's password and the sensitive parts of a Variable or connection extra."""
     if type(message).__name__ == "ConnectionResult" and message.password:
-        _mask(message.password)
+        _register_secret(message.password)
     if type(message).__name__ == "VariableResult" and message.value:
-        _mask(message.value, message.key)
-    mask_derived(message)
+        _register_secret(message.value, message.key)
+    mask_derived_secrets(message)
 
 
-def mask_derived(message: Any) -> None:
+def mask_derived_secrets(message: Any) -> None:
     """
     Mask the encoded forms of a password, and sensitive values nested in a JSON Variable or connection extra.
 
     :param message: Airflow's model of a reply, whose strings Airflow masks only as a whole.
     """
-    json_field = _STRUCTURED.get(type(message).__name__)
+    json_field = _JSON_FIELD_BY_REPLY.get(type(message).__name__)
     if json_field is None:
         return
     text = getattr(message, json_field)
     if isinstance(text, str) and text[:1] in ("{", "["):
         with contextlib.suppress(ValueError):
-            _mask(json.loads(text), getattr(message, "key", None))
+            _register_secret(json.loads(text), getattr(message, "key", None))
     if json_field == "extra" and (password := message.password):
-        forms = {quote(password, safe) for safe in _UNENCODED} | {quote_plus(password)}
+        forms = {quote(password, safe) for safe in _UNENCODED_CHARACTER_SETS} | {quote_plus(password)}
         forms |= {json.dumps(password, ensure_ascii=escaped)[1:-1] for escaped in (True, False)}
         for form in forms - {password}:
-            _mask(form)
+            _register_secret(form)
 
 
-def _mask(secret: Any, name: str | None = None) -> None:
+def _register_secret(secret: Any, name: str | None = None) -> None:
     from airflow.sdk.log import mask_secret
 
     mask_secret(secret, name)
 
 
-def masked_reason(reason: str) -> str:
+def mask_retry_reason(reason: str) -> str:
     """Return a retry reason without secrets, and without NUL characters, which PostgreSQL cannot store."""
     from airflow.sdk._shared.secrets_masker import redact
 
     # An SDK cuts by characters or by bytes, and may drop up to three bytes of a partial character.
-    spare_bytes = REASON_LENGTH - len(reason.encode(errors="replace"))
-    if len(reason) == REASON_LENGTH or 0 <= spare_bytes <= 3:
-        reason = _masked_end(reason)
+    spare_bytes = MAX_REASON_CHARS - len(reason.encode(errors="replace"))
+    if len(reason) == MAX_REASON_CHARS or 0 <= spare_bytes <= 3:
+        reason = _mask_trailing_secret(reason)
     return str(redact(reason)).replace("\0", "\N{REPLACEMENT CHARACTER}")
 
 
-def masked_line(line: str) -> str:
+def mask_truncated_line(line: str) -> str:
     """Return a log line without the part of a secret that precedes its truncation marker, if it has one."""
     if not line.endswith(" more bytes]"):
         return line
-    text, marker, suffix = line.rpartition(_TRUNCATED)
-    return _masked_end(text) + marker + suffix
+    text, marker, suffix = line.rpartition(_TRUNCATION_MARKER)
+    return _mask_trailing_secret(text) + marker + suffix
 
 
-def _masked_end(text: str) -> str:
+def _mask_trailing_secret(text: str) -> str:
     """Mask the end of a text that was cut, if it is the start of a secret."""
     from airflow.sdk._shared.secrets_masker import _secrets_masker
 
     secrets = [re.sub(r"\\(.)", r"\1", pattern, flags=re.DOTALL) for pattern in _secrets_masker().patterns]
     for candidate in (text, _PARTIAL_CHARACTER.sub("", text)):
-        if length := max((_overlap(candidate, secret) for secret in secrets), default=0):
+        if length := max((_measure_overlap(candidate, secret) for secret in secrets), default=0):
             return f"{candidate[:-length]}***"
     return text
 
 
-def _overlap(text: str, secret: str) -> int:
+def _measure_overlap(text: str, secret: str) -> int:
     """Return the length of the longest end of a text with which a secret starts."""
     tail = text[-len(secret) :]
     # A secret can be a large Variable, so compare only where its start matches, and the last few positions.

@@ -7,22 +7,22 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePath
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import configured
+from airflow_handoff._airflow.supervisor.config import read_json_option
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
 #: The class paths of Airflow's coordinators that parse native Dags, by class name.
-PARSERS = {
+PARSER_CLASSPATHS = {
     f"{name}Coordinator": f"airflow.sdk.coordinators.{name.lower()}.{name}Coordinator"
     for name in ("Executable", "Node", "Java")
 }
 
 
-def is_native(dag_file: Any) -> bool:
+def is_native_dag_file(dag_file: Any) -> bool:
     """Return whether a Dag file is a program that also runs the Dag's tasks."""
     return bool(dag_file) and PurePath(dag_file).suffix in ("", ".mjs", ".jar")
 
 
-def unmapped_bundles() -> dict[str, str | None]:
+def find_unmapped_bundles() -> dict[str, str | None]:
     """Return the Dag bundles that Airflow has no parsing coordinator for, with Handoff's fallback if any."""
     if not HAS_NATIVE_DAGS:
         return {}
@@ -30,23 +30,23 @@ def unmapped_bundles() -> dict[str, str | None]:
 
     manager = CoordinatorManager.from_config()
     ambiguous_classpaths = [
-        path for path in PARSERS.values() if len(manager.get_coordinator_keys_for_class(path)) > 1
+        path for path in PARSER_CLASSPATHS.values() if len(manager.get_coordinator_keys_for_class(path)) > 1
     ]
-    mapped_bundles = configured("sdk", "dag_bundle_to_coordinator")
-    names = [bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")]
+    mapped_bundles = read_json_option("sdk", "dag_bundle_to_coordinator")
+    names = [bundle["name"] for bundle in read_json_option("dag_processor", "dag_bundle_config_list")]
     if not ambiguous_classpaths:
         return {}
     return {
-        name: _fallback(manager, ambiguous_classpaths[0], name)
+        name: _choose_fallback_coordinator(manager, ambiguous_classpaths[0], name)
         for name in names
         if name not in mapped_bundles
     }
 
 
-def _fallback(manager: Any, classpath: str, bundle_name: str) -> str | None:
+def _choose_fallback_coordinator(manager: Any, classpath: str, bundle_name: str) -> str | None:
     """Return the first Handoff coordinator of a class, preferring one that searches the Dag bundle."""
     name = classpath.rpartition(".")[2]
-    if name not in PARSERS:
+    if name not in PARSER_CLASSPATHS:
         return None
     keys = manager.get_coordinator_keys_for_class(f"airflow_handoff.coordinators.{name}")
     if name == "ExecutableCoordinator" and not keys:
@@ -61,9 +61,9 @@ def _fallback(manager: Any, classpath: str, bundle_name: str) -> str | None:
 def needs_parser_fallback() -> bool:
     """Return whether several coordinators are configured and some Dag bundle is not mapped to one."""
     try:
-        bundles = {bundle["name"] for bundle in configured("dag_processor", "dag_bundle_config_list")}
-        unmapped_names = bundles.difference(configured("sdk", "dag_bundle_to_coordinator"))
-        return HAS_NATIVE_DAGS and len(configured("sdk", "coordinators")) > 1 and bool(unmapped_names)
+        bundles = {bundle["name"] for bundle in read_json_option("dag_processor", "dag_bundle_config_list")}
+        unmapped_names = bundles.difference(read_json_option("sdk", "dag_bundle_to_coordinator"))
+        return HAS_NATIVE_DAGS and len(read_json_option("sdk", "coordinators")) > 1 and bool(unmapped_names)
     except (ValueError, TypeError, KeyError):  # Airflow reports invalid configuration itself.
         return False
 
@@ -84,9 +84,9 @@ def install_parser_fallback() -> None:
         try:
             return original_get_key(self, coordinator_classpath, bundle_name)
         except InvalidCoordinatorError:
-            if bundle_name in configured("sdk", "dag_bundle_to_coordinator"):
+            if bundle_name in read_json_option("sdk", "dag_bundle_to_coordinator"):
                 raise
-            key = _fallback(self, coordinator_classpath, bundle_name)
+            key = _choose_fallback_coordinator(self, coordinator_classpath, bundle_name)
             if key is None:
                 raise
             return key
@@ -94,7 +94,7 @@ def install_parser_fallback() -> None:
     CoordinatorManager.get_dag_parsing_coordinator_key = get_key_with_fallback  # type: ignore[method-assign]
 
 
-def queue_of(coordinator: object) -> str:
+def find_coordinator_queue(coordinator: object) -> str:
     """Return a queue that is routed to a coordinator, or an empty string if there is none."""
     from airflow.sdk.execution_time.coordinator import get_coordinator_manager
 
@@ -107,7 +107,7 @@ def queue_of(coordinator: object) -> str:
     )
 
 
-def java_command(options: Any, roots: Sequence[Path], jar: Path | None) -> tuple[list[str], str | None]:
+def build_java_command(options: Any, roots: Sequence[Path], jar: Path | None) -> tuple[list[str], str | None]:
     """Return the command and schema that Airflow would use for a native Dag's JAR, or for a stub task."""
     from airflow.sdk.coordinators.java import JavaCoordinator
 

@@ -7,7 +7,7 @@ import pkgutil
 import re
 from collections.abc import Iterable
 
-from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_XCOM_COORDINATES, installed_airflow
+from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_XCOM_COORDINATES, get_airflow_version
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 _MODULE = "airflow.sdk.execution_time.supervisor"
@@ -72,7 +72,7 @@ XCOM_BACKEND_API = (
 )
 
 
-def incompatibilities(expected: Iterable[str]) -> list[str]:
+def find_incompatibilities(expected: Iterable[str]) -> list[str]:
     """Return a message for each expected member or parameter that the installed Airflow lacks."""
     problems = []
     for entry in expected:
@@ -91,14 +91,14 @@ def incompatibilities(expected: Iterable[str]) -> list[str]:
     return problems
 
 
-def probe() -> None:
+def check_supervisor_api() -> None:
     """
     Check that the coordinators can use the installed Airflow's supervisor.
 
     :raises EnvironmentUnfit: With every member that has changed.
     """
-    if problems := incompatibilities(SUPERVISOR_API):
-        version = ".".join(map(str, installed_airflow() or ()))
+    if problems := find_incompatibilities(SUPERVISOR_API):
+        version = ".".join(map(str, get_airflow_version() or ()))
         raise EnvironmentUnfit(
             f"Handoff's coordinators are incompatible with Airflow {version}: {'; '.join(problems)}. "
             "Upgrade Handoff from its repository."

@@ -6,13 +6,13 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow.supervisor.assets import normalize_outlets
-from airflow_handoff._airflow.supervisor.masking import masked_reason
+from airflow_handoff._airflow.supervisor.masking import mask_retry_reason
 
 if TYPE_CHECKING:
     from pydantic import ValidationError
 
 #: Writes one record to the task log: level number, text, fields.
-Emit = Callable[[int, str, Mapping[str, Any]], None]
+LogWriter = Callable[[int, str, Mapping[str, Any]], None]
 
 
 class Reply(NamedTuple):
@@ -36,7 +36,7 @@ class BadRequest(Exception):
         self.status_code = status_code
 
 
-def failure(message: str, status_code: int | None, detail: object = None) -> Reply:
+def build_error_reply(message: str, status_code: int | None, detail: object = None) -> Reply:
     """Return an error reply in the format that Airflow uses for API server errors."""
     body: dict[str, Any] = {"status_code": status_code, "message": message}
     if detail is not None:
@@ -44,10 +44,10 @@ def failure(message: str, status_code: int | None, detail: object = None) -> Rep
     return Reply(error={"error": "API_SERVER_ERROR", "detail": body, "type": "ErrorResponse"})
 
 
-def completed(body: dict[str, Any]) -> dict[str, Any]:
+def sanitize_request_body(body: dict[str, Any]) -> dict[str, Any]:
     """Replace values that the API server does not accept, normalize asset URIs, and mask a retry reason."""
     if "retry_reason" in body and isinstance(body["retry_reason"], str):
-        body["retry_reason"] = masked_reason(body["retry_reason"])
+        body["retry_reason"] = mask_retry_reason(body["retry_reason"])
     if "rendered_map_index" in body and isinstance(body["rendered_map_index"], str):
         body["rendered_map_index"] = body["rendered_map_index"].replace("\0", "\N{REPLACEMENT CHARACTER}")
     if body.get("type") == "SucceedTask":
@@ -57,7 +57,7 @@ def completed(body: dict[str, Any]) -> dict[str, Any]:
     return {**body, "params": body.get("params") or {}, "assigned_users": body.get("assigned_users") or []}
 
 
-def refusal(error: ValidationError) -> BadRequest:
+def convert_validation_error(error: ValidationError) -> BadRequest:
     """Return a ``BadRequest`` that describes the first problem in one line."""
     problem = error.errors(include_url=False, include_input=False)[0]
     reason = problem["msg"]

@@ -10,7 +10,7 @@ from typing import Any
 import pendulum
 from airflow.sdk import Asset
 
-from airflow_handoff._schema.envelopes import tasks_of
+from airflow_handoff._schema.envelopes import list_serialized_tasks
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
 
 try:
@@ -32,7 +32,7 @@ def load_dag(data: dict[str, Any]) -> Any:
     if HAS_NATIVE_DAGS:
         DagSerialization.fill_config_defaults(data)
         return DagSerialization.validate_serialized_dag(data)
-    for task in tasks_of(data["dag"]):
+    for task in list_serialized_tasks(data["dag"]):
         task.pop("_arg_bindings", None)  # The only field that older versions cannot read.
     return DagSerialization.from_dict(data)
 
@@ -43,7 +43,7 @@ def localize_dates(dag: dict[str, Any], names: Iterable[str]) -> None:
         dag[name] = pendulum.from_timestamp(dag[name]).set(tz=pendulum.timezone(dag["timezone"])).timestamp()
 
 
-def param_arguments(dag: Any) -> dict[str, dict[str, Any]]:
+def extract_param_arguments(dag: Any) -> dict[str, dict[str, Any]]:
     """Return the ``Param`` arguments for each param of a deserialized Dag."""
     arguments = {}
     for name in dag.params:
@@ -53,7 +53,7 @@ def param_arguments(dag: Any) -> dict[str, dict[str, Any]]:
     return arguments
 
 
-def task_assets(task: Any) -> dict[str, list[Asset]]:
+def extract_task_assets(task: Any) -> dict[str, list[Asset]]:
     """Return the ``inlets`` and ``outlets`` of a deserialized task as operator arguments."""
     return {
         name: [Asset(name=asset.name, uri=asset.uri) for asset in getattr(task, name)]

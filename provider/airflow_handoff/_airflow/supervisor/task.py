@@ -19,17 +19,28 @@ from airflow_handoff._airflow.supervisor.config import (
     SCHEMA_WITH_ARGUMENTS,
     BaseCoordinator,
     NoCoordinators,
-    custom_xcom_backend,
-    newest_schema_version,
+    get_custom_xcom_backend,
+    read_newest_schema_version,
 )
 from airflow_handoff._airflow.supervisor.lookups import Lookups
-from airflow_handoff._airflow.supervisor.masking import REASON_LENGTH, mask_derived, masked_reason
-from airflow_handoff._airflow.supervisor.probe import probe
-from airflow_handoff._airflow.supervisor.replies import BadRequest, Emit, Reply, completed, failure, refusal
+from airflow_handoff._airflow.supervisor.masking import (
+    MAX_REASON_CHARS,
+    mask_derived_secrets,
+    mask_retry_reason,
+)
+from airflow_handoff._airflow.supervisor.probe import check_supervisor_api
+from airflow_handoff._airflow.supervisor.replies import (
+    BadRequest,
+    LogWriter,
+    Reply,
+    build_error_reply,
+    convert_validation_error,
+    sanitize_request_body,
+)
 from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 
 if HAS_COORDINATORS:
-    probe()
+    check_supervisor_api()
 else:
     raise NoCoordinators
 
@@ -42,10 +53,10 @@ from opentelemetry import context as _trace_context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from pydantic import BaseModel, ValidationError
 
-from airflow_handoff._airflow.supervisor.logs import emitter
+from airflow_handoff._airflow.supervisor.logs import build_log_writer
 from airflow_handoff._airflow.supervisor.xcoms import BackendError, XComBackend
 
-__all__ = ["BadRequest", "BaseCoordinator", "Emit", "Reply", "TaskSupervisor"]
+__all__ = ["BadRequest", "BaseCoordinator", "LogWriter", "Reply", "TaskSupervisor"]
 
 _worker_log = structlog.get_logger(logger_name="airflow_handoff.coordinators")
 _SERVER_TERMINATED = str(_supervisor.SERVER_TERMINATED)
@@ -69,8 +80,8 @@ class TaskSupervisor(ActivitySubprocess):
     :param pid: The PID to report to the API server.
     :param schema_version: The schema to translate messages to. None or Airflow's newest schema disables
         translation.
-    :param kill: Terminates the runtime and its descendants, and waits for them.
-    :param limit: Called with the timeout that the runtime set and the deadline for terminating it, which
+    :param kill_tree: Terminates the runtime and its descendants, and waits for them.
+    :param set_deadline: Called with the timeout that the runtime set and the deadline for terminating it, which
         includes Airflow's grace period.
     :param use_xcom_backend: Whether XComs go through a custom XCom backend, if one is configured.
     :param keep_alive: Called regularly while that backend is busy, and returns whether to keep waiting.
@@ -83,12 +94,12 @@ class TaskSupervisor(ActivitySubprocess):
         *,
         pid: int,
         schema_version: str | None = None,
-        kill: Callable[[], None] = lambda: None,
-        limit: Callable[[float, float], None] = lambda seconds, deadline: None,
+        kill_tree: Callable[[], None] = lambda: None,
+        set_deadline: Callable[[float, float], None] = lambda seconds, deadline: None,
         use_xcom_backend: bool = True,
         keep_alive: Callable[[], bool] | None = None,
     ) -> None:
-        if schema_version == newest_schema_version():
+        if schema_version == read_newest_schema_version():
             schema_version = None
         super().__init__(
             id=task["what"].id,
@@ -103,21 +114,23 @@ class TaskSupervisor(ActivitySubprocess):
         )
         self.selector.close()  # The host has its own selector.
         self._task = task
-        self._kill_tree = kill
-        self._limit = limit
+        self._kill_tree = kill_tree
+        self._set_deadline = set_deadline
         # Use a list because setting undeclared attributes on an attrs class is slow.
         self._replies: list[Reply] = []
         self._log = _worker_log.bind()  # Bind once instead of for every line.
-        self._bound: tuple[str, ...] = ()
-        self.emit = emitter(self._get_target_loggers())
-        self._lookups = Lookups(self.emit)
-        self._xcoms: XComBackend | None = None
-        if use_xcom_backend and (backend := custom_xcom_backend()):
-            self._xcoms = XComBackend(backend, task["what"], self.emit, keep_alive or self.is_wanted)
+        self._argument_names: tuple[str, ...] = ()
+        self.log_message = build_log_writer(self._get_target_loggers())
+        self._lookups = Lookups(self.log_message)
+        self._xcom_backend: XComBackend | None = None
+        if use_xcom_backend and (backend := get_custom_xcom_backend()):
+            self._xcom_backend = XComBackend(
+                backend, task["what"], self.log_message, keep_alive or self.keep_task_alive
+            )
 
     # -- start
 
-    def begin(self) -> dict[str, Any]:
+    def start_task(self) -> dict[str, Any]:
         """
         Mark the task as running and return the body of the startup details.
 
@@ -134,14 +147,14 @@ class TaskSupervisor(ActivitySubprocess):
         if self._replies:
             body.update(self._replies.pop().body or {})
         ti_context = body.get("ti_context") or {}
-        if self._bound and not ti_context.get("arg_bindings"):
-            names = ", ".join(self._bound)
+        if self._argument_names and not ti_context.get("arg_bindings"):
+            names = ", ".join(self._argument_names)
             text = (
                 f"The program does not receive the task's arguments ({names}) because "
                 "its schema version does not support them. Build it with a newer SDK, or read the "
                 "XComs of upstream tasks instead."
             )
-            self.emit(logging.WARNING, text, {})
+            self.log_message(logging.WARNING, text, {})
         return body
 
     def clear_xcoms(self, details: Mapping[str, Any]) -> None:
@@ -150,23 +163,23 @@ class TaskSupervisor(ActivitySubprocess):
         context = details.get("ti_context") or {}
         for key in context.get("xcom_keys_to_clear") or ():
             task_key = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
-            if self._xcoms is None:
+            if self._xcom_backend is None:
                 self.client.xcoms.delete(key=key, **task_key)
-            elif error := self.answer(DeleteXCom(key=key, **task_key), 0, None).error:
+            elif error := self.answer_request(DeleteXCom(key=key, **task_key), 0, None).error:
                 raise BackendError(error["detail"].get("message"))
             context["xcom_keys_to_clear"] = []
 
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
         """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
         bindings = [binding.root for binding in ti_context.arg_bindings or ()]
-        self._bound = tuple(str(binding.name) for binding in bindings)
+        self._argument_names = tuple(str(binding.name) for binding in bindings)
         self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
         return ti_context
 
     @property
     def supports_arguments(self) -> bool:
         """Whether both Airflow and the runtime's schema can pass the arguments of a stub call."""
-        return (self._subprocess_schema_version or newest_schema_version()) >= SCHEMA_WITH_ARGUMENTS
+        return (self._subprocess_schema_version or read_newest_schema_version()) >= SCHEMA_WITH_ARGUMENTS
 
     @property
     def should_retry(self) -> bool:
@@ -175,30 +188,32 @@ class TaskSupervisor(ActivitySubprocess):
 
     # -- requests
 
-    def parse(self, body: dict[str, Any]) -> Any:
+    def parse_request(self, body: dict[str, Any]) -> Any:
         """
         Return Airflow's model of a request.
 
         :raises BadRequest: If the request is invalid.
         """
         try:
-            return self.decoder.validate_python(self._deserialize_request(completed(body)))
+            return self.decoder.validate_python(self._deserialize_request(sanitize_request_body(body)))
         except ValidationError as error:
-            raise refusal(error) from error
+            raise convert_validation_error(error) from error
         except Exception as error:  # The schema migrator does not know this message type.
             raise BadRequest(str(error), 400) from error
 
-    def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
 
         def forward(request: Any) -> Reply:
-            return self._forward(request, request_id, carrier)
+            return self._forward_request(request, request_id, carrier)
 
-        if self._xcoms is None:
-            return self._lookups.answer(model, forward)
-        return self._lookups.answer(model, functools.partial(self._xcoms.answer, forward=forward))
+        if self._xcom_backend is None:
+            return self._lookups.answer_request(model, forward)
+        return self._lookups.answer_request(
+            model, functools.partial(self._xcom_backend.answer_request, forward=forward)
+        )
 
-    def _forward(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def _forward_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         self._replies.clear()
         token = None
         if carrier:
@@ -206,19 +221,19 @@ class TaskSupervisor(ActivitySubprocess):
         try:
             self._handle_request(model, self._log, request_id)
         except ServerResponseError as error:
-            detail = _detail(error)
+            detail = _extract_error_detail(error)
             self._log.error("API server error", status_code=error.response.status_code, detail=detail)
-            return failure(str(error), error.response.status_code, detail)
+            return build_error_reply(str(error), error.response.status_code, detail)
         except Exception as error:
             self._log.exception("Failed to handle a task request", request_id=request_id)
-            return failure(f"{type(error).__name__}: {error}", None)
+            return build_error_reply(f"{type(error).__name__}: {error}", None)
         finally:
             if token is not None:
                 _trace_context.detach(token)
         if HAS_REPORTED_TIMEOUT and self._execution_timeout_enforce_at is not None:
-            self._limit(self._execution_timeout_seconds or 0, self._execution_timeout_enforce_at)
+            self._set_deadline(self._execution_timeout_seconds or 0, self._execution_timeout_enforce_at)
         if not self._replies:
-            return failure(f"Airflow did not reply to {type(model).__name__}", 501)
+            return build_error_reply(f"Airflow did not reply to {type(model).__name__}", 501)
         return self._replies.pop()
 
     def send_msg(
@@ -226,7 +241,7 @@ class TaskSupervisor(ActivitySubprocess):
     ) -> None:
         """Capture Airflow's reply for the session to send."""
         if msg is not None:
-            mask_derived(msg)
+            mask_derived_secrets(msg)
             self._replies.append(Reply(body=self._serialize_response(msg, **dump_opts)))
         elif error is not None:
             self._replies.append(Reply(error=self._serialize_response(error)))
@@ -234,47 +249,47 @@ class TaskSupervisor(ActivitySubprocess):
             self._replies.append(Reply())
 
     def _send_new_log_fd(self, req_id: int) -> None:
-        self._replies.append(failure("file descriptors cannot be sent over TCP", 400))
+        self._replies.append(build_error_reply("file descriptors cannot be sent over TCP", 400))
 
     # -- heartbeats and termination
 
     @property
     def seconds_to_heartbeat(self) -> float:
-        """How long the caller may wait before :meth:`heartbeat`."""
+        """How long the caller may wait before :meth:`send_heartbeat`."""
         return max(0.0, self._last_heartbeat_attempt + _supervisor.MIN_HEARTBEAT_INTERVAL - time.monotonic())
 
-    def heartbeat(self) -> None:
+    def send_heartbeat(self) -> None:
         """Send a heartbeat if one is due, and kill the runtime if the API server requests it."""
         self._send_heartbeat_if_needed()  # type: ignore[no-untyped-call]
 
-    def is_wanted(self) -> bool:
+    def keep_task_alive(self) -> bool:
         """Send a heartbeat if one is due, and return False if Airflow has terminated the task."""
-        if not self.is_gone:
-            self.heartbeat()
-        return not self.is_gone
+        if not self.is_terminated:
+            self.send_heartbeat()
+        return not self.is_terminated
 
     def kill(self, signal_to_send: Any = None, escalation_delay: float = 5.0, force: bool = False) -> None:
         """Terminate the runtime and its descendants."""
         self._kill_tree()
 
     @property
-    def overtime(self) -> float:
+    def overtime_seconds(self) -> float:
         """Seconds that a task may keep running after it reports its outcome."""
         return float(_supervisor.TASK_OVERTIME_THRESHOLD)
 
     @property
-    def is_gone(self) -> bool:
+    def is_terminated(self) -> bool:
         """Whether the API server has terminated the task."""
         return bool(self._terminal_state == _SERVER_TERMINATED)
 
     # -- end
 
-    def release(self) -> None:
+    def close_xcom_backend(self) -> None:
         """Terminate the process of the XCom backend, if there is one."""
-        if self._xcoms is not None:
-            self._xcoms.close()
+        if self._xcom_backend is not None:
+            self._xcom_backend.close()
 
-    def conclude(self, exit_code: int | None, failure: str | None) -> str:
+    def finish_task(self, exit_code: int | None, failure: str | None) -> str:
         """
         Report the outcome to the API server, upload the logs, and return the final state.
 
@@ -283,16 +298,16 @@ class TaskSupervisor(ActivitySubprocess):
         self._exit_code = 1 if exit_code is None else exit_code
         try:
             state = self._report_outcome(failure)
-            if not self.is_gone:
+            if not self.is_terminated:
                 return state
             if HAS_TERMINATION_RECEIPT:
-                self._deliver(self.update_task_state_if_needed)
+                self._try_state_update(self.update_task_state_if_needed)
             return _SERVER_TERMINATED
         finally:
             self._upload_logs()  # type: ignore[no-untyped-call]
 
     def _report_outcome(self, failure: str | None) -> str:
-        if self.is_gone:
+        if self.is_terminated:
             return _SERVER_TERMINATED
         pending_message = self._pending_terminal_state_msg
         if pending_message is not None:
@@ -301,32 +316,32 @@ class TaskSupervisor(ActivitySubprocess):
             try:
                 self._send_terminal_state_msg(pending_message)
             except Exception as error:
-                failure = f"Airflow did not accept the task's result: {_reason(error)}"
+                failure = f"Airflow did not accept the task's result: {_describe_error(error)}"
                 self._pending_terminal_state_msg = self._terminal_state = None
             else:
                 return self._reported_state
         if self._terminal_state is None:
-            return self._fail(failure or "The task ended without a result.")
+            return self._report_failure(failure or "The task ended without a result.")
         if self._reported_state not in _supervisor.STATES_SENT_DIRECTLY:
-            self._deliver(lambda: self._finish(self._reported_state))
+            self._try_state_update(lambda: self._send_final_state(self._reported_state))
         return self._reported_state
 
     @property
     def _reported_state(self) -> str:
         return str(getattr(self._terminal_state, "value", self._terminal_state))
 
-    def _fail(self, failure: str) -> str:
-        self.emit(logging.ERROR, failure, {})
+    def _report_failure(self, failure: str) -> str:
+        self.log_message(logging.ERROR, failure, {})
         if self.should_retry:
             # Mask the reason, because it can include the program's output.
-            reason = masked_reason(failure)[:REASON_LENGTH]
+            reason = mask_retry_reason(failure)[:MAX_REASON_CHARS]
             message = RetryTask(end_date=datetime.now(tz=timezone.utc), retry_reason=reason)
-            if self._deliver(lambda: self._send_terminal_state_msg(message)):
+            if self._try_state_update(lambda: self._send_terminal_state_msg(message)):
                 return "up_for_retry"
-        self._deliver(lambda: self._finish("failed"))
+        self._try_state_update(lambda: self._send_final_state("failed"))
         return "failed"
 
-    def _finish(self, state: str) -> None:
+    def _send_final_state(self, state: str) -> None:
         self.client.task_instances.finish(
             id=self.id,
             state=state,
@@ -334,12 +349,14 @@ class TaskSupervisor(ActivitySubprocess):
             rendered_map_index=self._rendered_map_index,
         )
 
-    def _deliver(self, update_state: Callable[[], None]) -> bool:
+    def _try_state_update(self, update_state: Callable[[], None]) -> bool:
         try:
             update_state()
         except Exception as error:
             # The task was cleared or marked, or the server is unavailable. The scheduler resolves the state.
-            self._log.warning("Failed to update the task state", ti_id=str(self.id), reason=_reason(error))
+            self._log.warning(
+                "Failed to update the task state", ti_id=str(self.id), reason=_describe_error(error)
+            )
             return False
         return True
 
@@ -347,14 +364,14 @@ class TaskSupervisor(ActivitySubprocess):
 _propagator = TraceContextTextMapPropagator()
 
 
-def _detail(error: ServerResponseError) -> Any:
+def _extract_error_detail(error: ServerResponseError) -> Any:
     try:
         return error.response.json()
     except Exception:
         return getattr(error, "detail", None)
 
 
-def _reason(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     detail = getattr(error, "detail", None)
     if detail:
         return f"{error} ({detail})"

@@ -19,26 +19,26 @@ if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
 
-def serve(channel: Connection, worker_pid: int) -> None:
+def serve_backend_calls(channel: Connection, worker_pid: int) -> None:
     """
     Answer calls until the channel is closed.
 
     :param worker_pid: The PID of the parent process.
     """
-    _detach(channel, worker_pid)
+    _detach_from_worker(channel, worker_pid)
     from airflow.sdk.execution_time import task_runner
 
-    task_runner.SUPERVISOR_COMMS = _Supervisor(channel)  # type: ignore[assignment]
+    task_runner.SUPERVISOR_COMMS = _ParentComms(channel)  # type: ignore[assignment]
     while True:
         function_name, arguments = channel.recv()
         try:
-            result = _FUNCTIONS[function_name](_backend(), *arguments)
+            result = _FUNCTIONS[function_name](_resolve_backend(), *arguments)
             channel.send(("result", result))
         except Exception as error:
             channel.send(("error", f"{type(error).__name__}: {error}"))
 
 
-def _detach(channel: Connection, worker_pid: int) -> None:
+def _detach_from_worker(channel: Connection, worker_pid: int) -> None:
     """Give up the worker's signal handlers, sockets and pipes, and exit when the worker does."""
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, signal.SIG_DFL)
@@ -59,7 +59,7 @@ def _detach(channel: Connection, worker_pid: int) -> None:
     threading.Thread(target=exit_with_worker, daemon=True).start()
 
 
-class _Supervisor:
+class _ParentComms:
     """Sends the backend's requests, such as those for connections, to the parent process."""
 
     def __init__(self, channel: Connection) -> None:
@@ -86,14 +86,14 @@ class _Supervisor:
 
 
 @functools.cache
-def _backend() -> Any:
+def _resolve_backend() -> Any:
     from airflow.sdk.execution_time.xcom import resolve_xcom_backend
 
     _keep_unknown_classes()
     return resolve_xcom_backend()  # type: ignore[no-untyped-call]
 
 
-def _load(backend: Any, key: str, rows: list[Any]) -> list[Any]:
+def _load_values(backend: Any, key: str, rows: list[Any]) -> list[Any]:
     """Return the values in the form that the database would hold without a backend."""
     from airflow.sdk.execution_time.comms import XComResult
     from airflow.sdk.serde import serialize
@@ -104,16 +104,16 @@ def _load(backend: Any, key: str, rows: list[Any]) -> list[Any]:
         value = None
         if row is not None:
             value = load_value(XComResult(key=key, value=row))
-        serialized_values.append(serialize(decimals.preserved(value)))
+        serialized_values.append(serialize(decimals.preserve_digits(value)))
     return serialized_values
 
 
-def _store(backend: Any, ti: Any, request: Any) -> Any:
+def _store_value(backend: Any, ti: Any, request: Any) -> Any:
     """Return what the database should hold for a ``SetXCom`` request."""
     from airflow.sdk.bases import xcom
     from airflow.sdk.serde import deserialize
 
-    value = decimals.preserved(deserialize(request.value))
+    value = decimals.preserve_digits(deserialize(request.value))
     task_key = {name: getattr(request, name) for name in ("dag_id", "run_id", "task_id")}
     map_index = -1 if request.map_index is None else request.map_index
     if not HAS_XCOM_COORDINATES:
@@ -126,15 +126,19 @@ def _store(backend: Any, ti: Any, request: Any) -> Any:
     return backend._store(coordinate, map_index, request.key, value)
 
 
-def _delete(backend: Any, request: Any) -> None:
+def _delete_value(backend: Any, request: Any) -> None:
     """Delete an XCom and purge its stored value."""
     backend.delete(**request.model_dump(include={"key", "dag_id", "run_id", "task_id", "map_index"}))
 
 
-_FUNCTIONS: dict[str, Callable[..., Any]] = {"load": _load, "store": _store, "delete": _delete}
+_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "load": _load_values,
+    "store": _store_value,
+    "delete": _delete_value,
+}
 
 
-class _Unknown:
+class _UnknownObject:
     """An instance of a class that cannot be imported. It is serialized exactly as it was read."""
 
     __version__: ClassVar[int]
@@ -143,22 +147,22 @@ class _Unknown:
         self._data = data
 
     @classmethod
-    def deserialize(cls, data: Any, version: int) -> _Unknown:
+    def deserialize(cls, data: Any, version: int) -> _UnknownObject:
         """Keep the data."""
-        return _unknown_class(f"{cls.__module__}.{cls.__qualname__}", version)(data)
+        return _build_placeholder_class(f"{cls.__module__}.{cls.__qualname__}", version)(data)
 
     def serialize(self) -> Any:
         """Return the data. Airflow serializes it further only if it is a dictionary."""
         from airflow.sdk.serde import serialize
 
-        data = decimals.preserved(self._data)
+        data = decimals.preserve_digits(self._data)
         return data if isinstance(data, dict) else serialize(data)
 
 
 @functools.cache
-def _unknown_class(name: str, version: int = 0) -> type[_Unknown]:
+def _build_placeholder_class(name: str, version: int = 0) -> type[_UnknownObject]:
     module, _, class_name = name.rpartition(".")
-    return type(class_name, (_Unknown,), {"__module__": module, "__version__": version})
+    return type(class_name, (_UnknownObject,), {"__module__": module, "__version__": version})
 
 
 def _keep_unknown_classes() -> None:
@@ -178,7 +182,7 @@ def _keep_unknown_classes() -> None:
         if is_allowed(name) or name in module._extra_allowed:
             with contextlib.suppress(ImportError):
                 return import_class(name)
-        return _unknown_class(name)
+        return _build_placeholder_class(name)
 
     module._match = lambda name: True
     module.import_string = import_or_keep

@@ -15,16 +15,16 @@ from typing import TYPE_CHECKING, Any
 
 from airflow.sdk._shared.secrets_masker import redact
 
-from airflow_handoff._airflow.supervisor.replies import Emit, Reply, failure
+from airflow_handoff._airflow.supervisor.replies import LogWriter, Reply, build_error_reply
 from airflow_handoff._schema.keys import bypasses_xcom_backend
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
-Forward = Callable[[Any], Reply]
+RequestForwarder = Callable[[Any], Reply]
 
 #: The requests that involve the backend, and the field of the reply that contains stored values.
-_REQUESTS = {
+_VALUE_FIELD_BY_REQUEST = {
     "GetXCom": "value",
     "GetXComSequenceItem": "root",
     "GetXComSequenceSlice": "root",
@@ -49,59 +49,59 @@ class XComBackend:
     :param keep_alive: Called regularly while the backend is busy. It returns False to abandon the request.
     """
 
-    def __init__(self, name: str, ti: Any, log_message: Emit, keep_alive: Callable[[], bool]) -> None:
+    def __init__(self, name: str, ti: Any, log_message: LogWriter, keep_alive: Callable[[], bool]) -> None:
         self._name = name
         self._ti = ti
-        self._emit = log_message
+        self._log_message = log_message
         self._keep_alive = keep_alive
         self._process: tuple[int, Connection] | None = None
 
-    def answer(self, request: Any, forward: Forward) -> Reply:
+    def answer_request(self, request: Any, forward: RequestForwarder) -> Reply:
         """
         Handle any request. Errors are logged and returned as replies.
 
         :param forward: Sends a request to Airflow.
         """
         name = type(request).__name__
-        if name not in _REQUESTS or bypasses_xcom_backend(request.key):
+        if name not in _VALUE_FIELD_BY_REQUEST or bypasses_xcom_backend(request.key):
             return forward(request)
         try:
             if name == "SetXCom":
-                stored_value = self._call(forward, "store", self._ti, request)
+                stored_value = self._call_backend(forward, "store", self._ti, request)
                 return forward(request.model_copy(update={"value": stored_value}))
             if name == "DeleteXCom":
-                self._call(forward, "delete", request)
+                self._call_backend(forward, "delete", request)
                 return Reply()
-            return self._load(request, forward)
+            return self._pull_through_backend(request, forward)
         except BackendError as error:
             action = {"SetXCom": "store", "DeleteXCom": "delete"}.get(name, "load")
             message = (
                 f"The XCom backend {self._name} cannot {action} the XCom {request.key!r} of the task "
                 f"{request.task_id!r}: {redact(str(error))}"
             )
-            self._emit(_ERROR, message, {})
-            return failure(message, None)
+            self._log_message(_ERROR, message, {})
+            return build_error_reply(message, None)
 
-    def _load(self, request: Any, forward: Forward) -> Reply:
+    def _pull_through_backend(self, request: Any, forward: RequestForwarder) -> Reply:
         reply = forward(request)
         name = type(request).__name__
-        field = str(_REQUESTS[name])
+        field = str(_VALUE_FIELD_BY_REQUEST[name])
         if reply.body is None or reply.body.get(field) is None:
             return reply
         stored_value = reply.body[field]
         if name != "GetXComSequenceSlice":
-            (value,) = self._call(forward, "load", request.key, [stored_value])
+            (value,) = self._call_backend(forward, "load", request.key, [stored_value])
         elif stored_value:
-            value = self._call(forward, "load", request.key, stored_value)
+            value = self._call_backend(forward, "load", request.key, stored_value)
         else:
             value = []
         return Reply({**reply.body, field: value})
 
-    def _call(self, forward: Forward, function_name: str, *arguments: Any) -> Any:
+    def _call_backend(self, forward: RequestForwarder, function_name: str, *arguments: Any) -> Any:
         """Call a function of ``xcom_process``, and forward its requests for connections and Variables."""
         try:
             if self._process is None:
-                self._process = _start()
+                self._process = _fork_backend_process()
             _pid, channel = self._process
             channel.send((function_name, arguments))
             while self._keep_alive():
@@ -132,11 +132,11 @@ class XComBackend:
                 os.waitpid(pid, 0)
 
 
-def _start() -> tuple[int, Connection]:
+def _fork_backend_process() -> tuple[int, Connection]:
     # ``multiprocessing.Process`` cannot be used, because the workers of some executors are daemon processes.
     from multiprocessing import Pipe
 
-    from airflow_handoff._airflow.supervisor.xcom_process import serve
+    from airflow_handoff._airflow.supervisor.xcom_process import serve_backend_calls
 
     worker_pid = os.getpid()
     parent_end, child_end = Pipe()
@@ -144,6 +144,6 @@ def _start() -> tuple[int, Connection]:
         if pid := os.fork():
             return pid, parent_end
         try:
-            serve(child_end, worker_pid)
+            serve_backend_calls(child_end, worker_pid)
         finally:
             os._exit(0)

@@ -11,7 +11,7 @@ from airflow_handoff.capabilities.checks.tiers import TIER_RULES
 RULES = (*SHAPE_RULES, *TIER_RULES, *SCHEMA_RULES)
 
 
-def check(subject: Subject, *, require_evidence: bool = False) -> tuple[Finding, ...]:
+def check_manifest(subject: Subject, *, require_evidence: bool = False) -> tuple[Finding, ...]:
     """
     Run every rule and return the findings in file order.
 
@@ -25,4 +25,4 @@ def check(subject: Subject, *, require_evidence: bool = False) -> tuple[Finding,
     return tuple(sorted(findings))
 
 
-__all__ = ["RULES", "Finding", "Subject", "check"]
+__all__ = ["RULES", "Finding", "Subject", "check_manifest"]

@@ -11,9 +11,9 @@ from airflow_handoff.capabilities.dimensions import DimensionList
 from airflow_handoff.capabilities.document import Document
 from airflow_handoff.capabilities.evidence import Evidence
 from airflow_handoff.capabilities.locate import BuildFile
-from airflow_handoff.capabilities.modes import nest
-from airflow_handoff.capabilities.names import mistake
-from airflow_handoff.suggestions import closest
+from airflow_handoff.capabilities.modes import group_by_entry_and_mode
+from airflow_handoff.capabilities.names import find_name_mistake
+from airflow_handoff.suggestions import find_closest_match
 
 SECTIONS = ("states", "capabilities")
 
@@ -27,7 +27,7 @@ class Finding:
     :param line: The line number, starting at 1.
     :param rule: The name of the rule.
     :param message: A description of the problem.
-    :param write: The suggested fix.
+    :param fix: The suggested fix.
     :param warning: Whether the manifest is valid nevertheless.
     """
 
@@ -35,12 +35,12 @@ class Finding:
     line: int
     rule: str
     message: str
-    write: str
+    fix: str
     warning: bool = False
 
     def __str__(self) -> str:
         severity = "warning: " if self.warning else ""
-        return f"{self.path}:{self.line}: {severity}[{self.rule}] {self.message}\n    {self.write}"
+        return f"{self.path}:{self.line}: {severity}[{self.rule}] {self.message}\n    {self.fix}"
 
 
 @dataclass(frozen=True)
@@ -66,61 +66,61 @@ class Subject:
     new_dimensions: tuple[str, ...] = ()
 
     @property
-    def top(self) -> Mapping[Any, Any]:
+    def root_mapping(self) -> Mapping[Any, Any]:
         """The top-level mapping, which is empty if the document is not a mapping."""
         data = self.document.data
         return data if isinstance(data, dict) else {}
 
-    def section(self, name: str) -> Mapping[Any, Any]:
+    def get_section(self, name: str) -> Mapping[Any, Any]:
         """Return the ``states`` or ``capabilities`` section, or an empty mapping if it is invalid."""
-        value = self.top.get(name)
+        value = self.root_mapping.get(name)
         return value if isinstance(value, dict) else {}
 
     @cached_property
-    def declared(self) -> frozenset[str]:
+    def declared_names(self) -> frozenset[str]:
         """The names in both sections."""
-        return frozenset(str(name) for section in SECTIONS for name in self.section(section))
+        return frozenset(str(name) for section in SECTIONS for name in self.get_section(section))
 
     @cached_property
     def _names_and_entries(self) -> frozenset[str]:
-        return self.declared.union(nest(self.declared))
+        return self.declared_names.union(group_by_entry_and_mode(self.declared_names))
 
-    def mistake_in(self, name: str) -> tuple[str, str] | None:
+    def find_name_mistake(self, name: str) -> tuple[str, str] | None:
         """Return the problem and the fix for an unlisted name, or ``None`` if it can be a new dimension."""
-        return mistake(name, self._names_and_entries, self.dimensions, self.new_dimensions)
+        return find_name_mistake(name, self._names_and_entries, self.dimensions, self.new_dimensions)
 
-    def entries(self) -> Iterator[tuple[str, str, Mapping[Any, Any]]]:
+    def iter_entries(self) -> Iterator[tuple[str, str, Mapping[Any, Any]]]:
         """Yield section, name and fields of each entry that is a mapping."""
         for section in SECTIONS:
-            for name, fields in self.section(section).items():
+            for name, fields in self.get_section(section).items():
                 if isinstance(fields, dict):
                     yield section, str(name), fields
 
-    def supported(self, name: str) -> bool | None:
+    def is_supported(self, name: str) -> bool | None:
         """Return whether a known dimension is declared as supported, or ``None`` if it is undeclared."""
-        fields = self.section(self.dimensions.by_name[name].section).get(name)
+        fields = self.get_section(self.dimensions.by_name[name].section).get(name)
         if not isinstance(fields, dict):
             return None
         value = fields.get("supported")
         return value if isinstance(value, bool) else None
 
-    def text(self, key: str) -> str | None:
+    def get_string(self, key: str) -> str | None:
         """Return a top-level value, or ``None`` if it is missing or not a string."""
-        value = self.top.get(key)
+        value = self.root_mapping.get(key)
         return value if isinstance(value, str) else None
 
-    def finding(
+    def build_finding(
         self, rule: str, keys: tuple[str, ...], message: str, fix: str, *, warning: bool = False
     ) -> Finding:
         """Create a finding on the line of the key with the path ``keys``."""
-        return Finding(self.document.path, self.document.line(*keys), rule, message, fix, warning)
+        return Finding(self.document.path, self.document.find_line(*keys), rule, message, fix, warning)
 
 
 Rule = Callable[[Subject], Iterator[Finding]]
 
 
-def nearest(name: str, known_names: tuple[str, ...]) -> str | None:
+def find_nearest_name(name: str, known_names: tuple[str, ...]) -> str | None:
     """Return the most similar known name, ignoring case and treating ``_`` as ``-``."""
     names_by_normal_form = {known_name.replace("_", "-").lower(): known_name for known_name in known_names}
-    match = closest(name.replace("_", "-").lower(), names_by_normal_form)
+    match = find_closest_match(name.replace("_", "-").lower(), names_by_normal_form)
     return names_by_normal_form[match] if match else None

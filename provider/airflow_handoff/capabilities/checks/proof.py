@@ -5,31 +5,33 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject
-from airflow_handoff.capabilities.claims import current_version
+from airflow_handoff.capabilities.claims import find_current_version
 from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.versions import is_older
 
-_RUN = "Run `handoff conformance run --write-evidence` against this SDK and commit the evidence file."
+_RECORD_EVIDENCE_ADVICE = (
+    "Run `handoff conformance run --write-evidence` against this SDK and commit the evidence file."
+)
 
 
-def claim_without_evidence(subject: Subject) -> Iterator[Finding]:
+def find_claims_without_evidence(subject: Subject) -> Iterator[Finding]:
     """Report claimed dimensions that no case has tested."""
-    for section, name in _claimed(subject):
-        if not _proof(subject, name).passed and not _proof(subject, name).failed:
-            yield subject.finding(
+    for section, name in _iter_claimed_dimensions(subject):
+        if not _get_proof(subject, name).passed and not _get_proof(subject, name).failed:
+            yield subject.build_finding(
                 "claim-without-evidence",
                 (section, name),
                 f"`{name}` is claimed, but no case proves it",
-                _RUN,
+                _RECORD_EVIDENCE_ADVICE,
             )
 
 
-def claim_failing(subject: Subject) -> Iterator[Finding]:
+def find_failing_claims(subject: Subject) -> Iterator[Finding]:
     """Report claimed dimensions with failing cases."""
-    for section, name in _claimed(subject):
-        failed_cases = _proof(subject, name).failed
+    for section, name in _iter_claimed_dimensions(subject):
+        failed_cases = _get_proof(subject, name).failed
         if failed_cases:
-            yield subject.finding(
+            yield subject.build_finding(
                 "claim-failing",
                 (section, name),
                 f"`{name}` is claimed, but these cases failed: {', '.join(failed_cases)}",
@@ -37,14 +39,14 @@ def claim_failing(subject: Subject) -> Iterator[Finding]:
             )
 
 
-def stale_claim(subject: Subject) -> Iterator[Finding]:
+def find_stale_claims(subject: Subject) -> Iterator[Finding]:
     """Report dimensions that pass all their cases but are not claimed."""
     for name, dimension in subject.dimensions.by_name.items():
-        if dimension.opt_in and subject.supported(name) is None:
+        if dimension.opt_in and subject.is_supported(name) is None:
             continue
-        proof = _proof(subject, name)
-        if proof.passed and not proof.failed and not subject.supported(name):
-            yield subject.finding(
+        proof = _get_proof(subject, name)
+        if proof.passed and not proof.failed and not subject.is_supported(name):
+            yield subject.build_finding(
                 "stale-claim",
                 (dimension.section, name),
                 f"`{name}` is not claimed, but all its cases pass ({', '.join(proof.passed)})",
@@ -52,33 +54,36 @@ def stale_claim(subject: Subject) -> Iterator[Finding]:
             )
 
 
-def evidence_outdated(subject: Subject) -> Iterator[Finding]:
+def find_outdated_evidence(subject: Subject) -> Iterator[Finding]:
     """Report evidence that was recorded for a different SDK, release or schema."""
     evidence = subject.evidence
     if evidence is None:
         return
-    version = current_version(subject.document.data, subject.build_file)
-    schema = subject.text("supervisor_schema_version")
+    version = find_current_version(subject.document.data, subject.build_file)
+    schema = subject.get_string("supervisor_schema_version")
     differences = []
-    if evidence.sdk != subject.text("sdk"):
+    if evidence.sdk != subject.get_string("sdk"):
         differences.append(f"it was recorded for the SDK {evidence.sdk}")
     if version and is_older(evidence.sdk_version, version):
         differences.append(f"it was recorded for version {evidence.sdk_version}, but the SDK is at {version}")
     if evidence.supervisor_schema_version != schema:
         differences.append(f"it was recorded with schema {evidence.supervisor_schema_version}")
     for difference in differences:
-        yield subject.finding(
-            "evidence-outdated", ("sdk",), f"the evidence does not match the manifest: {difference}", _RUN
+        yield subject.build_finding(
+            "evidence-outdated",
+            ("sdk",),
+            f"the evidence does not match the manifest: {difference}",
+            _RECORD_EVIDENCE_ADVICE,
         )
 
 
-def _claimed(subject: Subject) -> Iterator[tuple[str, str]]:
+def _iter_claimed_dimensions(subject: Subject) -> Iterator[tuple[str, str]]:
     for dimension in subject.dimensions.dimensions:
-        if subject.supported(dimension.name):
+        if subject.is_supported(dimension.name):
             yield dimension.section, dimension.name
 
 
-def _proof(subject: Subject, name: str) -> Proof:
+def _get_proof(subject: Subject, name: str) -> Proof:
     dimension = subject.dimensions.by_name[name]
     if subject.evidence is None:
         return Proof()
@@ -86,8 +91,8 @@ def _proof(subject: Subject, name: str) -> Proof:
 
 
 PROOF_RULES: tuple[Rule, ...] = (
-    claim_without_evidence,
-    claim_failing,
-    stale_claim,
-    evidence_outdated,
+    find_claims_without_evidence,
+    find_failing_claims,
+    find_stale_claims,
+    find_outdated_evidence,
 )

@@ -6,42 +6,42 @@ import re
 from collections.abc import Iterator
 
 from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject
-from airflow_handoff.capabilities.locate import Located, LocatorError, locate_schema_version
-from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION
-from airflow_handoff.capabilities.versions import release_of
+from airflow_handoff.capabilities.locate import BuildValue, LocatorError, locate_schema_version
+from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION_PATTERN, SCHEMA_VERSION_PATTERN
+from airflow_handoff.capabilities.versions import parse_major_minor
 
-_KEY = "supervisor_schema_version"
-_OLDEST = "oldest_schema_version"
+_SCHEMA_KEY = "supervisor_schema_version"
+_OLDEST_SCHEMA_KEY = "oldest_schema_version"
 
 
-def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
+def check_airflow_accepts_schema(subject: Subject) -> Iterator[Finding]:
     """
     Report a schema that the minimum Airflow version does not accept.
 
     Airflow versions that are newer than Handoff knows are not checked. A schema that is newer than any known
     one is only a warning, because a patch release can add it.
     """
-    airflow = subject.text("min_airflow_version")
-    key = _OLDEST if subject.text(_OLDEST) else _KEY
-    schema = subject.text(key)
+    airflow = subject.get_string("min_airflow_version")
+    key = _OLDEST_SCHEMA_KEY if subject.get_string(_OLDEST_SCHEMA_KEY) else _SCHEMA_KEY
+    schema = subject.get_string(key)
     if not airflow or not schema:
         return
-    if not re.fullmatch(AIRFLOW_VERSION, airflow) or not re.fullmatch(SCHEMA_VERSION, schema):
+    if not re.fullmatch(AIRFLOW_VERSION_PATTERN, airflow) or not re.fullmatch(SCHEMA_VERSION_PATTERN, schema):
         return
-    release = release_of(airflow)
+    release = parse_major_minor(airflow)
     if release > max(subject.schemas):
         return
     accepted_schemas = subject.schemas.get(release)
     if accepted_schemas is None:
         oldest_release = ".".join(map(str, min(subject.schemas)))
-        yield subject.finding(
+        yield subject.build_finding(
             "airflow-without-supervisor",
             ("min_airflow_version",),
             f"Airflow {airflow} cannot run non-Python tasks",
             f"Write `min_airflow_version: '{oldest_release}'` or a later one.",
         )
     elif schema > max(subject.schemas[max(subject.schemas)]):
-        yield subject.finding(
+        yield subject.build_finding(
             "schema-unknown-to-airflow",
             (key,),
             f"schema {schema} is newer than any that this version of Handoff knows",
@@ -60,14 +60,16 @@ def schema_unknown_to_airflow(subject: Subject) -> Iterator[Finding]:
             major, minor = supporting_releases[0]
             fix += f", or `min_airflow_version: '{major}.{minor}'`"
         fix += "."
-        if key == _KEY and supporting_releases:
-            fix += f" If the SDK supports both schemas, add `{_OLDEST}: '{newest_schema}'` instead."
-        yield subject.finding("schema-unknown-to-airflow", (key,), message, fix)
+        if key == _SCHEMA_KEY and supporting_releases:
+            fix += (
+                f" If the SDK supports both schemas, add `{_OLDEST_SCHEMA_KEY}: '{newest_schema}'` instead."
+            )
+        yield subject.build_finding("schema-unknown-to-airflow", (key,), message, fix)
 
 
-def schema_not_located(subject: Subject) -> Iterator[Finding]:
+def check_build_file_has_schema(subject: Subject) -> Iterator[Finding]:
     """Report a configured build file in which the schema version cannot be found."""
-    build_value = _located(subject)
+    build_value = _locate_build_schema(subject)
     if isinstance(build_value, LocatorError):
         yield Finding(
             build_value.path,
@@ -78,21 +80,21 @@ def schema_not_located(subject: Subject) -> Iterator[Finding]:
         )
 
 
-def schema_differs_from_build(subject: Subject) -> Iterator[Finding]:
+def check_schema_matches_build_file(subject: Subject) -> Iterator[Finding]:
     """Report a schema version that differs from the one in the build file."""
-    build_value = _located(subject)
-    declared_schema = subject.text(_KEY)
-    if isinstance(build_value, Located) and declared_schema and build_value.value != declared_schema:
-        yield subject.finding(
+    build_value = _locate_build_schema(subject)
+    declared_schema = subject.get_string(_SCHEMA_KEY)
+    if isinstance(build_value, BuildValue) and declared_schema and build_value.value != declared_schema:
+        yield subject.build_finding(
             "schema-differs-from-build",
-            (_KEY,),
+            (_SCHEMA_KEY,),
             f"the manifest declares {declared_schema}, "
             f"but {build_value.path} has {build_value.key} = {build_value.value}",
-            f"Write `{_KEY}: '{build_value.value}'`, or change the build file.",
+            f"Write `{_SCHEMA_KEY}: '{build_value.value}'`, or change the build file.",
         )
 
 
-def _located(subject: Subject) -> Located | LocatorError | None:
+def _locate_build_schema(subject: Subject) -> BuildValue | LocatorError | None:
     if subject.build_file is None:
         return None
     try:
@@ -101,4 +103,8 @@ def _located(subject: Subject) -> Located | LocatorError | None:
         return error
 
 
-SCHEMA_RULES: tuple[Rule, ...] = (schema_unknown_to_airflow, schema_not_located, schema_differs_from_build)
+SCHEMA_RULES: tuple[Rule, ...] = (
+    check_airflow_accepts_schema,
+    check_build_file_has_schema,
+    check_schema_matches_build_file,
+)

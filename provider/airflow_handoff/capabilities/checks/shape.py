@@ -7,23 +7,27 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject, nearest
+from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject, find_nearest_name
 from airflow_handoff.capabilities.manifest import Entry, Manifest
-from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION, SCHEMA_VERSION, VISIBLE_TEXT
+from airflow_handoff.capabilities.patterns import (
+    AIRFLOW_VERSION_PATTERN,
+    SCHEMA_VERSION_PATTERN,
+    VISIBLE_TEXT_PATTERN,
+)
 
 #: What each pattern matches, and an example.
 _PATTERNS = {
-    VISIBLE_TEXT: ("a name", "rust"),
-    AIRFLOW_VERSION: ("an Airflow version", "3.3"),
-    SCHEMA_VERSION: ("a date", "2026-06-16"),
+    VISIBLE_TEXT_PATTERN: ("a name", "rust"),
+    AIRFLOW_VERSION_PATTERN: ("an Airflow version", "3.3"),
+    SCHEMA_VERSION_PATTERN: ("a date", "2026-06-16"),
 }
 _FIELDS = {field.alias or name: field for name, field in Manifest.model_fields.items()}
-_BOOLEAN = "Write `supported: true` or `supported: false`"
+_BOOLEAN_ADVICE = "Write `supported: true` or `supported: false`"
 
 
-def repeated_key(subject: Subject) -> Iterator[Finding]:
+def find_repeated_keys(subject: Subject) -> Iterator[Finding]:
     """Report duplicate keys, of which parsers use only the last."""
-    for keys, line in subject.document.repeated:
+    for keys, line in subject.document.repeated_keys:
         yield Finding(
             subject.document.path,
             line,
@@ -33,7 +37,7 @@ def repeated_key(subject: Subject) -> Iterator[Finding]:
         )
 
 
-def invalid_structure(subject: Subject) -> Iterator[Finding]:
+def find_structure_errors(subject: Subject) -> Iterator[Finding]:
     """Report missing and unknown keys, wrong types and malformed versions."""
     try:
         Manifest.model_validate(subject.document.data)
@@ -41,16 +45,16 @@ def invalid_structure(subject: Subject) -> Iterator[Finding]:
         for error in validation_error.errors():
             keys = tuple(map(str, error["loc"]))
             if keys[-1:] != ("[key]",):  # A name that is not a string is reported as an unknown dimension.
-                rule, message, fix = _explain(subject, keys, error)
+                rule, message, fix = _explain_error(subject, keys, error)
                 if rule == "missing-key":
                     keys = keys[:-1]  # Report it on the line of its parent.
-                yield subject.finding(rule, keys, message, fix)
+                yield subject.build_finding(rule, keys, message, fix)
 
 
-def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
+def _explain_error(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
     """Return the rule, the message and the fix for a validation error."""
     value = error["input"]
-    actual_type = _kind(error["input"])
+    actual_type = _describe_type(error["input"])
     match error["type"], keys:
         case _, ():
             required_keys = ", ".join(f"`{key}:`" for key, field in _FIELDS.items() if field.is_required())
@@ -65,7 +69,7 @@ def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) 
             )
             return "missing-key", f"`{key}` is missing", f"Write `{key}:{example}`."
         case "missing", (_, name, _):
-            return "missing-key", f"`{name}` has no `supported` key", f"{_BOOLEAN} below it."
+            return "missing-key", f"`{name}` has no `supported` key", f"{_BOOLEAN_ADVICE} below it."
         case "extra_forbidden" | "invalid_key", (*parents, key):
             return "unknown-key", f"unknown key `{key}`", _suggest_key_fix(key, is_top_level=not parents)
         case "dict_type", (section,):
@@ -77,14 +81,14 @@ def _explain(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) 
             return "not-a-mapping", f"expected a mapping for `{name}`, got {actual_type}", fix
         case "bool_type", (_, name, _):
             message = f"expected true or false for `{name}`, got {actual_type}"
-            return "not-a-boolean", message, f"{_BOOLEAN}, without quotes."
+            return "not-a-boolean", message, f"{_BOOLEAN_ADVICE}, without quotes."
         case "string_pattern_mismatch", (*_, key):
             kind, example = _PATTERNS[error["ctx"]["pattern"]]
             message = f"expected {kind} for `{key}`, got {value[:40]!r}"
             return "malformed-version", message, f"Write `{key}: '{example}'`, with your own value."
     # YAML parses an unquoted 3.10 as 3.1.
     key = keys[-1]
-    source_text = subject.document.written.get(keys)
+    source_text = subject.document.scalar_texts.get(keys)
     if source_text and value is not None:
         fix = f"Write `{key}: '{source_text}'`, with the quotes."
     else:
@@ -97,12 +101,12 @@ def _suggest_key_fix(key: str, *, is_top_level: bool) -> str:
         valid_keys = tuple(sorted(_FIELDS, key=lambda name: name == "$schema"))  # List it last.
     else:
         valid_keys = tuple(Entry.model_fields)
-    if similar_key := nearest(key, valid_keys):
+    if similar_key := find_nearest_name(key, valid_keys):
         return f"Write `{similar_key}:`."
     return f"Remove it; the valid keys are {', '.join(valid_keys)}."
 
 
-def _kind(value: object) -> str:
+def _describe_type(value: object) -> str:
     if value is None:
         return "nothing"
     names = {
@@ -116,4 +120,4 @@ def _kind(value: object) -> str:
     return names.get(type(value), f"a {type(value).__name__}")
 
 
-SHAPE_RULES: tuple[Rule, ...] = (repeated_key, invalid_structure)
+SHAPE_RULES: tuple[Rule, ...] = (find_repeated_keys, find_structure_errors)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from airflow_handoff.capabilities.render.blocks import Block
-from airflow_handoff.capabilities.render.html import to_html, to_page
-from airflow_handoff.capabilities.render.markdown import to_markdown
-from airflow_handoff.capabilities.render.rst import to_rst
+from airflow_handoff.capabilities.render.html import render_html, render_page
+from airflow_handoff.capabilities.render.markdown import render_markdown
+from airflow_handoff.capabilities.render.rst import render_rst
 
-RENDERERS = {"md": to_markdown, "rst": to_rst, "html": to_html}
+RENDERERS = {"md": render_markdown, "rst": render_rst, "html": render_html}
 
 
-def render(blocks: tuple[Block, ...], output_format: str) -> str:
+def render_blocks(blocks: tuple[Block, ...], output_format: str) -> str:
     """Render blocks as ``md``, ``rst`` or ``html``, without a trailing newline."""
     return RENDERERS[output_format](blocks).rstrip("\n")
 
 
-__all__ = ["render", "to_html", "to_markdown", "to_page", "to_rst"]
+__all__ = ["render_blocks", "render_html", "render_markdown", "render_page", "render_rst"]

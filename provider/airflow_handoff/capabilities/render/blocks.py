@@ -13,13 +13,13 @@ class Cell:
 
     :param text: One line of plain text, which each renderer escapes.
     :param code: Whether to format the text as code.
-    :param kind: An optional CSS class.
+    :param css_class: An optional CSS class.
     :param title: A tooltip, for formats that support one.
     """
 
     text: str
     code: bool = False
-    kind: str = ""
+    css_class: str = ""
     title: str = ""
 
 
@@ -37,7 +37,7 @@ class Row:
 
 
 @dataclass(frozen=True)
-class Table:
+class TableBlock:
     """A table with a header row."""
 
     header: tuple[Cell, ...]
@@ -65,4 +65,4 @@ class Paragraph:
     text: str
 
 
-Block: TypeAlias = Table | Heading | Paragraph
+Block: TypeAlias = TableBlock | Heading | Paragraph

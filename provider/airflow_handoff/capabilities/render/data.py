@@ -8,18 +8,18 @@ from typing import Any
 from airflow_handoff.capabilities.claims import Claim, Claims
 
 
-def to_data(sdks: tuple[Claims, ...]) -> dict[str, Any]:
+def dump_capabilities(sdks: tuple[Claims, ...]) -> dict[str, Any]:
     """Return the capabilities of the SDKs as a dictionary."""
     return {
         "generated_by": "handoff capabilities matrix",
         "format": 1,
-        "sdks": [_sdk(claims) for claims in sdks],
+        "sdks": [_dump_sdk(claims) for claims in sdks],
     }
 
 
-def to_json(sdks: tuple[Claims, ...]) -> str:
+def render_json(sdks: tuple[Claims, ...]) -> str:
     """Return the capabilities of the SDKs as JSON."""
-    return json.dumps(to_data(sdks), indent=2, ensure_ascii=False) + "\n"
+    return json.dumps(dump_capabilities(sdks), indent=2, ensure_ascii=False) + "\n"
 
 
 def _dump_evidence(claims: Claims) -> dict[str, object] | None:
@@ -33,17 +33,17 @@ def _dump_evidence(claims: Claims) -> dict[str, object] | None:
     }
 
 
-def _sdk(claims: Claims) -> dict[str, object]:
+def _dump_sdk(claims: Claims) -> dict[str, object]:
     return {
         "sdk": claims.sdk,
         "min_airflow_version": claims.min_airflow_version,
         "supervisor_schema_version": claims.supervisor_schema_version,
         "evidence": _dump_evidence(claims),
-        "dimensions": {claim.dimension.name: _claim(claim) for claim in claims.claims},
+        "dimensions": {claim.dimension.name: _dump_claim(claim) for claim in claims.claims},
     }
 
 
-def _claim(claim: Claim) -> dict[str, object]:
+def _dump_claim(claim: Claim) -> dict[str, object]:
     return {
         "group": claim.dimension.group,
         "tier": claim.dimension.tier,

@@ -4,52 +4,52 @@ from __future__ import annotations
 
 import re
 
-from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, Table
+from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, TableBlock
 
-_SPECIAL = re.compile(r"([\\`*_{}\[\]|~$#!^@])")
+_SPECIAL_CHARACTERS = re.compile(r"([\\`*_{}\[\]|~$#!^@])")
 
 
-def to_markdown(blocks: tuple[Block, ...]) -> str:
+def render_markdown(blocks: tuple[Block, ...]) -> str:
     """Render blocks as Markdown."""
-    return "\n\n".join(_block(block) for block in blocks) + "\n"
+    return "\n\n".join(_render_block(block) for block in blocks) + "\n"
 
 
-def escape(text: str) -> str:
+def escape_markdown(text: str) -> str:
     """Escape plain text for Markdown."""
     text = " ".join(text.split()).replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
-    return _SPECIAL.sub(r"\\\1", text)
+    return _SPECIAL_CHARACTERS.sub(r"\\\1", text)
 
 
-def _block(block: Block) -> str:
+def _render_block(block: Block) -> str:
     if isinstance(block, Heading):
-        return f"{'#' * block.level} {_inline(block)}"
+        return f"{'#' * block.level} {_render_inline(block)}"
     if isinstance(block, Paragraph):
-        text = escape(block.text)
+        text = escape_markdown(block.text)
         # Escape a start that would turn the paragraph into a list item or an underline.
         return re.sub(r"^(\d+)([.)])|^([-+=])", r"\1\\\2\3", text)
-    return _table(block)
+    return _render_table(block)
 
 
-def _table(table: Table) -> str:
-    lines = [_line(table.header), "|" + " --- |" * len(table.header)]
+def _render_table(table: TableBlock) -> str:
+    lines = [_render_row(table.header), "|" + " --- |" * len(table.header)]
     for row in table.rows:
         if row.heading:
             heading_cell = Cell(row.cells[0].text)
-            lines.append(_line((heading_cell, *row.cells[1:]), strong=True))
+            lines.append(_render_row((heading_cell, *row.cells[1:]), strong=True))
         else:
-            lines.append(_line(row.cells))
+            lines.append(_render_row(row.cells))
     return "\n".join(lines)
 
 
-def _line(cells: tuple[Cell, ...], *, strong: bool = False) -> str:
+def _render_row(cells: tuple[Cell, ...], *, strong: bool = False) -> str:
     cell_texts = []
     for cell in cells:
-        text = _inline(cell)
+        text = _render_inline(cell)
         if strong and text:
             text = f"**{text}**"
         cell_texts.append(text)
     return "| " + " | ".join(cell_texts) + " |"
 
 
-def _inline(part: Cell | Heading) -> str:
-    return f"`{part.text}`" if part.code else escape(part.text)
+def _render_inline(part: Cell | Heading) -> str:
+    return f"`{part.text}`" if part.code else escape_markdown(part.text)

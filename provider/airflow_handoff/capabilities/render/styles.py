@@ -16,8 +16,8 @@ class Style:
 
     :param inline_evidence: Whether to show the evidence in each cell instead of in footnotes.
     :param legend: The explanation of the marks, in which ``{gate}`` is the name of the gate dimension.
-    :param describe: Returns the tooltip for a dimension.
-    :param explain: Returns the reference paragraph for a dimension, given the name of the gate.
+    :param describe_dimension: Returns the tooltip for a dimension.
+    :param explain_dimension: Returns the reference paragraph for a dimension, given the name of the gate.
     """
 
     inline_evidence: bool
@@ -26,8 +26,8 @@ class Style:
     feature_legend: str
     page_title: str
     group_titles: Mapping[str, str]
-    describe: Callable[[Dimension], str]
-    explain: Callable[[Dimension, str], str]
+    describe_dimension: Callable[[Dimension], str]
+    explain_dimension: Callable[[Dimension, str], str]
 
 
 def _explain_compact(dimension: Dimension, gate: str) -> str:
@@ -64,8 +64,8 @@ COMPACT = Style(
         "runtime": "Runtime capabilities",
         "native": "Native Dags",
     },
-    describe=lambda dimension: dimension.description,
-    explain=_explain_compact,
+    describe_dimension=lambda dimension: dimension.description,
+    explain_dimension=_explain_compact,
 )
 
 # Do not reword the detailed style. Users commit its output, and `--check` compares it byte for byte.
@@ -135,8 +135,8 @@ DETAILED = Style(
         "runtime": "While a task runs",
         "native": "Writing a whole Dag",
     },
-    describe=_describe_detailed,
-    explain=_explain_detailed,
+    describe_dimension=_describe_detailed,
+    explain_dimension=_explain_detailed,
 )
 
 STYLES = {"compact": COMPACT, "detailed": DETAILED}

@@ -7,10 +7,10 @@ from dataclasses import replace
 from airflow_handoff.capabilities.claims import Claim, Claims, Status
 from airflow_handoff.capabilities.dimensions import UNKNOWN, Dimension, DimensionList
 from airflow_handoff.capabilities.features import Features, FeatureStatus
-from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, Row, Table
+from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, Row, TableBlock
 from airflow_handoff.capabilities.render.styles import DETAILED, Style
 
-_KINDS = {
+_CSS_CLASSES = {
     Status.PROVEN: "proven",
     Status.FAILING: "failing",
     Status.UNPROVEN: "unproven",
@@ -20,7 +20,7 @@ _KINDS = {
 }
 
 
-def matrix_blocks(
+def build_matrix_blocks(
     sdks: tuple[Claims, ...], dimensions: DimensionList, style: Style = DETAILED
 ) -> tuple[Block, ...]:
     """Return a matrix with one row per dimension and one column per SDK."""
@@ -36,67 +36,78 @@ def matrix_blocks(
         ),
     ]
     if style.inline_evidence:
-        rows.append(Row((Cell("Evidence"), Cell(""), *(Cell(_run(claims)) for claims in sdks))))
-    for group, title in _groups(dimensions, style):
-        rows.append(_group_row(title, len(header)))
-        for dimension in dimensions.in_group(group):
-            cells = (support_cell(claims, claims.by_name[dimension.name], style) for claims in sdks)
-            rows.append(Row((_name(dimension, style), Cell(_tier(dimension)), *cells)))
-    return Table(header, tuple(rows)), _legend(dimensions, style), *_footnotes(sdks, style)
+        rows.append(Row((Cell("Evidence"), Cell(""), *(Cell(_describe_test_run(claims)) for claims in sdks))))
+    for group, title in _list_groups(dimensions, style):
+        rows.append(_build_group_row(title, len(header)))
+        for dimension in dimensions.list_group_dimensions(group):
+            cells = (build_support_cell(claims, claims.by_name[dimension.name], style) for claims in sdks)
+            rows.append(Row((_build_name_cell(dimension, style), Cell(_format_tier(dimension)), *cells)))
+    return TableBlock(header, tuple(rows)), _build_legend(dimensions, style), *_build_footnotes(sdks, style)
 
 
-def sdk_blocks(claims: Claims, dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
+def build_sdk_blocks(claims: Claims, dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
     """Return the table for one SDK, with its legend."""
-    return *_sdk_table(claims, dimensions, style), _legend(dimensions, style), *_footnotes((claims,), style)
+    return (
+        *_build_sdk_table(claims, dimensions, style),
+        _build_legend(dimensions, style),
+        *_build_footnotes((claims,), style),
+    )
 
 
-def _sdk_table(claims: Claims, dimensions: DimensionList, style: Style) -> tuple[Block, ...]:
+def _build_sdk_table(claims: Claims, dimensions: DimensionList, style: Style) -> tuple[Block, ...]:
     header = tuple(map(Cell, ("Dimension", "Tier", "Support", "Since Airflow", "Since SDK", "Note")))
     rows: list[Row] = []
-    for group, title in _groups(dimensions, style):
-        rows.append(_group_row(title, len(header)))
+    for group, title in _list_groups(dimensions, style):
+        rows.append(_build_group_row(title, len(header)))
         for claim in claims.claims:
             if claim.dimension.group == group:
-                support = replace(support_cell(claims, claim, style), title="")
+                support = replace(build_support_cell(claims, claim, style), title="")
                 details = map(Cell, (claim.since, claim.sdk_version, claim.note))
                 rows.append(
-                    Row((_name(claim.dimension, style), Cell(_tier(claim.dimension)), support, *details))
+                    Row(
+                        (
+                            _build_name_cell(claim.dimension, style),
+                            Cell(_format_tier(claim.dimension)),
+                            support,
+                            *details,
+                        )
+                    )
                 )
-    evidence = f", evidence: {_run(claims)}" if style.inline_evidence else ""
+    evidence = f", evidence: {_describe_test_run(claims)}" if style.inline_evidence else ""
     summary = (
         f"{claims.sdk}: Airflow {claims.min_airflow_version} or later, supervisor schema "
         f"{claims.supervisor_schema_version}{evidence}."
     )
-    return Paragraph(summary), Table(header, tuple(rows))
+    return Paragraph(summary), TableBlock(header, tuple(rows))
 
 
-def page_blocks(
+def build_page_blocks(
     sdks: tuple[Claims, ...], dimensions: DimensionList, style: Style = DETAILED
 ) -> tuple[Block, ...]:
     """Return the matrix followed by the table for each SDK."""
-    blocks: tuple[Block, ...] = matrix_blocks(sdks, dimensions, style)
+    blocks: tuple[Block, ...] = build_matrix_blocks(sdks, dimensions, style)
     if not style.inline_evidence:  # The cells have only marks, and the matrix is taller than a screen.
         matrix, legend, *footnotes = blocks
         blocks = (legend, matrix, *footnotes)
     for claims in sdks:
-        blocks += (Heading(claims.sdk), *_sdk_table(claims, dimensions, style))
+        blocks += (Heading(claims.sdk), *_build_sdk_table(claims, dimensions, style))
     return blocks
 
 
-def dimension_blocks(dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
+def build_dimension_blocks(dimensions: DimensionList, style: Style = DETAILED) -> tuple[Block, ...]:
     """Return a heading and a description for each dimension."""
     blocks: list[Block] = []
-    for group, title in _groups(dimensions, style):
+    for group, title in _list_groups(dimensions, style):
         blocks.append(Heading(title))
-        for dimension in dimensions.in_group(group):
-            text = style.explain(dimension, dimensions.gate.name)
+        for dimension in dimensions.list_group_dimensions(group):
+            text = style.explain_dimension(dimension, dimensions.gate.name)
             if group == UNKNOWN:
                 text = "A manifest declares it, but its meaning and tier are not known."
             blocks += [Heading(dimension.name, 3, code=True), Paragraph(text)]
     return tuple(blocks)
 
 
-def feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, ...]:
+def build_feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, ...]:
     """Return a table with one row per feature and one column per Airflow version."""
     header = (Cell("Feature"), *(Cell(f"Airflow {version}") for version in features.versions))
     rows = []
@@ -105,39 +116,43 @@ def feature_blocks(features: Features, style: Style = DETAILED) -> tuple[Block, 
         for version in features.versions:
             support = feature.support[version]
             if support.status is FeatureStatus.ABSENT:
-                cells.append(Cell(f"no: {support.how}", kind="quiet"))
+                cells.append(Cell(f"no: {support.description}", css_class="quiet"))
             elif support.status is FeatureStatus.PROVEN:
                 tooltip = f"on {support.airflow}: {', '.join(support.passed)}"
-                cells.append(Cell(f"✓ {support.how}", kind="proven", title=tooltip))
+                cells.append(Cell(f"✓ {support.description}", css_class="proven", title=tooltip))
             elif support.status is FeatureStatus.FAILING:
-                cells.append(Cell(f"✗ {support.how} (failing)", kind="failing"))
+                cells.append(Cell(f"✗ {support.description} (failing)", css_class="failing"))
             else:
-                cells.append(Cell(f"{support.how} (unproven)", kind="unproven"))
+                cells.append(Cell(f"{support.description} (unproven)", css_class="unproven"))
         rows.append(Row((Cell(feature.title), *cells)))
-    return Table(header, tuple(rows)), Paragraph(style.feature_legend)
+    return TableBlock(header, tuple(rows)), Paragraph(style.feature_legend)
 
 
-def support_cell(claims: Claims, claim: Claim, style: Style = DETAILED) -> Cell:
+def build_support_cell(claims: Claims, claim: Claim, style: Style = DETAILED) -> Cell:
     """Return the cell that shows the status of one claim."""
     evidence = claims.evidence
     passed_count = len(claim.proof.passed)
     failed_count = len(claim.proof.failed)
     text = style.marks[claim.status]
     if style.inline_evidence and claim.status is Status.PROVEN and evidence is not None:
-        details = (_count(passed_count, "case"), evidence.sdk_version, evidence.supervisor_schema_version)
+        details = (
+            _format_count(passed_count, "case"),
+            evidence.sdk_version,
+            evidence.supervisor_schema_version,
+        )
         text += f" {', '.join(part for part in details if part)}"
     elif style.inline_evidence and claim.status is Status.FAILING:
-        text += f" failing {failed_count} of {_count(passed_count + failed_count, 'case')}"
-    return Cell(text, kind=_KINDS[claim.status], title=claim.note)
+        text += f" failing {failed_count} of {_format_count(passed_count + failed_count, 'case')}"
+    return Cell(text, css_class=_CSS_CLASSES[claim.status], title=claim.note)
 
 
-def _footnotes(sdks: tuple[Claims, ...], style: Style) -> tuple[Block, ...]:
+def _build_footnotes(sdks: tuple[Claims, ...], style: Style) -> tuple[Block, ...]:
     if style.inline_evidence:
         return ()
-    return tuple(Paragraph(f"Evidence for {claims.sdk}: {_evidence_summary(claims)}.") for claims in sdks)
+    return tuple(Paragraph(f"Evidence for {claims.sdk}: {_summarize_evidence(claims)}.") for claims in sdks)
 
 
-def _evidence_summary(claims: Claims) -> str:
+def _summarize_evidence(claims: Claims) -> str:
     evidence = claims.evidence
     if evidence is None:
         return "none"
@@ -148,17 +163,17 @@ def _evidence_summary(claims: Claims) -> str:
     proofs = [claim.proof for claim in claims.claims if claim.status in (Status.PROVEN, Status.FAILING)]
     passed_count = sum(len(proof.passed) for proof in proofs)
     total = passed_count + sum(len(proof.failed) for proof in proofs)
-    return f"{passed_count} of {_count(total, 'case')} for claimed dimensions passed {run}"
+    return f"{passed_count} of {_format_count(total, 'case')} for claimed dimensions passed {run}"
 
 
-def _run(claims: Claims) -> str:
+def _describe_test_run(claims: Claims) -> str:
     if claims.evidence is None:
         return "none"
     outdated = "outdated: " if claims.outdated else ""
     return f"{outdated}{claims.evidence.sdk_version or 'no release'} under {claims.evidence.supervisor}"
 
 
-def _legend(dimensions: DimensionList, style: Style) -> Paragraph:
+def _build_legend(dimensions: DimensionList, style: Style) -> Paragraph:
     text = style.legend.format(gate=dimensions.gate.name)
     for dimension in dimensions.dimensions:
         if dimension.replaced_by:
@@ -167,23 +182,23 @@ def _legend(dimensions: DimensionList, style: Style) -> Paragraph:
     return Paragraph(text)
 
 
-def _groups(dimensions: DimensionList, style: Style) -> list[tuple[str, str]]:
+def _list_groups(dimensions: DimensionList, style: Style) -> list[tuple[str, str]]:
     """Return the name and title of each group that has dimensions."""
-    used_groups = (group for group in dimensions.groups if dimensions.in_group(group))
+    used_groups = (group for group in dimensions.groups if dimensions.list_group_dimensions(group))
     return [(group, dimensions.groups[group] or style.group_titles[group]) for group in used_groups]
 
 
-def _group_row(title: str, width: int) -> Row:
+def _build_group_row(title: str, width: int) -> Row:
     return Row((Cell(title), *(Cell("") for _ in range(width - 1))), heading=True)
 
 
-def _name(dimension: Dimension, style: Style) -> Cell:
-    return Cell(dimension.name, code=True, title=style.describe(dimension))
+def _build_name_cell(dimension: Dimension, style: Style) -> Cell:
+    return Cell(dimension.name, code=True, title=style.describe_dimension(dimension))
 
 
-def _tier(dimension: Dimension) -> str:
+def _format_tier(dimension: Dimension) -> str:
     return f"{dimension.tier} †" if dimension.conditional else dimension.tier
 
 
-def _count(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

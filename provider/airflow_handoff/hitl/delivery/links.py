@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, quote, urlencode, urlsplit
 
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.question import json_problems
+from airflow_handoff.hitl.question import find_json_problems
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.delivery.callback import Address
@@ -18,7 +18,7 @@ class NoBaseUrl(HandoffError, ValueError):
     """Raised when a link cannot be built because Airflow's base URL is missing or invalid."""
 
 
-def required_actions_url(
+def build_required_actions_url(
     base_url: str,
     *,
     dag_id: str,
@@ -39,25 +39,25 @@ def required_actions_url(
     if options:
         # The page decodes this value a second time after the query has been parsed.
         chosen = [options] if isinstance(options, str) else list(options)
-        query["_options"] = _text(chosen).replace("%", "%25")
+        query["_options"] = _format_query_value(chosen).replace("%", "%25")
     values = {**(region or {}), **(params_input or {})}
-    query |= {name: _text(value) for name, value in values.items() if value is not None}
-    path = f"{task_path(dag_id, run_id, task_id, map_index)}/required_actions"
-    return below(base_url, path, urlencode(query, quote_via=quote))
+    query |= {name: _format_query_value(value) for name, value in values.items() if value is not None}
+    path = f"{build_task_path(dag_id, run_id, task_id, map_index)}/required_actions"
+    return join_url(base_url, path, urlencode(query, quote_via=quote))
 
 
-def run_path(dag_id: str, run_id: str) -> str:
+def build_run_path(dag_id: str, run_id: str) -> str:
     """Return the path of a Dag run in the Airflow UI."""
-    return f"/{_path('dags', dag_id, 'runs', run_id)}"
+    return f"/{_join_path('dags', dag_id, 'runs', run_id)}"
 
 
-def task_path(dag_id: str, run_id: str, task_id: str, map_index: int = -1) -> str:
+def build_task_path(dag_id: str, run_id: str, task_id: str, map_index: int = -1) -> str:
     """Return the path of a task instance in the Airflow UI, which opens on its log."""
     index_segments = ["mapped", str(map_index)] if map_index >= 0 else []
-    return f"{run_path(dag_id, run_id)}/{_path('tasks', task_id, *index_segments)}"
+    return f"{build_run_path(dag_id, run_id)}/{_join_path('tasks', task_id, *index_segments)}"
 
 
-def answer_page_url(
+def build_answer_page_url(
     base_url: str,
     *,
     dag_id: str,
@@ -70,32 +70,39 @@ def answer_page_url(
 
     :param iteration: The loop iteration. Defaults to the latest.
     """
-    return below(base_url, "/handoff/answer", request_query(dag_id, run_id, task_id, map_index, iteration))
+    return join_url(
+        base_url, "/handoff/answer", build_request_query(dag_id, run_id, task_id, map_index, iteration)
+    )
 
 
-def signed_link_url(base_url: str, token: str) -> str:
+def build_signed_link_url(base_url: str, token: str) -> str:
     """Return the URL of a signed link."""
-    return below(base_url, "/handoff/link", f"token={token}")
+    return join_url(base_url, "/handoff/link", f"token={token}")
 
 
-def callback_path(address: Address) -> str:
+def build_callback_path(address: Address) -> str:
     """Return the path of a callback endpoint, relative to Airflow's base URL."""
-    path = _path("dags", address.dag_id, "runs", address.run_id, "callbacks", address.key)
-    query = urlencode(_instance(address.map_index, address.iteration))
+    path = _join_path("dags", address.dag_id, "runs", address.run_id, "callbacks", address.key)
+    query = urlencode(_build_instance_params(address.map_index, address.iteration))
     if query:
         return f"/handoff/v1/{path}?{query}"
     return f"/handoff/v1/{path}"
 
 
-def request_query(
+def build_request_query(
     dag_id: str, run_id: str, task_id: str, map_index: int = -1, iteration: int | None = None
 ) -> str:
     """Return the query string that identifies a request."""
-    params = {"dag_id": dag_id, "run_id": run_id, "task_id": task_id, **_instance(map_index, iteration)}
+    params = {
+        "dag_id": dag_id,
+        "run_id": run_id,
+        "task_id": task_id,
+        **_build_instance_params(map_index, iteration),
+    }
     return urlencode(params, quote_via=quote, safe="")
 
 
-def _instance(map_index: int, iteration: int | None) -> dict[str, int]:
+def _build_instance_params(map_index: int, iteration: int | None) -> dict[str, int]:
     params = {}
     if map_index >= 0:
         params["map_index"] = map_index
@@ -104,11 +111,11 @@ def _instance(map_index: int, iteration: int | None) -> dict[str, int]:
     return params
 
 
-def _path(*parts: str) -> str:
+def _join_path(*parts: str) -> str:
     return "/".join(quote(part, safe="") for part in parts)
 
 
-def below(base_url: str, path: str, query: str) -> str:
+def join_url(base_url: str, path: str, query: str) -> str:
     """Append a path and query to *base_url*, preserving its path prefix."""
     base = urlsplit(base_url)
     if base.scheme not in ("http", "https") or not base.netloc:
@@ -117,13 +124,13 @@ def below(base_url: str, path: str, query: str) -> str:
     return base._replace(path=base.path.rstrip("/") + path, query=query, fragment="").geturl()
 
 
-def _text(value: object) -> str:
+def _format_query_value(value: object) -> str:
     if isinstance(value, str):
         return value
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=str)
 
 
-def prefilled(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
+def prefill_fields(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
     """Prefill form fields from the query string of a link to the Airflow UI.
 
     :param fields: The params as Airflow stores them: ``{name: {"value", "description", "schema"}}``.
@@ -132,12 +139,12 @@ def prefilled(fields: Mapping[str, Any], query: str) -> dict[str, Any]:
     filled_fields = dict(fields)
     for name, field in fields.items():
         if name in query_values and isinstance(field, Mapping) and "value" in field:
-            value = value_of(query_values[name][-1], field.get("schema") or {})
+            value = parse_query_value(query_values[name][-1], field.get("schema") or {})
             filled_fields[name] = {**field, "value": value}
     return filled_fields
 
 
-def value_of(text: str, schema: Mapping[str, Any]) -> Any:
+def parse_query_value(text: str, schema: Mapping[str, Any]) -> Any:
     """Parse a query parameter according to the field's schema."""
     types = schema.get("type") or ()
     if isinstance(types, str):
@@ -149,4 +156,4 @@ def value_of(text: str, schema: Mapping[str, Any]) -> Any:
     except ValueError:
         return text
     # Python accepts values such as NaN that a browser's JSON parser does not.
-    return text if json_problems(value) else value
+    return text if find_json_problems(value) else value

@@ -6,7 +6,7 @@ from datetime import datetime, timezone
 from email.utils import parsedate_to_datetime
 
 
-def retry_after(header: str | None, now: datetime | None = None) -> float | None:
+def parse_retry_after(header: str | None, now: datetime | None = None) -> float | None:
     """Return the delay in seconds for a number or a date, or ``None`` if it is missing or invalid."""
     text = (header or "").strip()
     if text.isascii() and text.isdecimal():

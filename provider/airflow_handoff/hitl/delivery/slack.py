@@ -8,19 +8,19 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict
 
-from airflow_handoff.hitl.fields import Formats, field_type
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.fields import Formats, resolve_field_type
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import REJECT, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 
 #: Action ID prefixes of the buttons that answer directly and that open a modal.
-ANSWER = "handoff-answer"
-OPEN_MODAL = "handoff-modal"
+ANSWER_ACTION = "handoff-answer"
+OPEN_MODAL_ACTION = "handoff-modal"
 #: Slack sends no locale or time zone with a click.
 FORMATS = Formats("en")
 #: Slack's limits, with room for the blocks and buttons that Handoff adds.
-MAX_TEXT = 2_900
-MAX_LABEL = 75
+MAX_TEXT_CHARS = 2_900
+MAX_LABEL_CHARS = 75
 MAX_CHOICES = 100
 MAX_OPTIONS = 23
 MAX_FIELDS = 20
@@ -45,8 +45,10 @@ def can_answer(state: RequestState) -> bool:
     question = state.question
     if state.ti_id is None or state.callback is not None or question.multiple or state.files:
         return False
-    options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL
-    return options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits, question.form.values()))
+    options_fit = len(question.options) <= MAX_OPTIONS and max(map(len, question.options)) <= MAX_LABEL_CHARS
+    return (
+        options_fit and len(question.form) <= MAX_FIELDS and all(map(_fits_in_modal, question.form.values()))
+    )
 
 
 def shows_secret(question: Question, redact: Callable[[Any], Any]) -> bool:
@@ -58,14 +60,18 @@ def shows_secret(question: Question, redact: Callable[[Any], Any]) -> bool:
     return bool(redact(dict(values)) != values)
 
 
-def _fits(field: FormField) -> bool:
-    value_type = field_type(field)
-    labels = [value_type.display(value, FORMATS) for value in value_type.schema.get("enum", ())]
+def _fits_in_modal(field: FormField) -> bool:
+    value_type = resolve_field_type(field)
+    labels = [value_type.format_for_display(value, FORMATS) for value in value_type.schema.get("enum", ())]
     is_blank = field.value is None and "type" not in value_type.schema
     if (value_type.control in ("json", "group", "table") and not is_blank) or len(labels) > MAX_CHOICES:
         return False
-    text = value_type.edit(field.value, FORMATS)
-    return len(text) <= MAX_TEXT and text == text.strip() and all(len(label) <= MAX_LABEL for label in labels)
+    text = value_type.format_for_input(field.value, FORMATS)
+    return (
+        len(text) <= MAX_TEXT_CHARS
+        and text == text.strip()
+        and all(len(label) <= MAX_LABEL_CHARS for label in labels)
+    )
 
 
 def needs_modal(state: RequestState, option: str) -> bool:
@@ -76,14 +82,14 @@ def needs_modal(state: RequestState, option: str) -> bool:
     return bool(state.question.form) and not (state.kind == "approval" and option == REJECT)
 
 
-def plain(text: str, limit: int = MAX_TEXT) -> dict[str, Any]:
+def build_plain_text(text: str, limit: int = MAX_TEXT_CHARS) -> dict[str, Any]:
     """Return a text object, which Slack never parses as markup or mentions."""
-    return {"type": "plain_text", "text": cut(text, limit) or "-", "emoji": False}
+    return {"type": "plain_text", "text": truncate_at_word(text, limit) or "-", "emoji": False}
 
 
-def section(text: str) -> dict[str, Any]:
+def build_section(text: str) -> dict[str, Any]:
     """Return a block of plain text."""
-    return {"type": "section", "text": plain(text)}
+    return {"type": "section", "text": build_plain_text(text)}
 
 
 def escaped(text: str) -> str:

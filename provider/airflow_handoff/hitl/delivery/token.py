@@ -24,7 +24,7 @@ MIN_KEY_CHARS = 16
 #: Not a module path. Changing it invalidates every link that has been sent.
 _SALT = "airflow_handoff.hitl.token"
 # The length limit is above that of any valid token.
-_SHAPE = re.compile(r"([0-9a-f]{10})\.([A-Za-z0-9_-]{1,4000})\.[A-Za-z0-9_-]{43}")
+_TOKEN_PATTERN = re.compile(r"([0-9a-f]{10})\.([A-Za-z0-9_-]{1,4000})\.[A-Za-z0-9_-]{43}")
 
 
 class WeakKey(HandoffError):
@@ -55,10 +55,10 @@ class LinkClaim:
 
     ti_id: str
     digest: str
-    person: Respondent
+    user: Respondent
     expires_at: datetime
     option: str | None = None
-    made_at: datetime | None = None
+    created_at: datetime | None = None
 
 
 @dataclass(frozen=True)
@@ -85,7 +85,7 @@ class LinkKeys:
     def __bool__(self) -> bool:
         return bool(self.keys)
 
-    def sign(self, claim: LinkClaim) -> str:
+    def sign_claim(self, claim: LinkClaim) -> str:
         """Return a URL-safe token for *claim*.
 
         :raises NoKey: If no key is configured.
@@ -94,27 +94,27 @@ class LinkKeys:
             raise NoKey(
                 "Signed links require a signing key. Set [handoff] secret_key on workers and API servers."
             )
-        user = claim.person
+        user = claim.user
         expires = int(claim.expires_at.timestamp())
         claims: list[object] = [claim.ti_id, claim.digest, user.id, user.name, expires, claim.option]
-        if claim.made_at is not None:
-            claims.append(claim.made_at.timestamp())
-        return _signed(self.keys[0], encoded(claims))
+        if claim.created_at is not None:
+            claims.append(claim.created_at.timestamp())
+        return _sign_body(self.keys[0], encode_json(claims))
 
-    def read(self, token: str, now: datetime) -> LinkClaim:
+    def verify_token(self, token: str, now: datetime) -> LinkClaim:
         """Verify *token* and return its claims. Does not check whether the request is still pending.
 
         :raises InvalidLink: If the signature is invalid or the token has expired.
         """
-        if (match := _SHAPE.fullmatch(token)) is None:
+        if (match := _TOKEN_PATTERN.fullmatch(token)) is None:
             raise InvalidLink("This link is incomplete. Open it again from the original message.")
-        key = self.named(match[1])
+        key = self.find_key(match[1])
         body = match[2]
         # Compare the encoded strings, because base64 has several encodings of the same bytes.
-        if key is None or not hmac.compare_digest(_signed(key, body), token):
+        if key is None or not hmac.compare_digest(_sign_body(key, body), token):
             raise InvalidLink("This link is invalid, or its signing key is no longer in use.")
-        claims = decoded(body)
-        formats.LINK_TOKEN.check(claims)
+        claims = decode_json(body)
+        formats.LINK_TOKEN.check_version(claims)
         ti_id, digest, user_id, name, expires, option, *optional_claims = claims
         expires_at = datetime.fromtimestamp(expires, timezone.utc)
         created_at = None
@@ -125,32 +125,32 @@ class LinkKeys:
             raise InvalidLink("This link has expired.", expired=True)
         return LinkClaim(ti_id, digest, Respondent(id=user_id, name=name), expires_at, option, created_at)
 
-    def named(self, identifier: str) -> str | None:
-        """Return the key with this :func:`key_id`, if it is still in use."""
-        return next((key for key in self.keys if key_id(key) == identifier), None)
+    def find_key(self, identifier: str) -> str | None:
+        """Return the key with this :func:`compute_key_id`, if it is still in use."""
+        return next((key for key in self.keys if compute_key_id(key) == identifier), None)
 
 
-def key_id(key: str) -> str:
+def compute_key_id(key: str) -> str:
     """Return an identifier for a key that does not reveal it."""
     return hashlib.sha256(f"{_SALT}.key-id:{key}".encode()).hexdigest()[:10]
 
 
-def _signed(key: str, body: str) -> str:
+def _sign_body(key: str, body: str) -> str:
     # Imported lazily, because only signing needs this dependency.
     import itsdangerous
 
     signer = itsdangerous.Signer(key, salt=_SALT, key_derivation="hmac", digest_method=hashlib.sha256)
-    return signer.sign(f"{key_id(key)}.{body}").decode()
+    return signer.sign(f"{compute_key_id(key)}.{body}").decode()
 
 
-def encoded(value: object) -> str:
+def encode_json(value: object) -> str:
     """Encode a value as URL-safe base64 JSON."""
     text = json.dumps(value, separators=(",", ":"))
     return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
 
 
-def decoded(text: str) -> Any:
-    """Decode the output of :func:`encoded`.
+def decode_json(text: str) -> Any:
+    """Decode the output of :func:`encode_json`.
 
     :raises ValueError: If the input is malformed.
     """

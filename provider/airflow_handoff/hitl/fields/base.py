@@ -10,7 +10,7 @@ from datetime import timezone, tzinfo
 from typing import Any, ClassVar
 from uuid import UUID
 
-from airflow_handoff.hitl.presentation.text import titled
+from airflow_handoff.hitl.presentation.text import humanize_name
 
 #: The keys and indexes that lead to a nested value.
 Path = tuple[str | int, ...]
@@ -35,7 +35,7 @@ class InvalidInput(ValueError):
     """Raised when text cannot be parsed. The message tells the user what to enter."""
 
 
-def to_json(value: object) -> str:
+def dump_sorted_json(value: object) -> str:
     """Serialize a value with sorted keys, because databases may reorder them."""
     return json.dumps(value, ensure_ascii=False, sort_keys=True)
 
@@ -61,49 +61,49 @@ class FieldType:
     control: ClassVar[str] = "json"
     noun: ClassVar[str] = "valid JSON"
     example_value: ClassVar[Any] = {"key": "value"}
-    #: Whether :meth:`errors` checks the type, because JSON Schema validation may not.
-    checked: ClassVar[bool] = False
+    #: Whether :meth:`find_errors` checks the type, because JSON Schema validation may not.
+    checks_type: ClassVar[bool] = False
 
-    def label(self, name: str) -> str:
+    def format_label(self, name: str) -> str:
         """Return the field's label. Pydantic's automatic "Cost Center" becomes "Cost center"."""
         title = self.schema.get("title")
         if title == name.title().replace("_", " "):  # A model's alias may be in camel case.
             words = re.sub(r"(?<=[a-z0-9])[A-Z](?=[a-z])", lambda capital: f" {capital[0].lower()}", name)
-            return titled(words)
-        return str(title or titled(name))
+            return humanize_name(words)
+        return str(title or humanize_name(name))
 
-    def example(self, formats: Formats) -> str:
+    def format_example(self, formats: Formats) -> str:
         """Return an example of valid input."""
-        return " ".join(self.edit(self.example_value, formats).split())
+        return " ".join(self.format_for_input(self.example_value, formats).split())
 
-    def hint(self, formats: Formats) -> str:
+    def format_hint(self, formats: Formats) -> str:
         """Return instructions to show next to the control."""
         return "In JSON format." if self.control == "json" else ""
 
-    def edit(self, value: Any, formats: Formats) -> str:
+    def format_for_input(self, value: Any, formats: Formats) -> str:
         """Return the text that represents *value* in a control."""
         if value is None:
             return ""
         try:
-            return self._edit(value, formats)
+            return self._format_for_input(value, formats)
         except (ValueError, OverflowError):
             return to_text(value)
 
-    def display(self, value: Any, formats: Formats) -> str:
+    def format_for_display(self, value: Any, formats: Formats) -> str:
         """Format *value* for reading."""
         try:
             if value in (None, "", []):
                 return EMPTY
-            return self._display(value, formats)
+            return self._format_for_display(value, formats)
         except (ValueError, OverflowError):
             return to_text(value)
 
-    def exact(self, value: Any, formats: Formats) -> str:
+    def format_exactly(self, value: Any, formats: Formats) -> str:
         """Format *value* for reading, without losing any of it.
 
         :raises ValueError: If it does not have this type.
         """
-        return self._display(value, formats)
+        return self._format_for_display(value, formats)
 
     def parse(self, text: str, formats: Formats) -> Any:
         """Convert user input to a value.
@@ -115,9 +115,9 @@ class FieldType:
         except InvalidInput:
             raise
         except (ValueError, OverflowError, RecursionError):
-            raise InvalidInput(f"Enter {self.noun}, for example {self.example(formats)}") from None
+            raise InvalidInput(f"Enter {self.noun}, for example {self.format_example(formats)}") from None
 
-    def same(self, left: Any, right: Any) -> bool:
+    def are_equal(self, left: Any, right: Any) -> bool:
         """Return whether two values are equal in meaning, such as one instant in two time zones."""
         if left == right:
             return isinstance(left, bool) == isinstance(right, bool)  # In Python, True == 1.
@@ -142,9 +142,9 @@ class FieldType:
         """Return the representation of a valid value that the task receives."""
         return value
 
-    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+    def find_errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Yield the location and message of each type error."""
-        if self.checked and value is not None and value != self.sample:
+        if self.checks_type and value is not None and value != self.sample:
             try:
                 self._load(value)
             except (ValueError, OverflowError):
@@ -157,10 +157,10 @@ class FieldType:
     def _to_python(self, value: Any) -> Any:
         return self._load(value)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
         return json.dumps(value, ensure_ascii=False, indent=2)
 
-    def _display(self, value: Any, formats: Formats) -> str:
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
         return to_text(value)
 
     def _parse(self, text: str, formats: Formats) -> Any:
@@ -181,7 +181,7 @@ class Text(FieldType):
     control = "text"
     noun = "text"
 
-    def _edit(self, value: Any, formats: Formats) -> str:
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
         return to_text(value)
 
     def _parse(self, text: str, formats: Formats) -> Any:
@@ -193,7 +193,7 @@ class Uuid(Text):
 
     control = "code"
     noun = "a UUID"
-    checked = True
+    checks_type = True
     example_value = "123e4567-e89b-12d3-a456-426614174000"
 
     def _load(self, value: Any) -> UUID:
@@ -209,19 +209,23 @@ class Choice(FieldType):
     control = "choice"
     noun = "one of the choices"
 
-    def choices(self) -> list[tuple[str, str]]:
+    def list_choices(self) -> list[tuple[str, str]]:
         """Return the control value and label of each choice, except null."""
         values = self.schema.get("enum", (True, False))
-        return [(to_json(value), self.display(value, CANONICAL)) for value in values if value is not None]
+        return [
+            (dump_sorted_json(value), self.format_for_display(value, CANONICAL))
+            for value in values
+            if value is not None
+        ]
 
-    def example(self, formats: Formats) -> str:
+    def format_example(self, formats: Formats) -> str:
         """Return the first choice."""
-        return next((label for _, label in self.choices()), "")
+        return next((label for _, label in self.list_choices()), "")
 
-    def _edit(self, value: Any, formats: Formats) -> str:
-        return to_json(value)
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
+        return dump_sorted_json(value)
 
-    def _display(self, value: Any, formats: Formats) -> str:
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
         default_label = to_text(value)
         if isinstance(value, bool):
             default_label = "Yes" if value else "No"

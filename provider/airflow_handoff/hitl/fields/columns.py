@@ -47,9 +47,9 @@ class PaddedNumber(Number):
         """The number of decimal places in the control."""
         return max(self.column.places, super().shown_places)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
         if self.max_places or not self.column.places:
-            return super()._edit(value, formats)
+            return super()._format_for_input(value, formats)
         return format_number(self._load(value), formats, places=self.column.places)
 
 
@@ -65,14 +65,14 @@ class Midnight(DateTime):
         """Always true."""
         return True
 
-    def exact(self, value: Any, formats: Formats) -> str:
+    def format_exactly(self, value: Any, formats: Formats) -> str:
         """Omit the time if it is midnight."""
         if str(value).endswith(_MIDNIGHT):
-            return Date({}).exact(value.removesuffix(_MIDNIGHT), formats)
-        return super().exact(value, formats)
+            return Date({}).format_exactly(value.removesuffix(_MIDNIGHT), formats)
+        return super().format_exactly(value, formats)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
-        return super()._edit(value, formats).removesuffix("T00:00")
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
+        return super()._format_for_input(value, formats).removesuffix("T00:00")
 
 
 def fit_to_column(column_type: FieldType, name: str, rows: Collection[Mapping[str, Any]]) -> FieldType:

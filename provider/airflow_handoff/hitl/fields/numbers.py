@@ -18,7 +18,7 @@ _CANONICAL = re.compile(r"[-+]?([0-9]{1,400}(\.[0-9]{0,400})?|\.[0-9]{1,400})([e
 _AMBIGUOUS = re.compile(r"([-+]?[1-9]\d{0,2})([.,])(\d{3})")
 #: A decimal point that cannot be a thousands separator.
 _PLAIN_POINT = re.compile(r"[-+]?(\d+\.\d{1,2}|0?\.\d+)")
-_BOUNDS = {
+_BOUND_PHRASES = {
     "minimum": "at least",
     "exclusiveMinimum": "more than",
     "maximum": "at most",
@@ -36,7 +36,7 @@ def to_decimal(value: object) -> Decimal:
     return Decimal(str(value))
 
 
-def decimal_places(value: object) -> int:
+def count_decimal_places(value: object) -> int:
     """Count the digits after the decimal point, including trailing zeros. 0 if *value* is not a number."""
     if not _CANONICAL.fullmatch(str(value)):
         return 0
@@ -47,12 +47,12 @@ def decimal_places(value: object) -> int:
 class _Notation(NamedTuple):
     point: str
     separator: str
-    last_group: int
-    other_groups: int
+    last_group_digits: int
+    other_group_digits: int
 
 
 @functools.cache
-def _notation(locale: str | None) -> _Notation:
+def _load_notation(locale: str | None) -> _Notation:
     if locale is None:
         return _Notation(".", "", 3, 3)
     from babel import Locale, numbers
@@ -64,10 +64,10 @@ def _notation(locale: str | None) -> _Notation:
 def format_number(number: Decimal, formats: Formats, *, places: int = 0, grouped: bool = True) -> str:
     """Format a number with at least *places* decimal places, without rounding."""
     # Babel's format_decimal rounds to 28 digits, and drops Swiss apostrophes as if they were quotes.
-    notation = _notation(formats.locale)
+    notation = _load_notation(formats.locale)
     integer_part, _, fraction = f"{number.copy_abs():f}".partition(".")
     if grouped:
-        boundary = rf"(?<=\d)(?=(\d{{{notation.other_groups}}})*\d{{{notation.last_group}}}$)"
+        boundary = rf"(?<=\d)(?=(\d{{{notation.other_group_digits}}})*\d{{{notation.last_group_digits}}}$)"
         integer_part = re.sub(boundary, notation.separator, integer_part)
     fraction = fraction.ljust(places, "0")
     sign = "-" if number < 0 else ""
@@ -90,10 +90,10 @@ def _parse_number(text: str, formats: Formats) -> Decimal:
     """Parse localized input. Thousands separators are accepted only in the correct positions."""
     if formats.locale is None or _PLAIN_POINT.fullmatch(text):
         return to_decimal(text)
-    notation = _notation(formats.locale)
+    notation = _load_notation(formats.locale)
     integer_part, point, fraction = text.partition(notation.point)
     integer_part = re.sub(rf"[\s'\u2019{re.escape(notation.separator)}]", "_", integer_part)
-    groupings = ((notation.other_groups, notation.last_group), (3, 3))
+    groupings = ((notation.other_group_digits, notation.last_group_digits), (3, 3))
     if any(_is_grouped(integer_part, *grouping) for grouping in groupings):
         integer_part = integer_part.replace("_", "")
     if point:
@@ -114,27 +114,27 @@ class Number(FieldType):
 
     control = "number"
     noun = "a number"
-    checked = True
+    checks_type = True
     example_value: ClassVar[Any] = "1234.56"
 
     @property
     def max_places(self) -> int | None:
         """The number of decimal places that the schema allows, or ``None`` if it sets no limit."""
         if "multipleOf" in self.schema:
-            return decimal_places(self.schema["multipleOf"])
+            return count_decimal_places(self.schema["multipleOf"])
         places = self.schema.get("decimalPlaces")
         return places if isinstance(places, int) else None
 
     @property
     def shown_places(self) -> int:
         """The number of decimal places in the control."""
-        return decimal_places(self.sample)
+        return count_decimal_places(self.sample)
 
-    def hint(self, formats: Formats) -> str:
+    def format_hint(self, formats: Formats) -> str:
         """Describe the allowed range."""
         bounds = [
-            f"{words} {self.display(self.schema[keyword], formats)}"
-            for keyword, words in _BOUNDS.items()
+            f"{words} {self.format_for_display(self.schema[keyword], formats)}"
+            for keyword, words in _BOUND_PHRASES.items()
             if keyword in self.schema
         ]
         if not bounds:
@@ -145,9 +145,9 @@ class Number(FieldType):
         """Convert a numeric string, which a field without a schema lets through, to a number."""
         return self._dump(to_decimal(value)) if isinstance(value, str) else value
 
-    def exact(self, value: Any, formats: Formats) -> str:
+    def format_exactly(self, value: Any, formats: Formats) -> str:
         """Format the number as its input shows it."""
-        return self._edit(value, formats)
+        return self._format_for_input(value, formats)
 
     def _load(self, value: Any) -> Decimal:
         number = to_decimal(value)
@@ -165,16 +165,16 @@ class Number(FieldType):
             return int(number)
         return float(number)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
         # Whole numbers are not grouped, so that editing one does not produce an ambiguous "1.300".
         places = self.max_places or 0
-        grouped = bool(places or decimal_places(value))
+        grouped = bool(places or count_decimal_places(value))
         return format_number(self._load(value), formats, places=places, grouped=grouped)
 
-    def _display(self, value: Any, formats: Formats) -> str:
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
         number = self._load(value)
         if number.adjusted() < 4:  # A four-digit integer is often a year or an ID.
-            return self._edit(value, formats)
+            return self._format_for_input(value, formats)
         return format_number(number, formats, places=self.max_places or 0)
 
     def _parse(self, text: str, formats: Formats) -> Any:
@@ -192,11 +192,11 @@ class Number(FieldType):
         if formats.locale is None or not (match := _AMBIGUOUS.fullmatch(text)):
             return
         integer_part, mark, digits = match.groups()
-        notation = _notation(formats.locale)
+        notation = _load_notation(formats.locale)
         max_places = self.max_places
         # The input is clear if the field cannot have three decimal places, or if it shows them.
         # It is also clear in an amount with cents, or if the current value is shown with this separator.
-        places = decimal_places(self.sample) if max_places is None else 0
+        places = count_decimal_places(self.sample) if max_places is None else 0
         has_cents = places == 2 and isinstance(self, DecimalNumber)
         shows_separator = has_cents or (places in (1, 2) and abs(to_decimal(self.sample)) >= 1000)
         is_thousands = mark == notation.separator and (
@@ -241,9 +241,9 @@ class Integer(Number):
 class DecimalNumber(Number):
     """An exact decimal, such as an amount of money. It is stored as a string and never rounded."""
 
-    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+    def find_errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Also refuse a JSON number that is too long for a float, because parsing may have rounded it."""
-        yield from super().errors(value)
+        yield from super().find_errors(value)
         is_changed_float = isinstance(value, float) and math.isfinite(value) and value != self.sample
         if is_changed_float and (abs(value) >= 1e15 or float(f"{value:.15g}") != value):
             yield (), "a number with more than 15 digits must be sent as a string, so that it is not rounded"
@@ -260,4 +260,4 @@ class DecimalNumber(Number):
     def _dump(self, number: Decimal) -> str:
         if self.sample is None:
             return format_number(number, Formats(), places=self.max_places or 0)
-        return format_number(number, Formats(), places=decimal_places(self.sample))
+        return format_number(number, Formats(), places=count_decimal_places(self.sample))

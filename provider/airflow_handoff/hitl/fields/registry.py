@@ -47,9 +47,11 @@ COLUMN_TYPES = (
     ColumnType(timedelta, Duration, "string", "duration"),
     ColumnType(UUID, Uuid, "string", "uuid"),
 )
-BY_FORMAT: dict[str | None, ColumnType] = {entry.format: entry for entry in COLUMN_TYPES if entry.format}
+COLUMN_TYPES_BY_FORMAT: dict[str | None, ColumnType] = {
+    entry.format: entry for entry in COLUMN_TYPES if entry.format
+}
 
 
-def column_type(cls: type) -> ColumnType | None:
+def find_column_type(cls: type) -> ColumnType | None:
     """Return the type of a column whose values are instances of *cls*, if there is one."""
     return next((entry for entry in COLUMN_TYPES if issubclass(cls, entry.python_type)), None)

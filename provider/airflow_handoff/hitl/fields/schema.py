@@ -6,66 +6,68 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl.fields.base import Boolean, Choice, Constant, FieldType, Text
-from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.numbers import DecimalNumber, Integer, Number
-from airflow_handoff.hitl.fields.registry import BY_FORMAT
+from airflow_handoff.hitl.fields.registry import COLUMN_TYPES_BY_FORMAT
 
 if TYPE_CHECKING:
     from airflow_handoff.hitl.question import FormField
 
-_INFERRED = {bool: "boolean", int: "number", float: "number", str: "string"}
+_JSON_TYPE_BY_CLASS = {bool: "boolean", int: "number", float: "number", str: "string"}
 _COMBINATORS = {"anyOf", "oneOf", "allOf", "$ref"}
 
 
-def field_type(field: FormField) -> FieldType:
+def resolve_field_type(field: FormField) -> FieldType:
     """Return the type of a form field."""
-    return type_of(field.schema, field.value)
+    return resolve_schema_type(field.schema, field.value)
 
 
-def type_of(schema: Any, default: Any = None) -> FieldType:
+def resolve_schema_type(schema: Any, default: Any = None) -> FieldType:
     """Return the type for a schema. As in the Airflow UI, an untyped field has the type of its default."""
     if not isinstance(schema, Mapping):
         schema = {}
-    if not schema.keys() & {"type", *_COMBINATORS} and type(default) in _INFERRED:
-        schema = {**schema, "type": _INFERRED[type(default)]}
-    return _build(schema, default, schema.get("$defs") or {})
+    if not schema.keys() & {"type", *_COMBINATORS} and type(default) in _JSON_TYPE_BY_CLASS:
+        schema = {**schema, "type": _JSON_TYPE_BY_CLASS[type(default)]}
+    return _build_type(schema, default, schema.get("$defs") or {})
 
 
-def json_types(schema: Mapping[str, Any]) -> set[str]:
+def list_json_types(schema: Mapping[str, Any]) -> set[str]:
     """Return the JSON types that a schema lists, including those of its alternatives."""
     declared = schema.get("type") or ()
     types = {declared} if isinstance(declared, str) else set(declared)
     for alternative in (*schema.get("anyOf", ()), *schema.get("oneOf", ())):
         if isinstance(alternative, Mapping):
-            types |= json_types(alternative)
+            types |= list_json_types(alternative)
     return types
 
 
-def _build(schema: Any, sample: Any, definitions: Mapping[str, Any], nullable: bool = False) -> FieldType:
+def _build_type(
+    schema: Any, sample: Any, definitions: Mapping[str, Any], nullable: bool = False
+) -> FieldType:
     if not isinstance(schema, Mapping):
         return FieldType({}, nullable, sample)
-    nullable = nullable or "null" in json_types(schema) or None in schema.get("enum", ())
+    nullable = nullable or "null" in list_json_types(schema) or None in schema.get("enum", ())
     own_keywords = {key: value for key, value in schema.items() if key not in _COMBINATORS}
     name = str(schema.get("$ref", "")).removeprefix("#/$defs/")
     if isinstance(definitions.get(name), Mapping):
         # Each definition is expanded once per branch, so a recursive model ends in a JSON field.
         remaining = {key: value for key, value in definitions.items() if key != name}
         target = {**definitions[name], "title": None, "description": None}  # These describe the class.
-        return _build({**target, **own_keywords}, sample, remaining, nullable)
+        return _build_type({**target, **own_keywords}, sample, remaining, nullable)
     alternatives = [part for part in schema.get("anyOf", ()) if part != {"type": "null"}]
     if len(alternatives) == 1 and isinstance(alternatives[0], Mapping):
-        return _build({**alternatives[0], **own_keywords}, sample, definitions, nullable)
+        return _build_type({**alternatives[0], **own_keywords}, sample, definitions, nullable)
     has_fixed_values = "const" in schema or "enum" in schema
-    if not has_fixed_values and (container := _container(schema, sample, definitions, nullable)):
+    if not has_fixed_values and (container := _build_container_type(schema, sample, definitions, nullable)):
         return container
-    scalar_class = _scalar(schema, nullable, sample)
+    scalar_class = _choose_scalar_class(schema, nullable, sample)
     return scalar_class(schema, nullable, sample)
 
 
-def _container(
+def _build_container_type(
     schema: Mapping[str, Any], sample: Any, definitions: Mapping[str, Any], nullable: bool
 ) -> FieldType | None:
-    types = json_types(schema) - {"null"}
+    types = list_json_types(schema) - {"null"}
     if types == {"object"} and (properties := schema.get("properties")):
         values = sample if isinstance(sample, Mapping) else {}
         # PostgreSQL does not preserve the order of keys, so generated schemas record it in a list.
@@ -74,7 +76,7 @@ def _container(
             order = []
         names = dict.fromkeys([*order, *properties])
         members = {
-            name: _build(properties[name], values.get(name), definitions)
+            name: _build_type(properties[name], values.get(name), definitions)
             for name in names
             if name in properties
         }
@@ -82,7 +84,7 @@ def _container(
     if types != {"array"} or "prefixItems" in schema:
         return None
     first_item = sample[0] if sample and isinstance(sample, list) else None
-    item_type = _build(schema.get("items"), first_item, definitions)
+    item_type = _build_type(schema.get("items"), first_item, definitions)
     # The Airflow UI offers an array's scalar examples as choices.
     examples = [example for example in schema.get("examples", ()) if not isinstance(example, list)]
     if choices := item_type.schema.get("enum") or examples:
@@ -91,11 +93,11 @@ def _container(
         )
     if item_type.control == "json":
         return None
-    return ListOf(schema, nullable, sample, item=item_type)
+    return ListType(schema, nullable, sample, item_type=item_type)
 
 
-def _scalar(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[FieldType]:
-    types = json_types(schema) - {"null"}
+def _choose_scalar_class(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[FieldType]:
+    types = list_json_types(schema) - {"null"}
     if "const" in schema:
         # The user must select the checkbox, as when accepting terms.
         return Boolean if schema["const"] is True and sample is not True else Constant
@@ -109,5 +111,5 @@ def _scalar(schema: Mapping[str, Any], nullable: bool, sample: Any) -> type[Fiel
         return DecimalNumber
     if types != {"string"}:
         return FieldType
-    column_type = BY_FORMAT.get(schema.get("format"))
+    column_type = COLUMN_TYPES_BY_FORMAT.get(schema.get("format"))
     return column_type.field_type if column_type else Text

@@ -19,20 +19,20 @@ _UNITS = {"d": "days", "h": "hours", "m": "minutes", "s": "seconds"}
 _AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,6})?) ?(d(?:ays?)?|h(?:ours?)?|m(?:in(?:utes?)?)?|s(?:econds?)?) ?")
 
 
-def _from_iso(type_name: str, value: object) -> Any:
+def _parse_iso(type_name: str, value: object) -> Any:
     """Parse with Pydantic, because ``fromisoformat`` is incomplete on Python 3.10."""
     # Pydantic would read a bare number as a Unix timestamp.
     if not isinstance(value, str) or re.fullmatch(r"[-+]?[\d.]*", value.strip()):
         raise ValueError(f"not an ISO 8601 string: {value!r}")
-    return _validator(type_name).validate_python(value.strip())
+    return _get_validator(type_name).validate_python(value.strip())
 
 
 @functools.cache
-def _validator(type_name: Any) -> SchemaValidator:
+def _get_validator(type_name: Any) -> SchemaValidator:
     return SchemaValidator({"type": type_name})
 
 
-def _clock(value: datetime | time) -> str:
+def _format_clock(value: datetime | time) -> str:
     """Format a wall-clock time the way browsers submit it, which omits zero seconds."""
     timespec = "seconds" if value.second else "minutes"
     return value.replace(tzinfo=None).isoformat(timespec=timespec)
@@ -48,7 +48,7 @@ def _format_date(day: date, formats: Formats) -> str:
 
 def _format_time(clock: time, formats: Formats) -> str:
     if formats.locale is None:
-        return _clock(clock)
+        return _format_clock(clock)
     from babel.dates import format_time
 
     style = "medium" if clock.second else "short"
@@ -73,15 +73,15 @@ class Date(FieldType):
     control = "date"
     noun = "a date"
     example_value = "2027-01-31"
-    checked = True
+    checks_type = True
 
     def _load(self, value: Any) -> Any:
-        return _from_iso("date", value)
+        return _parse_iso("date", value)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
         return str(self._load(value))
 
-    def _display(self, value: Any, formats: Formats) -> str:
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
         return _format_date(self._load(value), formats)
 
     def _parse(self, text: str, formats: Formats) -> str:
@@ -94,28 +94,28 @@ class Time(FieldType):
     control = "time"
     noun = "a time"
     example_value = "14:30:00"
-    checked = True
+    checks_type = True
 
-    def hint(self, formats: Formats) -> str:
+    def format_hint(self, formats: Formats) -> str:
         """Name the UTC offset."""
-        if offset := _offset(self.sample):
+        if offset := _extract_utc_offset(self.sample):
             return f"Time zone: UTC{offset.strip('Z')}"
         return ""
 
     def _load(self, value: Any) -> Any:
-        return _from_iso("time", value)
+        return _parse_iso("time", value)
 
-    def exact(self, value: Any, formats: Formats) -> str:
+    def format_exactly(self, value: Any, formats: Formats) -> str:
         """Include any fraction of a second."""
         clock = self._load(value)
         if clock.microsecond:
             return str(clock)
-        return self._display(value, formats)
+        return self._format_for_display(value, formats)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
-        return _clock(self._load(value))
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
+        return _format_clock(self._load(value))
 
-    def _display(self, value: Any, formats: Formats) -> str:
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
         clock = self._load(value)
         return f"{_format_time(clock.replace(tzinfo=None), formats)} {clock:%Z}".strip()
 
@@ -123,10 +123,10 @@ class Time(FieldType):
         clock = self._load(text)
         if clock.tzinfo:
             return str(clock)
-        return f"{clock}{_offset(self.sample)}"
+        return f"{clock}{_extract_utc_offset(self.sample)}"
 
 
-def _offset(value: object) -> str:
+def _extract_utc_offset(value: object) -> str:
     match = re.search(r"([Zz]|[-+]\d\d:?\d\d)$", str(value))
     return match[0] if match else ""
 
@@ -137,56 +137,56 @@ class DateTime(FieldType):
     control = "datetime-local"
     noun = "a date and time"
     example_value = "2027-01-31T14:30:00"
-    checked = True
+    checks_type = True
 
     @property
     def is_naive(self) -> bool:
         """Whether its values have no time zone."""
         if ZONED in self.schema:
             return not self.schema[ZONED]
-        return bool(self.sample) and not _offset(self.sample)
+        return bool(self.sample) and not _extract_utc_offset(self.sample)
 
-    def errors(self, value: Any) -> Iterator[tuple[Path, str]]:
+    def find_errors(self, value: Any) -> Iterator[tuple[Path, str]]:
         """Also refuse a value that has a UTC offset if the column has none, and the reverse."""
-        type_errors = list(super().errors(value))
+        type_errors = list(super().find_errors(value))
         yield from type_errors
         if type_errors or value is None or value == self.sample or ZONED not in self.schema:
             return
-        if self.is_naive and _offset(value):
+        if self.is_naive and _extract_utc_offset(value):
             yield (), f"{value!r} must not have a UTC offset, because this column has no time zone"
-        elif not self.is_naive and not _offset(value):
+        elif not self.is_naive and not _extract_utc_offset(value):
             yield (), f"{value!r} must have a UTC offset, for example {self.example_value}Z"
 
     def _to_python(self, value: Any) -> Any:
-        return _from_iso("datetime", value)
+        return _parse_iso("datetime", value)
 
-    def hint(self, formats: Formats) -> str:
+    def format_hint(self, formats: Formats) -> str:
         """Name the time zone."""
         return "" if self.is_naive else f"Time zone: {formats.zone}"
 
-    def exact(self, value: Any, formats: Formats) -> str:
+    def format_exactly(self, value: Any, formats: Formats) -> str:
         """Include any fraction of a second."""
-        timestamp = _from_iso("datetime", value)
+        timestamp = _parse_iso("datetime", value)
         if not timestamp.microsecond:
             return format_datetime(timestamp, formats)
         local = _to_user_zone(timestamp, formats)
         return f"{_format_date(local.date(), formats)}, {local.time()} {local:%Z}".strip()
 
     def _load(self, value: Any) -> datetime:
-        timestamp: datetime = _from_iso("datetime", value)
+        timestamp: datetime = _parse_iso("datetime", value)
         if timestamp.tzinfo is None:
             return timestamp.replace(tzinfo=timezone.utc)
         return timestamp
 
-    def _edit(self, value: Any, formats: Formats) -> str:
-        timestamp = _from_iso("datetime", value)
-        return _clock(_to_user_zone(timestamp, formats))
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
+        timestamp = _parse_iso("datetime", value)
+        return _format_clock(_to_user_zone(timestamp, formats))
 
-    def _display(self, value: Any, formats: Formats) -> str:
-        return format_datetime(_from_iso("datetime", value), formats)
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
+        return format_datetime(_parse_iso("datetime", value), formats)
 
     def _parse(self, text: str, formats: Formats) -> str:
-        timestamp: datetime = _from_iso("datetime", text)
+        timestamp: datetime = _parse_iso("datetime", text)
         if timestamp.tzinfo or self.is_naive:
             return timestamp.isoformat()
         first, second = (timestamp.replace(tzinfo=formats.zone, fold=fold).isoformat() for fold in (0, 1))
@@ -201,16 +201,16 @@ class Duration(FieldType):
     control = "duration"
     noun = "a duration"
     example_value = "P1DT2H30M"
-    checked = True
+    checks_type = True
 
-    def hint(self, formats: Formats) -> str:
+    def format_hint(self, formats: Formats) -> str:
         """Show the notation."""
-        return f"For example {self.example(formats)}."
+        return f"For example {self.format_example(formats)}."
 
     def _load(self, value: Any) -> Any:
-        return _from_iso("timedelta", value)
+        return _parse_iso("timedelta", value)
 
-    def _edit(self, value: Any, formats: Formats) -> str:
+    def _format_for_input(self, value: Any, formats: Formats) -> str:
         duration = self._load(value)
         if "M" in value.partition("T")[0]:  # Months have no fixed length.
             return str(value)
@@ -223,8 +223,8 @@ class Duration(FieldType):
         sign = "-" if duration < timedelta() else ""
         return sign + (text or "0s")
 
-    def _display(self, value: Any, formats: Formats) -> str:
-        return self._edit(value, formats)
+    def _format_for_display(self, value: Any, formats: Formats) -> str:
+        return self._format_for_input(value, formats)
 
     def _parse(self, text: str, formats: Formats) -> str:
         text = " ".join(text.split())

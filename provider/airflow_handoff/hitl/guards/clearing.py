@@ -9,8 +9,8 @@ from typing import NamedTuple
 from airflow_handoff.hitl.guards.graph import Graph, Node
 
 #: A task in one of these states has not read its inputs, or cannot release anything until it is cleared.
-_NOT_OPEN = (None, "failed", "skipped", "upstream_failed", "removed", "restarting")
-_WITHOUT_RESULT = ("failed", "upstream_failed", "skipped")
+_INACTIVE_STATES = (None, "failed", "skipped", "upstream_failed", "removed", "restarting")
+_STATES_WITHOUT_RESULT = ("failed", "upstream_failed", "skipped")
 
 
 class Instance(NamedTuple):
@@ -26,10 +26,12 @@ class Instance(NamedTuple):
     started_at: datetime | None
     ended_at: datetime | None
     updated_at: datetime | None
-    options: int = 0
+    option_count: int = 0
 
 
-def also_needed(graph: Graph, cleared: Collection[Instance], not_cleared: Collection[Instance]) -> set[str]:
+def find_tasks_to_clear(
+    graph: Graph, cleared: Collection[Instance], not_cleared: Collection[Instance]
+) -> set[str]:
     """Return the IDs of the open requests downstream of *cleared*, and of the tasks on the way to any.
 
     :param not_cleared: The instances of the run that are not cleared.
@@ -46,16 +48,16 @@ def also_needed(graph: Graph, cleared: Collection[Instance], not_cleared: Collec
         ]
         if not reruns or _is_exempt(source):
             continue
-        downstream_ids = graph.relatives(name, upstream=False)
+        downstream_ids = graph.find_relatives(name, upstream=False)
         deciders = [graph.nodes[task_id] for task_id in downstream_ids if graph.nodes[task_id].kind]
         # Instances that share a map index and iteration affect the same requests.
-        reruns_by_scope = {_scope(source, instance): instance for instance in reruns}
+        reruns_by_scope = {_get_rerun_scope(source, instance): instance for instance in reruns}
         for decider in deciders:
-            between_ids = downstream_ids & graph.relatives(decider.task_id, upstream=True)
+            between_ids = downstream_ids & graph.find_relatives(decider.task_id, upstream=True)
             between = [graph.nodes[task_id] for task_id in between_ids]
             for rerun in reruns_by_scope.values():
-                for task_id, affected in _outdated(source, rerun, decider, between, by_task):
-                    if not _is_renewed(source, graph.nodes[task_id], affected, cleared_set):
+                for task_id, affected in _find_outdated_instances(source, rerun, decider, between, by_task):
+                    if not _will_run_again(source, graph.nodes[task_id], affected, cleared_set):
                         task_ids_to_clear.add(task_id)
     return task_ids_to_clear
 
@@ -66,20 +68,20 @@ def _is_exempt(source: Node) -> bool:
     return bool(source.arguments.get("is_setup") or source.arguments.get("is_teardown") or is_empty)
 
 
-def _outdated(
+def _find_outdated_instances(
     source: Node, rerun: Instance, decider: Node, between: list[Node], by_task: dict[str, list[Instance]]
 ) -> Iterator[tuple[str, list[Instance]]]:
     """Yield the ID of each task up to *decider*, with the instances that have the old result of *rerun*."""
-    requests = [*_affected(source, rerun, decider, by_task)]
-    readers = [(node, [*_affected(source, rerun, node, by_task)]) for node in between]
+    requests = [*_find_affected_instances(source, rerun, decider, by_task)]
+    readers = [(node, [*_find_affected_instances(source, rerun, node, by_task)]) for node in between]
     reader_instances = [instance for _, instances in readers for instance in instances]
-    if not approves_something(decider, requests) or _gave_nothing(rerun, [*requests, *reader_instances]):
+    if not makes_decision(decider, requests) or _is_result_unused(rerun, [*requests, *reader_instances]):
         return
-    is_open = any(instance.state not in _NOT_OPEN for instance in requests)
+    is_open = any(instance.state not in _INACTIVE_STATES for instance in requests)
     if is_open:
         yield decider.task_id, requests
     never_asked = bool(requests) and all(
-        instance.state == "skipped" and not instance.options for instance in requests
+        instance.state == "skipped" and not instance.option_count for instance in requests
     )
     for node, instances in readers:
         # The branch that skipped a request keeps skipping it until the branch runs again.
@@ -87,21 +89,21 @@ def _outdated(
             continue
         # A request that opens later, or again, would quote the old results of these tasks.
         started = [instance for instance in instances if is_open or instance.started_at is not None]
-        yield node.task_id, [instance for instance in started if instance.state not in _WITHOUT_RESULT]
+        yield node.task_id, [instance for instance in started if instance.state not in _STATES_WITHOUT_RESULT]
 
 
-def _scope(source: Node, rerun: Instance) -> tuple[int, int | None]:
+def _get_rerun_scope(source: Node, rerun: Instance) -> tuple[int, int | None]:
     """Return the map index and iteration that a rerun affects. The index is -1 if it affects all."""
-    if source.groups or rerun.state in _WITHOUT_RESULT:
+    if source.groups or rerun.state in _STATES_WITHOUT_RESULT:
         return rerun.map_index, rerun.iteration
     return -1, rerun.iteration
 
 
-def _affected(
+def _find_affected_instances(
     source: Node, rerun: Instance, node: Node, by_task: dict[str, list[Instance]]
 ) -> Iterator[Instance]:
     """Yield the instances of a downstream task that can read the result of *rerun*."""
-    same_group = source.is_in_group_of(node)
+    same_group = source.has_same_groups(node)
     same_loop = source.loop is not None and source.loop == node.loop
     for instance in by_task.get(node.task_id, ()):
         if (
@@ -114,12 +116,12 @@ def _affected(
             yield instance
 
 
-def _gave_nothing(rerun: Instance, readers: Collection[Instance]) -> bool:
+def _is_result_unused(rerun: Instance, readers: Collection[Instance]) -> bool:
     """Return whether no reader can have used a result of *rerun*.
 
     A task that was marked as failed or skipped had a result from its end until that mark.
     """
-    if rerun.state not in _WITHOUT_RESULT:
+    if rerun.state not in _STATES_WITHOUT_RESULT:
         return False
     ended_at = rerun.ended_at
     marked_at = rerun.updated_at
@@ -128,7 +130,9 @@ def _gave_nothing(rerun: Instance, readers: Collection[Instance]) -> bool:
     return not any(ended_at <= reader.started_at <= marked_at for reader in readers if reader.started_at)
 
 
-def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Collection[Instance]) -> bool:
+def _will_run_again(
+    source: Node, node: Node, affected: list[Instance], cleared: Collection[Instance]
+) -> bool:
     renewed = [instance in cleared or instance.state in (None, "removed") for instance in affected]
     # In nested mapped task groups, Airflow clears only a range of the instances.
     is_nested = source.shares_group_with(node) and source.groups != node.groups
@@ -137,13 +141,13 @@ def _is_renewed(source: Node, node: Node, affected: list[Instance], cleared: Col
     return all(renewed)
 
 
-def approves_something(node: Node, instances: Collection[Instance]) -> bool:
+def makes_decision(node: Node, instances: Collection[Instance]) -> bool:
     """Return whether a task makes a decision, as opposed to collecting input with a form or a callback."""
     options = node.arguments.get("options")
     return bool(
         node.kind != "request"
         or (isinstance(options, list) and len(options) > 1)
-        or any(instance.options > 1 for instance in instances)
-        or node.policy_field("distinct_from")
-        or node.policy_field("allow_self_approval") is False
+        or any(instance.option_count > 1 for instance in instances)
+        or node.get_policy_field("distinct_from")
+        or node.get_policy_field("allow_self_approval") is False
     )

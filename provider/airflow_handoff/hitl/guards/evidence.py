@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
 from airflow_handoff.hitl.guards import earlier_formats
-from airflow_handoff.hitl.guards.graph import Graph, Node, over_results, withholds
-from airflow_handoff.hitl.guards.routing import Items, Routing
-from airflow_handoff.hitl.guards.task_records import Records
+from airflow_handoff.hitl.guards.graph import Graph, Node, find_tasks_mapped_over, withholds_result
+from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
+from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 
@@ -19,10 +19,10 @@ MARKED = "marked"
 UNRECORDED = "unrecorded"
 #: A request that the Dag skipped before it opened.
 NOT_ASKED = "not asked"
-FINISHED = ("success", "skipped", "failed", "upstream_failed", MARKED, UNRECORDED, NOT_ASKED)
+FINISHED_STATES = ("success", "skipped", "failed", "upstream_failed", MARKED, UNRECORDED, NOT_ASKED)
 
 
-class Decision(NamedTuple):
+class InstanceDecision(NamedTuple):
     """The state of one instance, which may be one of the states above, and the tasks that it excludes."""
 
     state: str | None
@@ -36,7 +36,7 @@ class Decision(NamedTuple):
             return False
         # These are omitted from every record, so they are not tasks that were added later.
         is_exempt = node.arguments.get("is_teardown") or (
-            name in graph.left_to_summaries and name not in decider.children
+            name in graph.summaries_and_downstream and name not in decider.children
         )
         return name in routing.skipped or (not is_exempt and routing.excludes(name, decider.children))
 
@@ -44,24 +44,24 @@ class Decision(NamedTuple):
 class Evidence(NamedTuple):
     """The decisions of one task by map index, and the confirmed matches of its items."""
 
-    decisions: Mapping[int, Decision]
-    items: Items = Items()
+    decisions: Mapping[int, InstanceDecision]
+    items: ItemMatches = ItemMatches()
 
 
-def decision_of(graph: Graph, node: Node, records: Records) -> Decision:
+def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceDecision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
     if records.state not in ("success", "skipped", "failed"):
-        return Decision(records.state)
-    state = _state_of(node, records)
+        return InstanceDecision(records.state)
+    state = _derive_state(node, records)
     stored_routing = records.routing
     if records.state == "skipped" and Event.MARKED_SKIPPED in records.entries:
-        can_exclude = node.kind in ("decision", "summary") and node.policy_field("on_reject") != CONTINUE
+        can_exclude = node.kind in ("decision", "summary") and node.get_policy_field("on_reject") != CONTINUE
         if can_exclude:
-            return Decision(state, assumed_rejection(graph, node))
-        return Decision(state)
+            return InstanceDecision(state, infer_rejection_routing(graph, node))
+        return InstanceDecision(state)
     if stored_routing is not None:
-        absent = earlier_formats.absent(graph, node, records)
-        return Decision(state, Routing.parse({"absent": absent, **stored_routing}))
+        absent = earlier_formats.derive_absent_tasks(graph, node, records)
+        return InstanceDecision(state, Routing.parse({"absent": absent, **stored_routing}))
     if records.outcomes:
         # A rejection with a code fails the task, which is then successful only if an Op has overridden it.
         outcomes = [outcome for outcome in records.outcomes if isinstance(outcome, Mapping)]
@@ -71,11 +71,11 @@ def decision_of(graph: Graph, node: Node, records: Records) -> Decision:
     else:
         is_rejected = node.kind == "decision" and state == "success" and REJECT in records.chosen
     if is_rejected:
-        return Decision(state, assumed_rejection(graph, node))
-    return Decision(state)
+        return InstanceDecision(state, infer_rejection_routing(graph, node))
+    return InstanceDecision(state)
 
 
-def _state_of(node: Node, records: Records) -> str | None:
+def _derive_state(node: Node, records: TaskRecords) -> str | None:
     if records.state == "skipped":
         was_asked = records.has_request or records.outcomes or Event.MARKED_SKIPPED in records.entries
         return "skipped" if was_asked else NOT_ASKED
@@ -88,7 +88,7 @@ def _state_of(node: Node, records: Records) -> str | None:
     never_asked = not records.has_request and records.try_number <= 1
     # With a quorum, the row has only the last vote, which can be Approve although the request was rejected.
     has_quorum = isinstance(node.arguments.get("policy"), str) or any(
-        map(node.policy_field, ("required_approvals", "required_rejections", "groups"))
+        map(node.get_policy_field, ("required_approvals", "required_rejections", "groups"))
     )
     is_answered = REJECT in records.chosen or (APPROVE in records.chosen and not has_quorum)
     if records.xcoms or records.outcomes or is_marked or never_asked or is_answered:
@@ -96,21 +96,21 @@ def _state_of(node: Node, records: Records) -> str | None:
     return UNRECORDED
 
 
-def assumed_rejection(graph: Graph, approval: Node) -> Routing:
+def infer_rejection_routing(graph: Graph, approval: Node) -> Routing:
     """Return the routing of a rejection that has no record, as far as the serialized Dag reveals it."""
     followed = {name for name in approval.children if graph.nodes[name].kind == "summary"}
-    branch = str(approval.policy_field("on_reject") or "")
+    branch = str(approval.get_policy_field("on_reject") or "")
     is_branch = branch.startswith(BRANCH)
     if is_branch:
         # The name of the task or group may be relative to an enclosing group.
         followed |= {name for name in approval.children if f".{branch.removeprefix(BRANCH)}." in f".{name}."}
     for name in list(followed):
-        followed |= graph.relatives(name, upstream=False)
-    without_result = {approval.task_id} if withholds(approval.arguments) else set()
+        followed |= graph.find_relatives(name, upstream=False)
+    without_result = {approval.task_id} if withholds_result(approval.arguments) else set()
     return Routing(
         skipped=frozenset(),
         followed=frozenset(followed),
         all_levels=bool(approval.arguments.get("ignore_downstream_trigger_rules")) and not is_branch,
         reject_policy=approval.arguments.get("reject_policy") or "any",
-        absent=over_results(graph, approval, without_result),
+        absent=find_tasks_mapped_over(graph, approval, without_result),
     )

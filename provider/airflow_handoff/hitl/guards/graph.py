@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Literal
 
-from airflow_handoff._schema.envelopes import content, tasks_of, unwrapped
+from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
 from airflow_handoff.exceptions import HandoffError
 
 #: A ``request`` only collects an answer. A ``decision`` is an approval or a branch, whose answer can exclude
 #: downstream tasks. A ``summary`` or the ``gate`` of a loop turns earlier answers into a decision.
-Kind = Literal["request", "decision", "summary", "gate"]
+DeciderKind = Literal["request", "decision", "summary", "gate"]
 #: The formats of serialized Dags in Airflow 3.0 to 3.4.
 _VERSIONS = (2, 3)
 
@@ -39,33 +39,33 @@ class Node:
     parents: frozenset[str]
     children: frozenset[str]
     groups: tuple[str, ...]
-    lists: tuple[frozenset[tuple[str, str]], ...]
+    expand_inputs: tuple[frozenset[tuple[str, str]], ...]
     loop: str | None
-    kind: Kind | None
+    kind: DeciderKind | None
     arguments: Mapping[str, Any]
 
     @property
     def is_mapped(self) -> bool:
         """Whether it has map indexes."""
-        return bool(self.lists)
+        return bool(self.expand_inputs)
 
     @property
     def producers(self) -> set[str]:
         """The IDs of the tasks that list its items."""
-        return {name for xcoms in self.lists for name, _ in xcoms}
+        return {name for xcoms in self.expand_inputs for name, _ in xcoms}
 
     @property
     def source(self) -> tuple[str, str] | None:
         """The XCom that it expands over, if there is nothing else."""
-        if len(self.lists) == 1 and len(self.lists[0]) == 1:
-            return next(iter(self.lists[0]))
+        if len(self.expand_inputs) == 1 and len(self.expand_inputs[0]) == 1:
+            return next(iter(self.expand_inputs[0]))
         return None
 
     def shares_group_with(self, other: Node) -> bool:
         """Return whether a mapped task group contains both tasks."""
         return bool(self.groups) and self.groups[:1] == other.groups[:1]
 
-    def is_in_group_of(self, other: Node) -> bool:
+    def has_same_groups(self, other: Node) -> bool:
         """Return whether both tasks are in the same mapped task groups, and so have the same indexes."""
         return bool(self.groups) and self.groups == other.groups
 
@@ -74,7 +74,7 @@ class Node:
         """The trigger rule."""
         return str(self.arguments.get("trigger_rule") or "all_success")
 
-    def policy_field(self, name: str) -> Any:
+    def get_policy_field(self, name: str) -> Any:
         """Return an unrendered field of the policy, if it is serialized."""
         if name in self.arguments:
             return self.arguments[name]
@@ -90,54 +90,56 @@ class Graph:
     """
 
     def __init__(self, serialized: Mapping[str, Any]) -> None:
-        tasks = {task["task_id"]: task for task in tasks_of(serialized)}
-        groups_and_loops = dict(_places(serialized.get("task_group") or {}, (), None))
-        parents = _parents(tasks)
-        if not any(parents.values()) and any(_lists_tasks(task, tasks) for task in tasks.values()):
+        tasks = {task["task_id"]: task for task in list_serialized_tasks(serialized)}
+        groups_and_loops = dict(_walk_task_groups(serialized.get("task_group") or {}, (), None))
+        parents = _find_parents(tasks)
+        if not any(parents.values()) and any(_has_task_id_list(task, tasks) for task in tasks.values()):
             raise UnreadableDag(f"The dependencies of Dag {serialized.get('dag_id')} have an unknown format.")
         #: All tasks, each after its upstream tasks.
         self.nodes: dict[str, Node] = {}
         #: The upstream tasks of each task that are requests, summaries or loop gates.
-        self.deciders_of: dict[str, frozenset[str]] = {}
+        self.upstream_deciders: dict[str, frozenset[str]] = {}
         for name in graphlib.TopologicalSorter(parents).static_order():
             task = tasks[name]
             groups, loop = groups_and_loops.get(name, ((), None))
             parent_nodes = [self.nodes[parent] for parent in parents[name]]
-            self.deciders_of[name] = frozenset(
+            self.upstream_deciders[name] = frozenset(
                 parent.task_id for parent in parent_nodes if parent.kind
-            ).union(*(self.deciders_of[parent.task_id] for parent in parent_nodes))
+            ).union(*(self.upstream_deciders[parent.task_id] for parent in parent_nodes))
             inputs = [group["expand_input"] for group in groups]
             if task.get("_is_mapped"):
                 inputs.append(task[task["_expand_input_attr"]])
-            input_lists = [value for expand_input in inputs for value in _lists(expand_input["value"])]
+            input_lists = [
+                value for expand_input in inputs for value in _split_expand_input(expand_input["value"])
+            ]
             follows_request = any(
-                self.nodes[decider_id].loop == loop for decider_id in self.deciders_of[name]
+                self.nodes[decider_id].loop == loop for decider_id in self.upstream_deciders[name]
             )
             self.nodes[name] = Node(
                 task_id=name,
                 parents=frozenset(parents[name]),
                 children=frozenset(task.get("downstream_task_ids") or ()),
                 groups=tuple(group["path"] for group in groups),
-                lists=tuple(frozenset(_xcoms(value)) for value in input_lists),
+                expand_inputs=tuple(frozenset(_find_xcom_references(value)) for value in input_lists),
                 loop=loop,
-                kind=kind_of(task, follows_request=follows_request),
-                arguments=unwrapped({**task, **(task.get("partial_kwargs") or {})}),
+                kind=classify_task(task, follows_request=follows_request),
+                arguments=strip_envelopes({**task, **(task.get("partial_kwargs") or {})}),
             )
 
     @cached_property
-    def left_to_summaries(self) -> frozenset[str]:
+    def summaries_and_downstream(self) -> frozenset[str]:
         """The summaries and their downstream tasks, which a single rejection does not exclude."""
         summaries = {name for name, node in self.nodes.items() if node.kind == "summary"}
         return frozenset(
-            name for name in self.nodes if name in summaries or summaries & self.deciders_of[name]
+            name for name in self.nodes if name in summaries or summaries & self.upstream_deciders[name]
         )
 
-    def indirect_setups(self, node: Node) -> list[Node]:
+    def find_indirect_setups(self, node: Node) -> list[Node]:
         """Return the setups beyond its parents that Airflow requires: those that are not yet torn down."""
         if not self._setups:
             return []
-        upstream_setup_ids = (self._setups & self.relatives(node.task_id, upstream=True)) - node.parents
-        downstream_ids = self.relatives(node.task_id, upstream=False)
+        upstream_setup_ids = (self._setups & self.find_relatives(node.task_id, upstream=True)) - node.parents
+        downstream_ids = self.find_relatives(node.task_id, upstream=False)
 
         def is_active(setup: Node) -> bool:
             teardowns = {name for name in setup.children if self.nodes[name].arguments.get("is_teardown")}
@@ -150,9 +152,9 @@ class Graph:
     def _setups(self) -> set[str]:
         """The setup tasks that a decision can affect."""
         setups = (node for node in self.nodes.values() if node.arguments.get("is_setup"))
-        return {node.task_id for node in setups if node.kind or self.deciders_of[node.task_id]}
+        return {node.task_id for node in setups if node.kind or self.upstream_deciders[node.task_id]}
 
-    def relatives(self, task_id: str, *, upstream: bool) -> set[str]:
+    def find_relatives(self, task_id: str, *, upstream: bool) -> set[str]:
         """Return the IDs of all upstream or downstream tasks."""
         relative_ids = set[str]()
         pending = [task_id]
@@ -164,7 +166,7 @@ class Graph:
         return relative_ids
 
 
-def read(serialized: Mapping[str, Any]) -> Graph | None:
+def read_graph(serialized: Mapping[str, Any]) -> Graph | None:
     """Return the graph of a serialized Dag, or ``None`` if it has no Handoff HITL task.
 
     :param serialized: Its ``dag`` object, with the ``__version`` of the format.
@@ -174,7 +176,9 @@ def read(serialized: Mapping[str, Any]) -> Graph | None:
         if mentions_approvals(json.dumps(serialized)):
             raise UnreadableDag(f"Dag {serialized.get('dag_id')} is serialized in an unknown format version.")
         return None
-    has_approvals = any(kind_of(task) in ("request", "decision") for task in tasks_of(serialized))
+    has_approvals = any(
+        classify_task(task) in ("request", "decision") for task in list_serialized_tasks(serialized)
+    )
     return Graph(serialized) if has_approvals else None
 
 
@@ -184,7 +188,7 @@ def mentions_approvals(text: str) -> bool:
     return ('"approval_key"' in text and has_sign) or '"_handoff_approval"' in text
 
 
-def kind_of(task: Mapping[str, Any], *, follows_request: bool = False) -> Kind | None:
+def classify_task(task: Mapping[str, Any], *, follows_request: bool = False) -> DeciderKind | None:
     """Classify a serialized task by what it can do, so that subclasses and native tasks are recognized.
 
     :param follows_request: Whether a request is upstream of it in the same loop.
@@ -193,7 +197,7 @@ def kind_of(task: Mapping[str, Any], *, follows_request: bool = False) -> Kind |
         return "decision"
     if is_request(task):
         # A mapped ``@task.approval`` does not skip if all downstream tasks expand over its results.
-        if task.get("_can_skip_downstream") or withholds(task):
+        if task.get("_can_skip_downstream") or withholds_result(task):
             return "decision"
         return "request"
     is_subclass = "_approval_summary" in (task.get("template_fields") or ())
@@ -204,7 +208,7 @@ def kind_of(task: Mapping[str, Any], *, follows_request: bool = False) -> Kind |
     return None
 
 
-def withholds(task: Mapping[str, Any]) -> bool:
+def withholds_result(task: Mapping[str, Any]) -> bool:
     """Return whether a serialized task has no return value after a rejection. Subclasses inherit the name."""
     return task.get("_operator_name") == "@task.approval"
 
@@ -220,7 +224,7 @@ def is_request(task: Mapping[str, Any]) -> bool:
     return "approval_key" in fields and (has_link or {"assigned_users", "policy"} <= fields)
 
 
-def _lists_tasks(task: Mapping[str, Any], task_ids: Collection[str]) -> bool:
+def _has_task_id_list(task: Mapping[str, Any], task_ids: Collection[str]) -> bool:
     """Return whether one of Airflow's own fields of a task is a list of other tasks."""
     template_fields = ("template_fields", *(task.get("template_fields") or ()))
     lists = (
@@ -231,7 +235,7 @@ def _lists_tasks(task: Mapping[str, Any], task_ids: Collection[str]) -> bool:
     return any(all(isinstance(element, str) and element in task_ids for element in value) for value in lists)
 
 
-def _parents(tasks: Mapping[str, Any]) -> dict[str, set[str]]:
+def _find_parents(tasks: Mapping[str, Any]) -> dict[str, set[str]]:
     parents: dict[str, set[str]] = {name: set() for name in tasks}
     for name, task in tasks.items():
         for child in task.get("downstream_task_ids") or ():
@@ -239,7 +243,7 @@ def _parents(tasks: Mapping[str, Any]) -> dict[str, set[str]]:
     return parents
 
 
-def _places(
+def _walk_task_groups(
     group: Mapping[str, Any], mapped_groups: tuple[Any, ...], loop: str | None, path: str = ""
 ) -> Iterator[tuple[str, tuple[tuple[Any, ...], str | None]]]:
     """Yield each task's ID with its mapped task groups and its loop."""
@@ -249,23 +253,23 @@ def _places(
         loop = path
     for label, (kind, child) in (group.get("children") or {}).items():
         if kind == "taskgroup":
-            yield from _places(child, mapped_groups, loop, f"{path}/{label}")
+            yield from _walk_task_groups(child, mapped_groups, loop, f"{path}/{label}")
         else:
             yield child, (mapped_groups, loop)
 
 
-def _lists(value: Any) -> list[Any]:
+def _split_expand_input(value: Any) -> list[Any]:
     """Split the input of ``expand`` or ``expand_kwargs``."""
     if isinstance(value, Mapping) and value.get("__type", "dict") == "dict":
-        return list(content(value).values())
+        return list(unwrap_mapping(value).values())
     return [value]
 
 
-def _xcoms(value: Any) -> Iterator[tuple[str, str]]:
+def _find_xcom_references(value: Any) -> Iterator[tuple[str, str]]:
     """Yield the XComs in a reference, which may use ``map``, ``zip`` and ``concat``."""
     if not isinstance(value, Mapping) or value.get("__type") != "xcomref":
         return
-    pending = [content(value)]
+    pending = [unwrap_mapping(value)]
     while pending:
         reference = pending.pop(0)
         if "arg" in reference:
@@ -276,7 +280,7 @@ def _xcoms(value: Any) -> Iterator[tuple[str, str]]:
             yield reference["task_id"], reference["key"]
 
 
-def over_results(graph: Graph, decider: Node, producers: set[str]) -> frozenset[str]:
+def find_tasks_mapped_over(graph: Graph, decider: Node, producers: set[str]) -> frozenset[str]:
     """Return the tasks that expand over results of *producers*, and not also over the input of *decider*."""
     nodes = (node for node in graph.nodes.values() if node.producers & producers)
     return frozenset(

@@ -52,7 +52,7 @@ class Routing:
     @classmethod
     def parse(cls, xcom_value: Mapping[str, Any]) -> Routing:
         """Read the XCom, or Airflow's ``skipmixin_key``, which has only ``skipped`` and ``followed``."""
-        formats.ROUTING.check(xcom_value)
+        formats.ROUTING.check_version(xcom_value)
         followed = xcom_value.get("followed")
         return cls(
             skipped=frozenset(xcom_value.get("skipped") or ()),
@@ -64,7 +64,7 @@ class Routing:
 
 
 @dataclass(frozen=True)
-class Items:
+class ItemMatches:
     """How the mapped tasks downstream of a mapped deciding task, outside its group, relate to its items.
 
     :param same: The tasks with the same map indexes, each with the tasks that must have as many instances as
@@ -77,23 +77,23 @@ class Items:
     results: frozenset[str] = frozenset()
     related: frozenset[str] = frozenset()
 
-    def merged(self, other: Items) -> Items:
+    def merge_with(self, other: ItemMatches) -> ItemMatches:
         """Return what the records of two instances agree on. They differ if the Dag was edited in between."""
         same = {
             name: tasks_to_count | other.same[name]
             for name, tasks_to_count in self.same.items()
             if name in other.same
         }
-        return Items(same, self.results & other.results, self.related | other.related)
+        return ItemMatches(same, self.results & other.results, self.related | other.related)
 
-    def confirmed(self, counts: Mapping[str, int], expected: int) -> Items:
+    def confirm_counts(self, counts: Mapping[str, int], expected: int) -> ItemMatches:
         """Keep the matches whose tasks have the *expected* number of instances."""
         same = {
             name: tasks_to_count
             for name, tasks_to_count in self.same.items()
             if all(counts.get(task_id) == expected for task_id in tasks_to_count)
         }
-        return Items(same, self.results, self.related)
+        return ItemMatches(same, self.results, self.related)
 
     def serialize(self) -> dict[str, Any]:
         """Return the value of the XCom."""
@@ -105,14 +105,14 @@ class Items:
         }
 
     @classmethod
-    def parse(cls, xcom_value: Mapping[str, Any]) -> Items:
+    def parse(cls, xcom_value: Mapping[str, Any]) -> ItemMatches:
         """Read the XCom."""
-        formats.ITEMS.check(xcom_value)
+        formats.ITEMS.check_version(xcom_value)
         same = {name: frozenset(tasks_to_count) for name, tasks_to_count in xcom_value["same"].items()}
         return cls(same, frozenset(xcom_value["results"]), frozenset(xcom_value["related"]))
 
 
-def votes_needed(reject_policy: str, instances: int) -> int:
+def count_votes_needed(reject_policy: str, instances: int) -> int:
     """Return how many instances of a mapped task must agree to exclude a shared task."""
     if reject_policy == "majority":
         return instances // 2 + 1

@@ -10,13 +10,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Literal, NamedTuple
 
-from airflow_handoff.hitl.guards.evidence import FINISHED, MARKED, NOT_ASKED, UNRECORDED, Decision, Evidence
+from airflow_handoff.hitl.guards.evidence import (
+    FINISHED_STATES,
+    MARKED,
+    NOT_ASKED,
+    UNRECORDED,
+    Evidence,
+    InstanceDecision,
+)
 from airflow_handoff.hitl.guards.graph import Graph, Node
-from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, Items, votes_needed
+from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
 
 #: With these trigger rules, a task may have run before a parent decided.
-_EARLY = ("always", "one_success", "one_done", "one_failed")
-_REASONS = {
+_EARLY_TRIGGER_RULES = ("always", "one_success", "one_done", "one_failed")
+_REASON_BY_STATE = {
     "failed": "has not succeeded",
     "upstream_failed": "has not succeeded",
     "skipped": "was skipped",
@@ -55,58 +62,64 @@ class StartCheck:
         self._needs: dict[str, _NeededParents] = {}
         relevant_ids = {task_id}
         for node in reversed(graph.nodes.values()):
-            if node.task_id in relevant_ids and graph.deciders_of[node.task_id]:
-                needs = self._needed_parents(node)
+            if node.task_id in relevant_ids and graph.upstream_deciders[node.task_id]:
+                needs = self._find_needed_parents(node)
                 self._needs[node.task_id] = needs
                 relevant_ids |= {parent.task_id for parent in (*needs.required, *needs.alternatives)}
         #: The tasks to evaluate, each after its parents.
         self.nodes = [node for node in graph.nodes.values() if node.task_id in self._needs]
         #: The tasks for which :meth:`evaluate` needs evidence.
-        self.deciders = [graph.nodes[name] for name in sorted(graph.deciders_of[task_id])]
+        self.deciders = [graph.nodes[name] for name in sorted(graph.upstream_deciders[task_id])]
 
-    def needs_only_own_index(self, decider: Node, items: Items) -> bool:
+    def needs_only_own_index(self, decider: Node, items: ItemMatches) -> bool:
         """Return whether every task from *decider* to the starting one has the same map indexes."""
         downstream_nodes = (
-            node for node in self.nodes if decider.task_id in self.graph.deciders_of[node.task_id]
+            node for node in self.nodes if decider.task_id in self.graph.upstream_deciders[node.task_id]
         )
-        return all(_has_indexes_of(node, decider, items) for node in downstream_nodes)
+        return all(_has_same_indexes(node, decider, items) for node in downstream_nodes)
 
     def evaluate(self, evidence: Mapping[str, Evidence], map_index: int) -> Denial | None:
         """Return why the task must not start, given the evidence for each of :attr:`deciders`."""
         denials_by_task: dict[str, Denials] = {}
         for node in self.nodes:
             denials_by_task[node.task_id] = self._evaluate_node(node, denials_by_task, evidence)
-        return _at(denials_by_task.get(self.task.task_id, {None: None}), map_index)
+        return _get_denial(denials_by_task.get(self.task.task_id, {None: None}), map_index)
 
     def _evaluate_node(
         self, node: Node, denials_by_task: Mapping[str, Denials], evidence: Mapping[str, Evidence]
     ) -> Denials:
         """Return the denials of one task, given those of its upstream tasks."""
-        may_have_run = node is not self.task and node.trigger_rule in _EARLY
+        may_have_run = node is not self.task and node.trigger_rule in _EARLY_TRIGGER_RULES
         exclusions = []
         if not may_have_run:
-            exclusions = [self._exclusion(decider, node, evidence) for decider in self._over(node)]
+            exclusions = [
+                self._find_exclusions(decider, node, evidence)
+                for decider in self._list_relevant_deciders(node)
+            ]
         needs = self._needs[node.task_id]
-        required = [self._through(parent, node, denials_by_task, evidence) for parent in needs.required]
+        required = [
+            self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
+        ]
         alternatives = [
-            self._through(parent, node, denials_by_task, evidence) for parent in needs.alternatives
+            self._find_parent_denials(parent, node, denials_by_task, evidence)
+            for parent in needs.alternatives
         ]
         node_denials: Denials = {}
         for index in {None}.union(*exclusions, *required, *alternatives):
-            denial = _first(_at(denials, index) for denials in (*exclusions, *required))
+            denial = _find_first_denial(_get_denial(denials, index) for denials in (*exclusions, *required))
             if denial is None:
-                denial = _unless_one_counts([_at(denials, index) for denials in alternatives])
+                denial = _deny_if_all_denied([_get_denial(denials, index) for denials in alternatives])
             node_denials[index] = denial
         return node_denials
 
-    def _needed_parents(self, node: Node) -> _NeededParents:
+    def _find_needed_parents(self, node: Node) -> _NeededParents:
         parents = [self.graph.nodes[name] for name in sorted(node.parents)]
         if node.arguments.get("is_teardown"):  # It may always start, but Airflow runs it only after a setup.
             if node is self.task:
                 return _NeededParents(required=[], alternatives=[])
             setups = [parent for parent in parents if parent.arguments.get("is_setup")]
             return _NeededParents(required=[], alternatives=setups)
-        setups = [] if node.trigger_rule == "always" else self.graph.indirect_setups(node)
+        setups = [] if node.trigger_rule == "always" else self.graph.find_indirect_setups(node)
         if node.trigger_rule == "all_success":
             return _NeededParents(required=parents + setups, alternatives=[])
         if node.trigger_rule not in NEED_ONE_SUCCESS:
@@ -114,7 +127,7 @@ class StartCheck:
         per_item_parent_ids = {
             parent.task_id
             for parent in parents
-            if parent.is_mapped and (parent.kind or self.graph.deciders_of[parent.task_id])
+            if parent.is_mapped and (parent.kind or self.graph.upstream_deciders[parent.task_id])
         }
         if per_item_parent_ids:
             # The task that lists the items has always succeeded, which says nothing about any one item.
@@ -122,11 +135,11 @@ class StartCheck:
             parents = [parent for parent in parents if parent.task_id not in listing_ids]
         return _NeededParents(required=setups, alternatives=parents)
 
-    def _over(self, node: Node) -> list[Node]:
+    def _list_relevant_deciders(self, node: Node) -> list[Node]:
         """Return the deciders that may exclude *node*: all for the starting task, and else its parents."""
         return [decider for decider in self.deciders if node is self.task or decider.task_id in node.parents]
 
-    def _exclusion(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+    def _find_exclusions(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that the decisions of *decider* exclude."""
         decider_evidence = evidence[decider.task_id]
         policies = {
@@ -136,16 +149,18 @@ class StartCheck:
         }
         name = decider.task_id
         denial = Denial("skipped", name, f"the decision in {name} excludes {node.task_id}")
-        if _has_indexes_of(node, decider, decider_evidence.items):
+        if _has_same_indexes(node, decider, decider_evidence.items):
             return {
                 index: denial if index in policies else None for index in (None, *decider_evidence.decisions)
             }
         # If a mapped task has other indexes, any of its instances might be the excluded item.
         total = 1 if node.is_mapped else len(decider_evidence.decisions)
-        is_excluded = any(len(policies) >= votes_needed(policy, total) for policy in set(policies.values()))
+        is_excluded = any(
+            len(policies) >= count_votes_needed(policy, total) for policy in set(policies.values())
+        )
         return {None: denial if is_excluded else None}
 
-    def _through(
+    def _find_parent_denials(
         self,
         parent: Node,
         node: Node,
@@ -155,8 +170,10 @@ class StartCheck:
         """Return why *parent* does not count for each instance of *node*."""
         denials = denials_by_task.get(parent.task_id, {None: None})
         if parent.kind:
-            decider_denials = self._unmet(parent, node, evidence)
-            denials = {index: _at(denials, index) or denial for index, denial in decider_denials.items()}
+            decider_denials = self._find_decider_denials(parent, node, evidence)
+            denials = {
+                index: _get_denial(denials, index) or denial for index, denial in decider_denials.items()
+            }
         if self._are_aligned(node, parent, evidence):
             return denials
         instance_denials = [denial for index, denial in denials.items() if index is not None]
@@ -164,33 +181,33 @@ class StartCheck:
             instance_denials = [denials[None]]
         is_nested = node.shares_group_with(parent) and self.task.shares_group_with(parent)
         needs_every_instance = not is_nested and (
-            parent in self._needs[node.task_id].required or self._is_in_doubt(parent, node, evidence)
+            parent in self._needs[node.task_id].required or self._may_concern_item(parent, node, evidence)
         )
         if not needs_every_instance:
-            return {None: _unless_one_counts(instance_denials)}
+            return {None: _deny_if_all_denied(instance_denials)}
         if parent.kind and node.trigger_rule in NEED_ONE_SUCCESS and None in instance_denials:
             # An item for which the Dag itself skipped the request is no vote against the others.
             upstream_denials = denials_by_task.get(parent.task_id, {None: None})
             instance_denials = []
             for index, decision in evidence[parent.task_id].decisions.items():
                 if decision.state == NOT_ASKED:
-                    instance_denials.append(_at(upstream_denials, index))
+                    instance_denials.append(_get_denial(upstream_denials, index))
                 else:
                     instance_denials.append(denials[index])
         return {None: min(filter(None, instance_denials), default=None)}
 
-    def _unmet(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
+    def _find_decider_denials(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of a deciding task that have not succeeded, or that exclude *node*."""
         name = decider.task_id
         decisions = evidence[decider.task_id].decisions
         denials: Denials = {
-            index: _unless_successful(name, decision) for index, decision in decisions.items()
+            index: _deny_unless_successful(name, decision) for index, decision in decisions.items()
         }
-        exclusion = self._exclusion(decider, node, evidence)
-        if node.trigger_rule in _EARLY:
+        exclusion = self._find_exclusions(decider, node, evidence)
+        if node.trigger_rule in _EARLY_TRIGGER_RULES:
             for index, decision in decisions.items():
-                if _at(exclusion, index) and decision.excludes(self.graph, decider, node):
-                    denials[index] = _at(exclusion, index)
+                if _get_denial(exclusion, index) and decision.excludes(self.graph, decider, node):
+                    denials[index] = _get_denial(exclusion, index)
         if decider.kind == "summary":
             denials |= self._deny_outdated_summary(decider, evidence)
         return {**denials, None: Denial("failed", name, f"{name} is missing")}
@@ -199,25 +216,27 @@ class StartCheck:
         """Return the instances of a summary that are outdated, because an approval is pending again."""
         indexes = evidence[summary.task_id].decisions.keys()
         denials: Denials = {}
-        for approval in self._over(summary):
+        for approval in self._list_relevant_deciders(summary):
             is_aligned = self._are_aligned(summary, approval, evidence)
             for index, decision in evidence[approval.task_id].decisions.items():
-                if decision.state not in FINISHED:
+                if decision.state not in FINISHED_STATES:
                     outdated_indexes = indexes & {index} if is_aligned else indexes
-                    denials |= dict.fromkeys(outdated_indexes, _unless_successful(approval.task_id, decision))
+                    denials |= dict.fromkeys(
+                        outdated_indexes, _deny_unless_successful(approval.task_id, decision)
+                    )
         return denials
 
     def _are_aligned(self, node: Node, other: Node, evidence: Mapping[str, Evidence]) -> bool:
         """Return whether each map index refers to the same item in both tasks."""
-        if node.is_in_group_of(other):
+        if node.has_same_groups(other):
             return True
         for decider in self.deciders:
             items = evidence[decider.task_id].items
-            if _has_indexes_of(node, decider, items) and _has_indexes_of(other, decider, items):
+            if _has_same_indexes(node, decider, items) and _has_same_indexes(other, decider, items):
                 return True
         return False
 
-    def _is_in_doubt(self, parent: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
+    def _may_concern_item(self, parent: Node, node: Node, evidence: Mapping[str, Evidence]) -> bool:
         """Return whether any instance of a parent with other indexes might be about the item of *node*."""
         if not (parent.is_mapped and node.is_mapped):
             return False
@@ -227,29 +246,29 @@ class StartCheck:
         return parent.task_id not in node.producers and any(related)
 
 
-def _has_indexes_of(node: Node, decider: Node, items: Items) -> bool:
-    return (node is decider and node.is_mapped) or node.is_in_group_of(decider) or node.task_id in items.same
+def _has_same_indexes(node: Node, decider: Node, items: ItemMatches) -> bool:
+    return (node is decider and node.is_mapped) or node.has_same_groups(decider) or node.task_id in items.same
 
 
-def _at(denials: Denials, index: int | None) -> Denial | None:
+def _get_denial(denials: Denials, index: int | None) -> Denial | None:
     return denials.get(index, denials[None])
 
 
-def _first(denials: Iterable[Denial | None]) -> Denial | None:
+def _find_first_denial(denials: Iterable[Denial | None]) -> Denial | None:
     return next(filter(None, denials), None)
 
 
-def _unless_one_counts(denials: list[Denial | None]) -> Denial | None:
+def _deny_if_all_denied(denials: list[Denial | None]) -> Denial | None:
     """Return ``None`` if one alternative is allowed. Otherwise prefer a failure, which users notice."""
     if None in denials:
         return None
     return min(filter(None, denials), default=None)  # "failed" sorts before "skipped".
 
 
-def _unless_successful(name: str, decision: Decision) -> Denial | None:
+def _deny_unless_successful(name: str, decision: InstanceDecision) -> Denial | None:
     if decision.state == "success":
         return None
-    reason = _REASONS.get(decision.state or "", "is still pending")
+    reason = _REASON_BY_STATE.get(decision.state or "", "is still pending")
     if decision.state in ("skipped", NOT_ASKED):
         return Denial("skipped", name, f"{name} {reason}")
     return Denial("failed", name, f"{name} {reason}")

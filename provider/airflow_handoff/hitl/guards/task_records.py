@@ -13,7 +13,7 @@ OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
 
 @dataclass(frozen=True)
-class Records:
+class TaskRecords:
     """What is stored about the current attempt of one instance.
 
     :param is_suspended: Whether it still has the method to resume with, as after a mark.

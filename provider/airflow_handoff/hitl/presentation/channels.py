@@ -10,6 +10,6 @@ _LABELS = {
 }
 
 
-def label(channel: str) -> str:
+def describe_channel(channel: str) -> str:
     """Describe a stored channel. ``approve`` is the name of an endpoint, which also receives rejections."""
     return _LABELS.get(channel, channel)

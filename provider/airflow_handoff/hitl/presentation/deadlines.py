@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime
 
-from airflow_handoff.hitl.approvers import listed
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.verdict import Accepted, validate_defaults
 
@@ -17,7 +17,7 @@ _ACTIONS = {
 }
 
 
-def consequence(state: RequestState, deadline: datetime | None) -> str:
+def describe_timeout(state: RequestState, deadline: datetime | None) -> str:
     """Return a sentence to show after the deadline, or nothing if there is none.
 
     :param deadline: The response deadline, or the timeout of the Dag run if that is earlier.
@@ -25,22 +25,22 @@ def consequence(state: RequestState, deadline: datetime | None) -> str:
     if deadline is None or state.callback is not None:
         return ""
     if deadline != state.deadline:
-        return _sentence("the Dag run fails")
+        return _format_sentence("the Dag run fails")
     if state.policy is not None and state.policy.on_timeout in _ACTIONS:
-        return _sentence(_ACTIONS[state.policy.on_timeout])
+        return _format_sentence(_ACTIONS[state.policy.on_timeout])
     if isinstance(validate_defaults(state), Accepted):
-        return of_defaults(state.defaults)
-    return of_defaults(None)
+        return describe_timeout_defaults(state.defaults)
+    return describe_timeout_defaults(None)
 
 
-def of_defaults(defaults: Sequence[str] | None) -> str:
+def describe_timeout_defaults(defaults: Sequence[str] | None) -> str:
     """Return the sentence for a request that has no policy."""
     if not defaults:  # The task usually fails, but a function that calls `ask()` may continue.
-        return _sentence("the request expires")
-    names = listed([f"“{option}”" for option in defaults])
+        return _format_sentence("the request expires")
+    names = join_with_and([f"“{option}”" for option in defaults])
     verb = "is" if len(defaults) == 1 else "are"
-    return _sentence(f"{names} {verb} chosen automatically")
+    return _format_sentence(f"{names} {verb} chosen automatically")
 
 
-def _sentence(action: str) -> str:
+def _format_sentence(action: str) -> str:
     return f"If there is no decision by then, {action}."

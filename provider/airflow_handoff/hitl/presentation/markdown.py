@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 #: Longer input is truncated before parsing.
 MAX_CHARS = 200_000
 #: Wider tables are rendered one cell per line, because email and chat clients wrap long lines.
-MAX_COLUMNS = 76
+MAX_TABLE_WIDTH_CHARS = 76
 _NUMBER = re.compile(r"[-+]?[\d.,' ]*\d")
 #: Markdown requires a header row, so key-value tables have an empty one.
 _BLANK_HEAD = re.compile(r"<thead>\s*<tr>\s*(?:<th></th>\s*)+</tr>\s*</thead>\s*")
 #: On a phone, the rows of a table with this many columns are stacked. Scrolling would cut off a number.
 _STACKED_COLUMNS = 4
 #: On a page, a longer table scrolls instead, with its header in view.
-FEW_ROWS = 5
+MAX_UNSCROLLED_ROWS = 5
 _TABLE = re.compile(r"<table[^>]*>(.*?)</table>", re.DOTALL)
 _SHORT_NUMBER = re.compile(r"-?\d[\d.,'\u2019\u00a0\u202f]{0,30}")
 #: An address without a scheme, after ``www.``. Other bare names, such as ``model.py``, are not links.
@@ -33,18 +33,18 @@ _AFTER_WWW = re.compile(r"^[\w-]+(?:\.[\w-]+)+(?:/[^\s<]*[^\s<.,:;!?)])?")
 #: A path on the host that serves the page.
 _OWN_HOST = re.compile(r"/(?![/\\])")
 #: Longer code blocks are not highlighted, because some lexers take quadratic time.
-_MAX_HIGHLIGHTED = 5_000
+_MAX_HIGHLIGHTED_CHARS = 5_000
 #: The languages that are highlighted.
 _LANGUAGES = frozenset({"sql", "json", "yaml", "yml", "python", "py", "bash", "sh", "shell", "diff"})
 
 
 @functools.cache
-def _parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
+def _get_parser(*, for_html: bool = False, on_page: bool = False) -> MarkdownIt:
     from markdown_it import MarkdownIt
 
     # Email clients remove checkboxes and have no stylesheet for code, so only pages get them.
     options = {"html": False, "maxNesting": 20, "breaks": True, "linkify": for_html, "tasklists": on_page}
-    highlighter = _highlighted if on_page else None
+    highlighter = _highlight_code if on_page else None
     parser = MarkdownIt("commonmark", {**options, "highlight": highlighter})
     parser.enable(["table", "strikethrough"]).disable(["html_block", "html_inline"])
     # A URL is shown as it was written, without decoding percent signs or Punycode.
@@ -62,9 +62,9 @@ def _add_scheme(_linkify: Any, match: Any) -> None:
     match.url = f"https://{match.url}"
 
 
-def _highlighted(code: str, language: str, _attributes: str) -> str:
+def _highlight_code(code: str, language: str, _attributes: str) -> str:
     """Return a code block as HTML, or nothing to have it escaped as plain text."""
-    if language.lower() not in _LANGUAGES or len(code) > _MAX_HIGHLIGHTED:
+    if language.lower() not in _LANGUAGES or len(code) > _MAX_HIGHLIGHTED_CHARS:
         return ""
     from pygments import highlight  # type: ignore[import-untyped]
     from pygments.formatters import HtmlFormatter  # type: ignore[import-untyped]
@@ -98,14 +98,14 @@ def _replace_images(parts: Sequence[Token], *, on_page: bool) -> Iterator[Token]
             yield Token("link_close", "a", -1)
 
 
-def as_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = False) -> str:
+def render_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = False) -> str:
     """Render up to *limit* characters of Markdown as safe HTML. Raw HTML in the input is escaped.
 
     :param on_page: Whether the API server serves the HTML, with Handoff's stylesheet.
     """
     if not text:
         return ""
-    parser = _parser(for_html=True, on_page=on_page)
+    parser = _get_parser(for_html=True, on_page=on_page)
     tokens = parser.parse(text[:limit])
     for token in tokens:
         if token.children:
@@ -115,13 +115,13 @@ def as_html(text: str | None, limit: int | None = MAX_CHARS, *, on_page: bool = 
     # The pages' Content-Security-Policy forbids inline styles.
     html = re.sub(r'(<t[hd]) style="text-align:(\w+)"', r'\1 align="\2"', html)
     if on_page:
-        html = _TABLE.sub(_scrolling, html)
+        html = _TABLE.sub(_wrap_long_table, html)
     # Do not leak the page's URL to linked sites.
     return html.replace("<a href=", '<a rel="noopener noreferrer nofollow" target="_blank" href=')
 
 
-def _scrolling(table: re.Match[str]) -> str:
-    if "<thead>" not in table[1] or table[1].count("<tr>") <= FEW_ROWS + 1:
+def _wrap_long_table(table: re.Match[str]) -> str:
+    if "<thead>" not in table[1] or table[1].count("<tr>") <= MAX_UNSCROLLED_ROWS + 1:
         return table[0]
     frame = '<div class="scroll" role="group" aria-label="Table" tabindex="0">'
     rows = re.sub(r'<span class="column" hidden>[^<]*</span>', "", table[1])
@@ -162,7 +162,7 @@ _LIST = rf"- {_LINE}(?:\n- {_LINE})*(?!\n\n- )"
 _WITHOUT_MARKUP = re.compile(rf"(?:(?:{_PARAGRAPH}|{_LIST})(?:\n\n(?=.)|\Z))+")
 
 
-def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = True) -> str:
+def render_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = True) -> str:
     """Render up to *limit* characters of Markdown as plain text.
 
     :param aligned: Whether to pad the columns of tables, which needs a monospaced font.
@@ -175,10 +175,10 @@ def as_text(text: str | None, limit: int | None = MAX_CHARS, *, aligned: bool = 
         return plain_text
     from markdown_it.tree import SyntaxTreeNode
 
-    tokens = _parser().parse(text[:limit])
+    tokens = _get_parser().parse(text[:limit])
     for token in tokens:
         token.meta["aligned"] = aligned
-    return _blocks(SyntaxTreeNode(tokens))
+    return _render_blocks(SyntaxTreeNode(tokens))
 
 
 class _Block(NamedTuple):
@@ -194,7 +194,7 @@ def split_tables(text: str, max_rows: int, note: str = "") -> tuple[str, str]:
     lines = re.split(r"\r\n?|\n", text)
     long_tables: list[str] = []
     blocks = [
-        _Block(token.type, *token.map) for token in _parser().parse(text) if not token.level and token.map
+        _Block(token.type, *token.map) for token in _get_parser().parse(text) if not token.level and token.map
     ]
     # Go backwards, so that a replacement does not move the blocks that are left.
     for previous, block in reversed(list(pairwise([_Block("", 0, 0), *blocks]))):
@@ -208,20 +208,20 @@ def split_tables(text: str, max_rows: int, note: str = "") -> tuple[str, str]:
     return "\n".join(lines), "\n\n".join(long_tables)
 
 
-def preview(text: str | None) -> str:
+def render_preview(text: str | None) -> str:
     """Flatten Markdown to one line. Table cells are labelled with their column."""
     from markdown_it.tree import SyntaxTreeNode
 
     parts: list[str] = []
-    for node in SyntaxTreeNode(_parser().parse(text or "")).children:
+    for node in SyntaxTreeNode(_get_parser().parse(text or "")).children:
         if node.type == "table":
-            head, *body = _cells(node)
+            head, *body = _read_cells(node)
             if any(head):
                 parts += [", ".join(_label_cells(head, row)) for row in body]
             else:
                 parts += [": ".join(row) for row in body]
         elif node.type != "hr":
-            parts.append(_block(node))
+            parts.append(_render_block(node))
     return " ".join(" · ".join(parts).split()).replace(": · ", ": ")
 
 
@@ -229,51 +229,53 @@ def _label_cells(head: Sequence[str], row: Sequence[str]) -> list[str]:
     return [f"{name}: {cell}" for name, cell in zip(head, row, strict=True)]
 
 
-def _blocks(parent: SyntaxTreeNode, separator: str = "\n\n") -> str:
-    return separator.join(filter(None, map(_block, parent.children)))
+def _render_blocks(parent: SyntaxTreeNode, separator: str = "\n\n") -> str:
+    return separator.join(filter(None, map(_render_block, parent.children)))
 
 
-def _block(node: SyntaxTreeNode) -> str:
+def _render_block(node: SyntaxTreeNode) -> str:
     match node.type:
         case "fence" | "code_block":
-            return _indented(node.content.rstrip("\n"), "    ", "    ")
+            return _indent_lines(node.content.rstrip("\n"), "    ", "    ")
         case "blockquote":
-            return _indented(_blocks(node), "> ", "> ")
+            return _indent_lines(_render_blocks(node), "> ", "> ")
         case "bullet_list" | "ordered_list":
             items = []
             for number, item in enumerate(node.children, int(node.attrs.get("start", 1))):
                 marker = f"{number}. " if node.type == "ordered_list" else "- "
-                items.append(_indented(_blocks(item, "\n"), marker, " " * len(marker)))
+                items.append(_indent_lines(_render_blocks(item, "\n"), marker, " " * len(marker)))
             return "\n".join(items)
         case "table":
-            return _table(_cells(node), node.meta.get("aligned", True))
+            return _render_table(_read_cells(node), node.meta.get("aligned", True))
         case "hr":
             return "-" * 20
         case _:
-            return _inline(node)
+            return _render_inline(node)
 
 
-def _cells(table: SyntaxTreeNode) -> list[list[str]]:
-    return [[_inline(cell) for cell in row.children] for part in table.children for row in part.children]
+def _read_cells(table: SyntaxTreeNode) -> list[list[str]]:
+    return [
+        [_render_inline(cell) for cell in row.children] for part in table.children for row in part.children
+    ]
 
 
-def _indented(text: str, first_prefix: str, other_prefix: str) -> str:
+def _indent_lines(text: str, first_prefix: str, other_prefix: str) -> str:
     return first_prefix + text.replace("\n", f"\n{other_prefix}")
 
 
-def _inline(node: SyntaxTreeNode) -> str:
+def _render_inline(node: SyntaxTreeNode) -> str:
     """Return the text of a paragraph, a heading, a cell or a part of one."""
     if node.type in ("softbreak", "hardbreak"):
         return "\n"
     if node.type == "image":
-        name = "".join(map(_inline, node.children))
+        name = "".join(map(_render_inline, node.children))
         source = str(node.attrs["src"])
         if source.lower().startswith("data:"):
             return name
         return f"{name} ({source})".lstrip()
     if not node.children:
         return node.content if node.type in ("text", "code_inline") else ""
-    text = "".join(map(_inline, node.children))
+    text = "".join(map(_render_inline, node.children))
     if node.type == "link":
         url = str(node.attrs.get("href", ""))
         if url.removeprefix("mailto:") not in ("", text):
@@ -281,14 +283,14 @@ def _inline(node: SyntaxTreeNode) -> str:
     return text
 
 
-def _table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
+def _render_table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
     """Format a table in columns, or one cell per line if it is too wide."""
     rows = [[" ".join(cell.split()) for cell in row] for row in rows]
-    widths = [max(map(_width, column)) for column in zip(*rows, strict=True)]
+    widths = [max(map(_measure_width, column)) for column in zip(*rows, strict=True)]
     head, *body = rows
     if not any(head):
         return "\n".join(": ".join(row) for row in body)
-    if sum(widths) + 2 * (len(widths) - 1) > MAX_COLUMNS:
+    if sum(widths) + 2 * (len(widths) - 1) > MAX_TABLE_WIDTH_CHARS:
         labelled_rows = ["\n".join(_label_cells(head, row)) for row in body]
         return "\n\n".join(f"Row {number}\n{row}" for number, row in enumerate(labelled_rows, 1))
     if not aligned:
@@ -298,15 +300,15 @@ def _table(rows: Sequence[Sequence[str]], aligned: bool) -> str:
     if body:
         is_numeric = [all(map(_NUMBER.fullmatch, column)) for column in zip(*body, strict=True)]
     lines = [head, ["-" * width for width in widths], *body]
-    return "\n".join("  ".join(map(_padded, line, widths, is_numeric)).rstrip() for line in lines)
+    return "\n".join("  ".join(map(_pad_cell, line, widths, is_numeric)).rstrip() for line in lines)
 
 
-def _padded(cell: str, width: int, align_right: bool) -> str:
-    padding = " " * (width - _width(cell))
+def _pad_cell(cell: str, width: int, align_right: bool) -> str:
+    padding = " " * (width - _measure_width(cell))
     return padding + cell if align_right else cell + padding
 
 
-def _width(text: str) -> int:
+def _measure_width(text: str) -> int:
     """Return the display width of a string. Wide East Asian characters take two columns."""
     wide_chars = sum(unicodedata.east_asian_width(char) in "WF" for char in text)
     return len(text) + wide_chars

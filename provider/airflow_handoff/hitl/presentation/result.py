@@ -11,13 +11,13 @@ from airflow_handoff.hitl.fields import Formats, rendering
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.presentation.text import escaped, visible
-from airflow_handoff.hitl.question import MAX_INPUT_BYTES, field_name
+from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invisible
+from airflow_handoff.hitl.question import MAX_INPUT_BYTES, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 
 #: For readers whose locale is unknown.
 ENGLISH = Formats("en")
-TOO_LARGE = (
+TOO_LARGE_NOTICE = (
     f"**The result is not shown, because it has more than {MAX_CHARS:,} characters.** Review it in the "
     "task's XCom `handoff_result` before you approve."
 )
@@ -27,31 +27,31 @@ def _join_paragraphs(*paragraphs: str | None) -> str:
     return "\n\n".join(filter(None, paragraphs))
 
 
-def rendered(
+def render_result(
     result: ShownResult, formats: Formats, omit: Collection[str] = (), *, numbered: bool = False
 ) -> str:
     """Return a result as Markdown, without the fields in *omit*."""
     if result.value is None:
-        return TOO_LARGE
+        return TOO_LARGE_NOTICE
     value = json.loads(result.value)
     if result.markdown:
         return str(value)
     if result.is_outdated and result.is_correctable:
-        omit = {*omit, *result.edited, *computed(result)}
+        omit = {*omit, *result.edited, *list_computed_fields(result)}
     if omit or result.table:
         value = {key: item for key, item in value.items() if key not in omit}
         if not value:
             return ""
-    return rendering.of_value(value, formats, json.loads(result.types), numbered=numbered)
+    return rendering.render_value(value, formats, json.loads(result.types), numbered=numbered)
 
 
-def computed(result: ShownResult) -> set[str]:
+def list_computed_fields(result: ShownResult) -> set[str]:
     """Return the top-level fields that the result's model calculates."""
     fields = json.loads(result.types).get("properties", {})
     return {key for key, schema in fields.items() if schema.get("readOnly")}
 
 
-def description(state: RequestState) -> str:
+def get_description(state: RequestState) -> str:
     """Return the request's body, unless that is only its result."""
     result = state.result
     if result is None or result.is_private:
@@ -59,7 +59,7 @@ def description(state: RequestState) -> str:
     return result.notice
 
 
-def counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
+def describe_row_counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
     """Summarize a table, as in ``1,998 rows (2,000 proposed)``."""
     rows = format_row_count(table.released_rows, formats)
     notes = []
@@ -71,15 +71,15 @@ def counts(table: ShownTable, formats: Formats = ENGLISH) -> str:
     return f"{rows} ({', '.join(notes)})" if notes else rows
 
 
-def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
+def _render_table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
     if table is None:
         return ""
-    changes = [escaped(change) for change in table.changes]
+    changes = [escape_markdown(change) for change in table.changes]
     if omitted_count := table.change_count - len(table.changes):
         changes.append(f"and {omitted_count:,} more")
-    heading = f"**{counts(table)}**"
+    heading = f"**{describe_row_counts(table)}**"
     if table.field:
-        heading = f"**{escaped(table.label)}:** {counts(table)}"
+        heading = f"**{escape_markdown(table.label)}:** {describe_row_counts(table)}"
     parts = [heading, "\n".join(f"- {line}" for line in changes)]
     if with_rows and table.preview_rows < table.released_rows:
         parts.append(
@@ -92,7 +92,7 @@ def _table_summary(table: ShownTable | None, *, with_rows: bool) -> str:
     return _join_paragraphs(*parts)
 
 
-def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
+def _render_file_list(files: Sequence[File], *, with_hashes: bool) -> str:
     if not files:
         return ""
     lines = ["**Files**\n"]
@@ -100,19 +100,19 @@ def _file_list(files: Sequence[File], *, with_hashes: bool) -> str:
         details = file.readable_size
         if with_hashes:
             details += f", SHA-256 `{file.sha256}`"
-        lines.append(f"- {escaped(visible(file.name))} ({details})")
+        lines.append(f"- {escape_markdown(reveal_invisible(file.name))} ({details})")
     return "\n".join(lines)
 
 
-def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
+def render_full_body(state: RequestState, formats: Formats = ENGLISH) -> str | None:
     """Return the body, the result and the attachments, for the HITL row and the inbox."""
-    files = _file_list(state.attachments, with_hashes=True)
+    files = _render_file_list(state.attachments, with_hashes=True)
     if state.result is None:
         if not files:
             return state.question.body
         return _join_paragraphs(state.question.body, files)
-    parts = (rendered(state.result, formats), _table_summary(state.table, with_rows=True), files)
-    body = description(state)
+    parts = (render_result(state.result, formats), _render_table_summary(state.table, with_rows=True), files)
+    body = get_description(state)
     result = _join_paragraphs(*parts)
     if not body:
         return result
@@ -122,23 +122,23 @@ def in_full(state: RequestState, formats: Formats = ENGLISH) -> str | None:
     return f"{body}\n\n### Result\n\n{result}"
 
 
-def in_messages(state: RequestState) -> str:
+def render_message_body(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
     result_text = ""
     if state.result is not None and not is_withheld(state):
-        result_text = rendered(state.result, ENGLISH, only_in_form(state))
-    return _join_paragraphs(description(state), result_text, table_and_files(state))
+        result_text = render_result(state.result, ENGLISH, list_form_only_keys(state))
+    return _join_paragraphs(get_description(state), result_text, render_table_and_files(state))
 
 
-def table_and_files(state: RequestState) -> str:
+def render_table_and_files(state: RequestState) -> str:
     """Return what messages show instead of the table and the attachments."""
-    files = _file_list(state.attachments, with_hashes=False)
+    files = _render_file_list(state.attachments, with_hashes=False)
     if is_withheld(state):
         return files
-    return _join_paragraphs(_table_summary(state.table, with_rows=False), files)
+    return _join_paragraphs(_render_table_summary(state.table, with_rows=False), files)
 
 
-def only_in_form(state: RequestState) -> tuple[str, ...]:
+def list_form_only_keys(state: RequestState) -> tuple[str, ...]:
     """Return the keys of the result that messages show as form values, and not in the body."""
     result = state.result
     if result and result.in_form == result.edited and state.question.body is None:
@@ -151,21 +151,21 @@ def is_withheld(state: RequestState) -> bool:
     return state.result is not None and (state.result.is_private or state.result.value is None)
 
 
-def editing_fields(state: RequestState) -> set[str]:
+def list_editing_fields(state: RequestState) -> set[str]:
     """Return the names of the form fields that correct the result."""
     if state.result is None:
         return set()
-    names = {field_name(key) for key in state.result.edited}
+    names = {to_field_name(key) for key in state.result.edited}
     if state.table:
         names.update(name for name in PATCH_FIELDS if name in state.question.form)
     return names
 
 
-def too_long_to_edit(state: RequestState) -> set[str]:
+def list_oversized_fields(state: RequestState) -> set[str]:
     """Return the form fields whose list is too large for any answer, and which the result shows instead."""
     if state.result is None or state.result.value is None:
         return set()
-    values = {name: state.question.form[name].value for name in map(field_name, state.result.edited)}
+    values = {name: state.question.form[name].value for name in map(to_field_name, state.result.edited)}
     lists = {
         name: json.dumps(value, ensure_ascii=False)
         for name, value in values.items()
@@ -174,7 +174,9 @@ def too_long_to_edit(state: RequestState) -> set[str]:
     return {name for name, text in lists.items() if len(text.encode(errors="replace")) > MAX_INPUT_BYTES}
 
 
-def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+def split_into_fields(
+    result: ShownResult, corrections: Mapping[str, Any]
+) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the value and the schema of each field. Any other result is one field named ``result``.
 
     :param corrections: Changed form values. Calculated fields are then omitted, because they are outdated.
@@ -185,8 +187,10 @@ def by_field(result: ShownResult, corrections: Mapping[str, Any]) -> tuple[dict[
     schema = json.loads(result.types)
     if not isinstance(value, dict) or not (value or result.table):
         return {"result": value}, {"result": schema}
-    changed = {key: corrections[field_name(key)] for key in result.edited if field_name(key) in corrections}
+    changed = {
+        key: corrections[to_field_name(key)] for key in result.edited if to_field_name(key) in corrections
+    }
     is_patched = result.table is not None and not corrections.keys().isdisjoint(PATCH_FIELDS)
-    outdated = computed(result) if changed or is_patched else ()
+    outdated = list_computed_fields(result) if changed or is_patched else ()
     values = {key: item for key, item in (value | changed).items() if key not in outdated}
     return values, schema.get("properties", {})

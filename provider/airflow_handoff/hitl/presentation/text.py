@@ -7,17 +7,17 @@ import re
 #: Markdown syntax, including the autolinks and formulas of the Airflow UI. Underscores inside a word are
 #: literal, so most task IDs need no escaping.
 _SYNTAX = re.compile(r"(?<=[^\W_])_+(?=[^\W_])|([\\`*_\[\]<>~|$]|&(?! )|:(?=//)|(?<=www)\.)", re.IGNORECASE)
-_SPACE = "\u2423"
-_TAB = "\u21e5"
-_NEWLINE = "\u21b5"
+_SPACE_SYMBOL = "\u2423"
+_TAB_SYMBOL = "\u21e5"
+_NEWLINE_SYMBOL = "\u21b5"
 #: Printable characters that are drawn as nothing, and those that could be taken for a marker.
 _UNCLEAR = re.compile(
     "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef"
-    f"{_SPACE}{_TAB}{_NEWLINE}]"
+    f"{_SPACE_SYMBOL}{_TAB_SYMBOL}{_NEWLINE_SYMBOL}]"
 )
 
 
-def escaped(text: str) -> str:
+def escape_markdown(text: str) -> str:
     """Escape Markdown syntax in *text*."""
     return _SYNTAX.sub(_escape_match, text)
 
@@ -28,7 +28,7 @@ def _escape_match(match: re.Match[str]) -> str:
     return match[0]  # Underscores inside a word.
 
 
-def visible(text: str, *, block: bool = False) -> str:
+def reveal_invisible(text: str, *, block: bool = False) -> str:
     """Replace what a reader cannot see with a symbol or a code point. Different texts stay different.
 
     :param block: Whether line breaks and indentation will be preserved.
@@ -39,26 +39,26 @@ def visible(text: str, *, block: bool = False) -> str:
         is_clear = char != "[" and char.isprintable() and not _UNCLEAR.match(char)
         return char if is_clear else f"[U+{ord(char):04X}]"
 
-    text = re.sub(r"[^\t\n -~]|\[(?=U\+)", spell_out_char, text).replace("\t", _TAB)
-    body = text.strip("\n") if block else text.replace("\n", _NEWLINE)
+    text = re.sub(r"[^\t\n -~]|\[(?=U\+)", spell_out_char, text).replace("\t", _TAB_SYMBOL)
+    body = text.strip("\n") if block else text.replace("\n", _NEWLINE_SYMBOL)
     # Match every run once. Searching for trailing spaces directly takes quadratic time.
-    body = re.sub(" +", lambda match: _spaces(match, block), body)
+    body = re.sub(" +", lambda match: _reveal_spaces(match, block), body)
     if not block:
         return body
     leading_newlines = len(text) - len(text.lstrip("\n"))
     trailing_newlines = len(text) - len(body) - leading_newlines
-    return f"{_NEWLINE * leading_newlines}{body}{_NEWLINE * trailing_newlines}"
+    return f"{_NEWLINE_SYMBOL * leading_newlines}{body}{_NEWLINE_SYMBOL * trailing_newlines}"
 
 
-def _spaces(match: re.Match[str], block: bool) -> str:
+def _reveal_spaces(match: re.Match[str], block: bool) -> str:
     is_trailing = match.string[match.end() : match.end() + 1] in ("", "\n")
     is_collapsed = not block and (match.start() == 0 or len(match[0]) > 1)
     if is_trailing or is_collapsed:
-        return _SPACE * len(match[0])
+        return _SPACE_SYMBOL * len(match[0])
     return match[0]
 
 
-def cut(text: str, max_chars: int) -> str:
+def truncate_at_word(text: str, max_chars: int) -> str:
     """Truncate *text* to *max_chars* characters, at a word boundary if there is one nearby."""
     if len(text) <= max_chars:
         return text
@@ -68,13 +68,13 @@ def cut(text: str, max_chars: int) -> str:
     return f"{text[: max_chars - 1]}…"
 
 
-def titled(name: str) -> str:
+def humanize_name(name: str) -> str:
     """Convert a field name to a label: ``cost_center`` becomes ``Cost center``."""
     words = name.replace("_", " ").strip() or name
     return f"{words[:1].upper()}{words[1:]}"
 
 
-def starter(name: str | None, run_type: str | None) -> str:
+def describe_run_trigger(name: str | None, run_type: str | None) -> str:
     """Describe the user or event that triggered a Dag run."""
     if name:
         return name

@@ -16,22 +16,22 @@ from typing import Any
 from babel.numbers import get_currency_symbol, list_currencies
 
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.fields.numbers import DecimalNumber, Number, decimal_places
+from airflow_handoff.hitl.fields.numbers import DecimalNumber, Number, count_decimal_places
 from airflow_handoff.hitl.tables.review import Review, Row
 from airflow_handoff.hitl.tables.sums import AmountColumn, is_ambiguous, is_blank
 
-_AMOUNTS = frozenset({"amount", "total", "subtotal", "net", "gross", "cost", "fee", "tax", "vat"})
+_AMOUNT_WORDS = frozenset({"amount", "total", "subtotal", "net", "gross", "cost", "fee", "tax", "vat"})
 #: Words in the names of numbers whose sum means nothing.
-_NOT_AMOUNTS = frozenset(
+_NON_AMOUNT_WORDS = frozenset(
     {"id", "key", "no", "nr", "num", "number", "code", "account", "ref", "center", "centre", "type", "class"}
     | {"year", "month", "day", "days", "terms", "version", "lat", "latitude", "lon", "lng", "longitude"}
     | {"rate", "ratio", "percent", "percentage", "pct", "per", "unit", "price", "fx", "score"}
     | {"average", "avg", "mean", "min", "max", "running", "cumulative", "balance"}
 )
-_CURRENCIES = frozenset(
+_CURRENCY_WORDS = frozenset(
     {"currency", "ccy", "curr", "cur", "währung", "wahrung", "waehrung", "devise", "moneda", "valuta"}
 )
-_UNITS = frozenset({"unit", "uom"})
+_UNIT_WORDS = frozenset({"unit", "uom"})
 #: Text such as a postal code, which would lose its leading zero as a number.
 _LEADING_ZERO = re.compile(r"0\d")
 
@@ -102,8 +102,8 @@ class _Planner:
 
     def _may_be_currency(self, name: str) -> bool:
         words = _split_words(name)
-        if words & _CURRENCIES:
-            return words <= _CURRENCIES | {"id", "code"} or not self._has_only_numbers(name)
+        if words & _CURRENCY_WORDS:
+            return words <= _CURRENCY_WORDS | {"id", "code"} or not self._has_only_numbers(name)
         texts = self._list_texts(name)
         codes = texts & _list_currency_codes()
         if codes:
@@ -116,7 +116,7 @@ class _Planner:
         return len(codes) > 1 and 2 * len(codes) >= len(texts)
 
     def _has_currency_names(self, name: str) -> bool:
-        if _split_words(name) <= _CURRENCIES:
+        if _split_words(name) <= _CURRENCY_WORDS:
             return not self._has_only_numbers(name)
         return all(to_text(cell).upper() in _list_currency_codes() for cell in self._list_cells(name))
 
@@ -124,22 +124,22 @@ class _Planner:
         table = self._table
         column_type = self._review.columns[name]
         words = _split_words(name)
-        if words & _NOT_AMOUNTS or name in (*table.key_columns, *table.hidden, table.sum_by):
+        if words & _NON_AMOUNT_WORDS or name in (*table.key_columns, *table.hidden, table.sum_by):
             return False
         if column_type.schema.get("readOnly") and table.editable:
             return False  # A calculated column would not follow a user's changes.
         if self._currency_columns and _find_currency_codes(name):
             return False
-        if words & _AMOUNTS:
+        if words & _AMOUNT_WORDS:
             return self._has_only_numbers(name) and not any(map(_LEADING_ZERO.match, self._list_texts(name)))
         if isinstance(column_type, DecimalNumber):
-            return max(map(decimal_places, self._list_cells(name)), default=0) == 2
+            return max(map(count_decimal_places, self._list_cells(name)), default=0) == 2
         return False
 
     def _describe_column(self, name: str, currency_columns: Sequence[str]) -> AmountColumn:
         # Only a plain name is surely in the currency of its row. "base_amount" and "net_weight" are not.
         words = _split_words(name)
-        is_money = bool(words) and words <= _AMOUNTS
+        is_money = bool(words) and words <= _AMOUNT_WORDS
         currency_column = None
         if is_money and len(currency_columns) == 1 and self._has_currency_names(currency_columns[0]):
             currency_column = currency_columns[0]
@@ -147,7 +147,7 @@ class _Planner:
         separators = []
         if self._table.sum_by in self._review.columns:
             separators.append(self._table.sum_by)
-        if not _names_major_currency(name):
+        if not _mentions_major_currency(name):
             separators += currency_columns
             if currency_column is None:
                 separators += self._list_unit_columns()
@@ -155,13 +155,15 @@ class _Planner:
         return AmountColumn(name, currency_column, group_columns, self._has_decimal_point(name))
 
     def _list_unit_columns(self) -> list[str]:
-        names = [name for name in self._review.columns if _split_words(name) & _UNITS]
+        names = [name for name in self._review.columns if _split_words(name) & _UNIT_WORDS]
         return [name for name in names if not self._has_only_numbers(name)]
 
     def _has_decimal_point(self, name: str) -> bool:
         if isinstance(self._review.columns[name], Number):
             return True
-        return any(decimal_places(text) >= 3 and not is_ambiguous(text) for text in self._list_texts(name))
+        return any(
+            count_decimal_places(text) >= 3 and not is_ambiguous(text) for text in self._list_texts(name)
+        )
 
     def _find_problem(self, column: AmountColumn) -> str | None:
         """Return why the sum of a column could be wrong."""
@@ -174,7 +176,7 @@ class _Planner:
             if not column.has_decimal_point and is_ambiguous(cell):
                 return f'the text "{cell}" can mean thousands or a fraction'
         if key := self._find_total_row(column):
-            return f"{self._review.name(key)} appears to be a total of other rows"
+            return f"{self._review.format_row_label(key)} appears to be a total of other rows"
         return None
 
     def _find_total_row(self, column: AmountColumn) -> str | None:
@@ -186,10 +188,12 @@ class _Planner:
         if len(rows) < 2:
             return None
         last_key = list(rows)[-1]
-        candidates = [key for key, row in rows.items() if self._read_name(row).lower() in ("all", "total")]
+        candidates = [
+            key for key, row in rows.items() if self._read_row_name(row).lower() in ("all", "total")
+        ]
         if last_key in candidates:
             return last_key
-        last_name = self._read_name(rows[last_key])
+        last_name = self._read_row_name(rows[last_key])
         is_identifier = len(last_name) == 1 or any(map(str.isdigit, last_name))
         if len(rows) > 2 and not is_identifier:
             candidates.append(last_key)
@@ -199,7 +203,7 @@ class _Planner:
         total = sum(amounts.values())
         return next((key for key in candidates if total and math.isclose(2 * amounts[key], total)), None)
 
-    def _read_name(self, row: Row) -> str:
+    def _read_row_name(self, row: Row) -> str:
         """Return the first part of a row's key, or else its first cell that is not a number."""
         text_columns = (
             name for name, column_type in self._review.columns.items() if not isinstance(column_type, Number)
@@ -223,6 +227,6 @@ def _find_currency_codes(name: str) -> set[str]:
     return {word.upper() for word in _split_words(name)} & _list_currency_codes()
 
 
-def _names_major_currency(name: str) -> bool:
+def _mentions_major_currency(name: str) -> bool:
     """Recognize ``amount_eur``. Codes without a symbol are ignored, because ALL and TOP are also words."""
     return any(get_currency_symbol(code, "en") != code for code in _find_currency_codes(name))

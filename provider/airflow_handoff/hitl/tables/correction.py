@@ -8,12 +8,12 @@ from typing import Any, Literal, NamedTuple
 
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import rendering
-from airflow_handoff.hitl.fields.alignment import aligned
+from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import FieldType, Formats, Path
-from airflow_handoff.hitl.fields.containers import ListOf, Record
-from airflow_handoff.hitl.fields.schema import field_type, type_of
-from airflow_handoff.hitl.presentation.text import cut, visible
-from airflow_handoff.hitl.question import FormField, Vote, without_comment
+from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.schema import resolve_field_type, resolve_schema_type
+from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
+from airflow_handoff.hitl.question import FormField, Vote, drop_comment
 
 Form = Mapping[str, FormField]
 #: Masks the secrets in some form values.
@@ -21,7 +21,7 @@ Redact = Callable[[Mapping[str, Any]], Mapping[str, Any]]
 Action = Literal["changed", "added", "removed", "excluded", "restored", "calculated"]
 MASK = "***"
 _ANY_VALUE = FieldType({})
-_TEXT = type_of({"type": "string"})
+_TEXT = resolve_schema_type({"type": "string"})
 
 
 class Change(NamedTuple):
@@ -90,65 +90,65 @@ class Correction:
         reason = {"excluded": self.after, "restored": self.before}.get(self.action)
         return None if reason is None else str(reason)
 
-    def made_in(self, vote: Vote) -> Correction:
+    def attribute_to(self, vote: Vote) -> Correction:
         """Return a copy with the author of *vote*."""
         author = vote.respondent.name if vote.respondent else None
         delegator = vote.on_behalf_of.name if vote.on_behalf_of else None
         return replace(self, by=author, on_behalf_of=delegator)
 
-    def shown(self, formats: Formats) -> Change:
+    def format_change(self, formats: Formats) -> Change:
         """Format it for display."""
         match self.action:
             case "excluded":
-                text = f"excluded: {visible(self.reason or '')}"
+                text = f"excluded: {reveal_invisible(self.reason or '')}"
             case "restored":
-                text = f"included again, after an exclusion: {visible(self.reason or '')}"
+                text = f"included again, after an exclusion: {reveal_invisible(self.reason or '')}"
             case "added":
-                text = f"added: {self._text(self.after, formats)}"
+                text = f"added: {self._format_value(self.after, formats)}"
             case "removed":
-                text = f"removed: {self._text(self.before, formats)}"
+                text = f"removed: {self._format_value(self.before, formats)}"
             case _:
-                before = self._text(self.before, formats)
-                return Change(self.label, before, self._text(self.after, formats), self.path)
+                before = self._format_value(self.before, formats)
+                return Change(self.label, before, self._format_value(self.after, formats), self.path)
         return Change(self.label, "", text, self.path)
 
-    def _text(self, value: Any, formats: Formats) -> str:
+    def _format_value(self, value: Any, formats: Formats) -> str:
         if self.is_cell:
-            return rendering.cell_text(self.kind, value, formats)
-        text = self.kind.display(value, formats)
-        return visible(text, block=True) if text == value else text
+            return rendering.format_cell(self.kind, value, formats)
+        text = self.kind.format_for_display(value, formats)
+        return reveal_invisible(text, block=True) if text == value else text
 
 
-def record_of(form: Form) -> Record:
+def build_form_type(form: Form) -> Record:
     """Return the type of a form's values."""
-    return Record({}, members={name: field_type(field) for name, field in form.items()})
+    return Record({}, members={name: resolve_field_type(field) for name, field in form.items()})
 
 
-def between(
+def find_corrections(
     form: Form, before: Mapping[str, Any], after: Mapping[str, Any], redact: Redact = dict
 ) -> list[Correction]:
     """List the differences in the fields that both sets of values have, down to single cells.
 
     A comment is not a correction, and is omitted. If only secrets differ, both values are the mask.
     """
-    record = record_of(form)
+    record = build_form_type(form)
     corrections: list[Correction] = []
-    common_fields = dict.fromkeys(name for name in without_comment(before) if name in after)
-    for name in record.names(common_fields):
-        value_type = record.member(name)
-        if value_type.same(before[name], after[name]):
+    common_fields = dict.fromkeys(name for name in drop_comment(before) if name in after)
+    for name in record.list_keys(common_fields):
+        value_type = record.get_member_type(name)
+        if value_type.are_equal(before[name], after[name]):
             continue
         old = redact({name: before[name]})[name]
         new = redact({name: after[name]})[name]
-        label = value_type.label(name)
-        if differences := list(_differences(value_type, old, new, (name,), (label,))):
+        label = value_type.format_label(name)
+        if differences := list(_find_differences(value_type, old, new, (name,), (label,))):
             corrections += differences
         else:
             corrections.append(Correction("changed", name, before=MASK, after=MASK, label=label, kind=_TEXT))
     return corrections
 
 
-def in_patch(vote: Vote) -> Iterator[Correction]:
+def list_patch_corrections(vote: Vote) -> Iterator[Correction]:
     """Yield the corrections of a table in a vote, as far as they are known without the table's rows.
 
     A cell that has its proposed value is ``None``.
@@ -158,17 +158,21 @@ def in_patch(vote: Vote) -> Iterator[Correction]:
     old_reasons, new_reasons = vote.changed.get(exclusions_field, ({}, {}))
     for key in old_reasons:
         if key not in new_reasons:
-            yield Correction("restored", "", key, before=old_reasons[key]).made_in(vote)
+            yield Correction("restored", "", key, before=old_reasons[key]).attribute_to(vote)
     for key in new_reasons:
         old_reason = old_reasons.get(key)
         if new_reasons[key] != old_reason:
-            yield Correction("excluded", "", key, before=old_reason, after=new_reasons[key]).made_in(vote)
+            yield Correction("excluded", "", key, before=old_reason, after=new_reasons[key]).attribute_to(
+                vote
+            )
     for key in {**old_changes, **new_changes}:
         before = _get_changed_cells(old_changes, key)
         after = _get_changed_cells(new_changes, key)
         for name in {**before, **after}:
             if name not in before or name not in after or before[name] != after[name]:
-                yield Correction("changed", "", key, name, before.get(name), after.get(name)).made_in(vote)
+                yield Correction("changed", "", key, name, before.get(name), after.get(name)).attribute_to(
+                    vote
+                )
 
 
 def _get_changed_cells(changes: Mapping[str, object], key: str) -> dict[str, Any]:
@@ -176,36 +180,36 @@ def _get_changed_cells(changes: Mapping[str, object], key: str) -> dict[str, Any
     return cells if isinstance(cells, dict) else {}
 
 
-def _differences(
+def _find_differences(
     value_type: FieldType, old: Any, new: Any, path: Path, labels: tuple[str, ...]
 ) -> Iterator[Correction]:
     """Yield the smallest parts of a value that differ. An added or removed row is one part.
 
     :param path: Field names and row numbers, each of which has one of *labels*.
     """
-    if value_type.same(old, new):
+    if value_type.are_equal(old, new):
         return
     if isinstance(value_type, Record) and isinstance(old, Mapping) and isinstance(new, Mapping):
-        for name in value_type.names(old, new):
-            member = value_type.member(name)
-            yield from _differences(
-                member, old.get(name), new.get(name), (*path, name), (*labels, member.label(name))
+        for name in value_type.list_keys(old, new):
+            member = value_type.get_member_type(name)
+            yield from _find_differences(
+                member, old.get(name), new.get(name), (*path, name), (*labels, member.format_label(name))
             )
-    elif (row_type := _row_type(value_type, old)) and _row_type(value_type, new):
-        yield from _row_differences(row_type, old, new, path, labels)
+    elif (row_type := _get_row_type(value_type, old)) and _get_row_type(value_type, new):
+        yield from _find_row_differences(row_type, old, new, path, labels)
     else:
-        yield _at(path, labels, value_type, old, new)
+        yield _build_correction(path, labels, value_type, old, new)
 
 
-def _row_differences(
+def _find_row_differences(
     row_type: Record, old: Sequence[Any], new: Sequence[Any], path: Path, labels: tuple[str, ...]
 ) -> Iterator[Correction]:
-    naming_column = _naming_column(row_type, old)
-    for old_index, new_index in aligned(old, new):
+    naming_column = _find_naming_column(row_type, old)
+    for old_index, new_index in align_items(old, new):
         before = None if old_index is None else old[old_index]
         after = None if new_index is None else new[new_index]
         row = before or after or {}
-        name = visible(cut(str(row.get(naming_column) or ""), 40))
+        name = reveal_invisible(truncate_at_word(str(row.get(naming_column) or ""), 40))
         index = new_index if old_index is None else old_index
         number = (index or 0) + 1
         if new_index is None:
@@ -214,14 +218,16 @@ def _row_differences(
             label = f"row {new_index + 1} ({name})"
         else:
             label = f"row {new_index + 1}"
-        for correction in _differences(row_type, before, after, (*path, number), (*labels, label)):
+        for correction in _find_differences(row_type, before, after, (*path, number), (*labels, label)):
             if new_index is not None and len(path) == 1:
                 yield replace(correction, path=(*path, new_index))
             else:
                 yield correction
 
 
-def _at(path: Path, labels: tuple[str, ...], value_type: FieldType, old: Any, new: Any) -> Correction:
+def _build_correction(
+    path: Path, labels: tuple[str, ...], value_type: FieldType, old: Any, new: Any
+) -> Correction:
     """Describe a changed value. The first row number in *path* separates the field from the column."""
     action: Action = "changed"
     if isinstance(path[-1], int) and None in (old, new):
@@ -241,7 +247,7 @@ def _at(path: Path, labels: tuple[str, ...], value_type: FieldType, old: Any, ne
     )
 
 
-def _naming_column(row_type: Record, rows: Sequence[Mapping[str, Any]]) -> str | None:
+def _find_naming_column(row_type: Record, rows: Sequence[Mapping[str, Any]]) -> str | None:
     """Return the first text column that tells the rows apart."""
     text_columns = (
         name for name, value_type in row_type.members.items() if value_type.control in ("text", "code")
@@ -251,9 +257,9 @@ def _naming_column(row_type: Record, rows: Sequence[Mapping[str, Any]]) -> str |
     )
 
 
-def _row_type(value_type: FieldType, value: Any) -> Record | None:
+def _get_row_type(value_type: FieldType, value: Any) -> Record | None:
     """Return the type of a row if *value* is a non-empty table."""
     is_table = isinstance(value, list) and value and all(isinstance(row, Mapping) for row in value)
-    if is_table and isinstance(value_type, ListOf) and isinstance(value_type.item, Record):
-        return value_type.item
+    if is_table and isinstance(value_type, ListType) and isinstance(value_type.item_type, Record):
+        return value_type.item_type
     return None

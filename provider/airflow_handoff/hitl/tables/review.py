@@ -12,16 +12,16 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from airflow_handoff.hitl import PATCH_FIELDS
-from airflow_handoff.hitl.fields import FieldType, Formats, rendering, type_of
+from airflow_handoff.hitl.fields import FieldType, Formats, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.columns import fit_to_column
-from airflow_handoff.hitl.fields.display import defaults
+from airflow_handoff.hitl.fields.display import get_default_values
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.presentation.text import visible
+from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT, Answer, FormField
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import MASK, Action, Correction
-from airflow_handoff.hitl.values import input_errors, shortened
+from airflow_handoff.hitl.values import find_input_errors, shorten_text
 from airflow_handoff.hitl.verdict import MAX_REASONS, Refused
 
 CHANGES, EXCLUDED = PATCH_FIELDS
@@ -40,7 +40,7 @@ class Patch:
     excluded: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, values: Mapping[str, Any]) -> Patch:
+    def from_form_values(cls, values: Mapping[str, Any]) -> Patch:
         """Read the patch in form values, ignoring parts that have the wrong shape."""
         changes = values.get(CHANGES)
         if not isinstance(changes, Mapping):
@@ -50,22 +50,22 @@ class Patch:
             excluded = {}
         return cls({key: cells for key, cells in changes.items() if isinstance(cells, Mapping)}, excluded)
 
-    def values(self, form: Collection[str] = PATCH_FIELDS) -> dict[str, Any]:
+    def to_form_values(self, form: Collection[str] = PATCH_FIELDS) -> dict[str, Any]:
         """Return the values of those fields that *form* has."""
         values = {CHANGES: dict(self.changes), EXCLUDED: dict(self.excluded)}
         return {name: value for name, value in values.items() if name in form}
 
 
-def keyed(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
+def index_rows(rows: Sequence[Row], columns: Sequence[str]) -> dict[str, Row]:
     """Return rows by their key as text. Without key columns, rows are numbered."""
     if not columns:
         return {str(number): row for number, row in enumerate(rows, 1)}
     if len(columns) == 1:
         return {to_text(row[columns[0]]): row for row in rows}
-    return {key_text([row[name] for name in columns]): row for row in rows}
+    return {format_row_key([row[name] for name in columns]): row for row in rows}
 
 
-def key_text(values: Sequence[Any]) -> str:
+def format_row_key(values: Sequence[Any]) -> str:
     """Return the text that identifies a row in a patch, from the JSON values of its key columns."""
     return KEY_SEPARATOR.join(map(to_text, values))
 
@@ -97,16 +97,16 @@ class Review:
         }
         if None in content_by_hash.values():
             return None
-        proposed = keyed(content_by_hash[table.proposed.sha256], table.key_columns)
+        proposed = index_rows(content_by_hash[table.proposed.sha256], table.key_columns)
         released = proposed
         if table.released.sha256 != table.proposed.sha256:
-            released = keyed(content_by_hash[table.released.sha256], table.key_columns)
+            released = index_rows(content_by_hash[table.released.sha256], table.key_columns)
         before = None
         if table.before:
-            before = keyed(content_by_hash[table.before.sha256], table.key_columns)
+            before = index_rows(content_by_hash[table.before.sha256], table.key_columns)
         patch = Patch()
         if table.patch:
-            patch = Patch.of(content_by_hash[table.patch.sha256])
+            patch = Patch.from_form_values(content_by_hash[table.patch.sha256])
         return cls(table, proposed, before, released, patch)
 
     @functools.cached_property
@@ -114,19 +114,21 @@ class Review:
         """The type of each column, in order."""
         rows = self.proposed.values()
         schemas = json.loads(self.table.columns)
-        return {name: fit_to_column(type_of(schema), name, rows) for name, schema in schemas.items()}
+        return {
+            name: fit_to_column(resolve_schema_type(schema), name, rows) for name, schema in schemas.items()
+        }
 
     @functools.cached_property
     def labels(self) -> dict[str, str]:
         """The heading of each column."""
-        return rendering.labels(self.columns)
+        return rendering.build_labels(self.columns)
 
     @functools.cached_property
     def keys(self) -> list[str]:
         """The keys of the proposed rows, followed by those of the removed rows."""
         return list({**self.proposed, **(self.before or {})})
 
-    def row(self, key: str, patch: Patch) -> Row:
+    def get_patched_row(self, key: str, patch: Patch) -> Row:
         """Return a row with the corrections in *patch*, even if it is excluded or removed."""
         if key not in self.proposed:
             return (self.before or {})[key]
@@ -136,7 +138,7 @@ class Review:
             return self.released[key]
         return {**self.proposed[key], **(cells or {})}
 
-    def difference(self, key: str) -> Difference | None:
+    def classify_difference(self, key: str) -> Difference | None:
         """Return how a proposed row differs from ``before``."""
         if self.before is None:
             return None
@@ -147,16 +149,20 @@ class Review:
         if new is None:
             return "removed"
         is_same = old == new or all(
-            column_type.same(old.get(name), new.get(name)) for name, column_type in self.columns.items()
+            column_type.are_equal(old.get(name), new.get(name)) for name, column_type in self.columns.items()
         )
         return None if is_same else "changed"
 
     def can_exclude(self, key: str) -> bool:
         """Return whether a row can be excluded. With ``before``, only a difference can."""
         exists = key in self.proposed or key in (self.before or ())
-        return self.table.allow_exclude and exists and (self.before is None or bool(self.difference(key)))
+        return (
+            self.table.allow_exclude
+            and exists
+            and (self.before is None or bool(self.classify_difference(key)))
+        )
 
-    def released_keys(self, patch: Patch) -> list[str]:
+    def list_released_keys(self, patch: Patch) -> list[str]:
         """Return the rows that *patch* releases. An excluded row keeps its state in ``before``."""
         before = self.before or {}
         keys = []
@@ -166,64 +172,64 @@ class Review:
                 keys.append(key)
         return keys
 
-    def field(self, key: str, column: str) -> FormField:
+    def build_cell_field(self, key: str, column: str) -> FormField:
         """Return the definition of a cell, with its proposed value as the default."""
         value = self.proposed[key].get(column)
         return FormField(column, dict(self.columns[column].schema), has_default=True, value=value)
 
-    def checked(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
+    def validate_patch(self, values: Mapping[str, Any]) -> tuple[Patch, list[str]]:
         """Return the patch in form values without the cells that equal the proposal, and its errors."""
         errors: list[str] = []
-        submitted = Patch.of(values)
+        submitted = Patch.from_form_values(values)
         changes = dict[str, dict[str, Any]]()
         if isinstance(values.get(CHANGES), Mapping) and len(values[CHANGES]) != len(submitted.changes):
             errors.append(f'"{CHANGES}" must have an object of new values for each row key.')
         for key, cells in submitted.changes.items():
             for column, value in cells.items():
-                if problem := self._cell_problem(key, column, value):
-                    errors.append(f"row {shortened(key, 100)!r}: {problem}.")
+                if problem := self._find_cell_problem(key, column, value):
+                    errors.append(f"row {shorten_text(key, 100)!r}: {problem}.")
                     continue
                 column_type = replace(self.columns[column], sample=self.proposed[key].get(column))
-                if not column_type.same(column_type.sample, value):
+                if not column_type.are_equal(column_type.sample, value):
                     new_value = None if value is None else column_type.normalize(value)
                     changes.setdefault(key, {})[column] = new_value
         for key, reason in submitted.excluded.items():
-            if problem := self._exclusion_problem(key, reason):
-                errors.append(f"row {shortened(key, 100)!r}: {problem}.")
-        if submitted.excluded and not self.released_keys(submitted):
+            if problem := self._find_exclusion_problem(key, reason):
+                errors.append(f"row {shorten_text(key, 100)!r}: {problem}.")
+        if submitted.excluded and not self.list_released_keys(submitted):
             errors.append("all rows are excluded. Reject the request instead.")
         excluded = {key: str(reason).strip() for key, reason in submitted.excluded.items()}
         return Patch(changes, excluded), list(dict.fromkeys(errors))
 
-    def normalized(self, form: Mapping[str, FormField], answer: Answer) -> Answer | Refused:
+    def normalize_answer(self, form: Mapping[str, FormField], answer: Answer) -> Answer | Refused:
         """Validate the patch of an approval, and drop the cells that equal the proposal."""
         if REJECT in answer.chosen_options:
             return answer
-        values = defaults(form) | answer.params_input
-        patch, errors = self.checked(values)
+        values = get_default_values(form) | answer.params_input
+        patch, errors = self.validate_patch(values)
         if errors:
             return Refused(tuple(errors[:MAX_REASONS]))
         # A value of another type is left for the form's validation to report.
-        patch_values = patch.values([name for name in form if isinstance(values.get(name), dict)])
+        patch_values = patch.to_form_values([name for name in form if isinstance(values.get(name), dict)])
         return answer.model_copy(update={"params_input": answer.params_input | patch_values})
 
-    def _cell_problem(self, key: str, column: str, value: Any) -> str | None:
+    def _find_cell_problem(self, key: str, column: str, value: Any) -> str | None:
         if key not in self.proposed:
             return "there is no such row"
         if column not in self.table.editable:
             editable = ", ".join(map(repr, self.table.editable)) or "none"
-            return f"column {shortened(column, 100)!r} cannot be changed (editable columns: {editable})"
+            return f"column {shorten_text(column, 100)!r} cannot be changed (editable columns: {editable})"
         if isinstance(value, Mapping | list | tuple):
             return f"column {column!r} must have a single value"
-        errors = input_errors(self.field(key, column), value)
+        errors = find_input_errors(self.build_cell_field(key, column), value)
         return next((f"column {column!r}: {message}" for _, message in errors), None)
 
-    def _exclusion_problem(self, key: str, reason: object) -> str | None:
+    def _find_exclusion_problem(self, key: str, reason: object) -> str | None:
         if not self.table.allow_exclude:
             return "this request does not allow excluding rows"
         if key not in self.proposed and key not in (self.before or ()):
             return "there is no such row"
-        if self.before is not None and self.difference(key) is None:
+        if self.before is not None and self.classify_difference(key) is None:
             return "it is unchanged, so there is nothing to exclude"
         if not isinstance(reason, str) or not reason.strip():
             return "a reason for excluding it is required"
@@ -231,7 +237,7 @@ class Review:
             return f"the reason must have at most {MAX_REASON_CHARS} characters"
         return None
 
-    def changes(self, old: Patch, new: Patch) -> Iterator[Correction]:
+    def compare_patches(self, old: Patch, new: Patch) -> Iterator[Correction]:
         """Yield what has changed between two patches, in the order of the table."""
         touched = {*old.changes, *new.changes, *old.excluded, *new.excluded}
         for key in self.keys:
@@ -241,13 +247,15 @@ class Review:
             old_row = {**proposed_row, **old.changes.get(key, {})}
             new_row = {**proposed_row, **new.changes.get(key, {})}
             for column in self.table.editable:
-                if not self.columns[column].same(old_row.get(column), new_row.get(column)):
-                    yield self._correction("changed", key, column, old_row.get(column), new_row.get(column))
+                if not self.columns[column].are_equal(old_row.get(column), new_row.get(column)):
+                    yield self._build_correction(
+                        "changed", key, column, old_row.get(column), new_row.get(column)
+                    )
             if old.excluded.get(key) != new.excluded.get(key):
                 action: Action = "excluded" if key in new.excluded else "restored"
-                yield self._correction(action, key, None, old.excluded.get(key), new.excluded.get(key))
+                yield self._build_correction(action, key, None, old.excluded.get(key), new.excluded.get(key))
 
-    def calculated(self) -> Iterator[Correction]:
+    def find_calculated_cells(self) -> Iterator[Correction]:
         """Yield the released cells that differ from the proposal with the patch. The model has set them."""
         before = self.before or {}
         for key, row in self._match_released_rows().items():
@@ -260,12 +268,14 @@ class Review:
             for column, column_type in self.columns.items():
                 # The patch has what an approver entered, which may be masked in the released row.
                 is_masked = MASK in to_text(row.get(column))
-                if not is_masked and not column_type.same(expected.get(column), row.get(column)):
-                    yield self._correction("calculated", key, column, expected.get(column), row.get(column))
+                if not is_masked and not column_type.are_equal(expected.get(column), row.get(column)):
+                    yield self._build_correction(
+                        "calculated", key, column, expected.get(column), row.get(column)
+                    )
 
     def _match_released_rows(self) -> dict[str, Row]:
         """Return the released rows under the keys of the patch. A model can sort rows, and calculate keys."""
-        keys = self.released_keys(self.patch)
+        keys = self.list_released_keys(self.patch)
         remaining = dict(self.released)
         is_key_calculated = any(
             column_type.schema.get("readOnly")
@@ -282,7 +292,7 @@ class Review:
                 matched[key] = remaining.pop(_find_most_similar(expected, remaining))
         return matched
 
-    def _correction(
+    def _build_correction(
         self, action: Action, key: str, column: str | None, before: Any, after: Any
     ) -> Correction:
         correction = Correction(
@@ -291,7 +301,7 @@ class Review:
             row=key if self.table.key else int(key),
             before=before,
             after=after,
-            label=self.name(key),
+            label=self.format_row_label(key),
             is_cell=True,
             path=(key,),
         )
@@ -300,10 +310,10 @@ class Review:
         label = f"{correction.label}, {self.labels[column]}"
         return replace(correction, column=column, label=label, kind=self.columns[column])
 
-    def text(self, column: str, value: Any, formats: Formats) -> str:
+    def format_cell(self, column: str, value: Any, formats: Formats) -> str:
         """Format a cell for reading."""
-        return rendering.cell_text(self.columns[column], value, formats)
+        return rendering.format_cell(self.columns[column], value, formats)
 
-    def name(self, key: str) -> str:
+    def format_row_label(self, key: str) -> str:
         """Return how messages refer to a row."""
-        return visible(key) if self.table.key else f"Row {key}"
+        return reveal_invisible(key) if self.table.key else f"Row {key}"

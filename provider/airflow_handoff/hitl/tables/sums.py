@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import to_decimal
-from airflow_handoff.hitl.presentation.text import visible
+from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.tables.review import Row
 
 #: Addition in this context never rounds.
@@ -23,7 +23,7 @@ EXACT = decimal.Context(prec=decimal.MAX_PREC, Emax=decimal.MAX_EMAX, Emin=decim
 _AMBIGUOUS = re.compile(r"[-+]?[1-9]\d{0,2}[.,]\d{3}")
 
 
-class Group(NamedTuple):
+class SumGroup(NamedTuple):
     """Rows whose amounts can be added together.
 
     :param currency: The unit of their amounts, or empty if that is unknown.
@@ -35,10 +35,10 @@ class Group(NamedTuple):
 
     def describe(self, labels: Mapping[str, str]) -> str:
         """Return the text that follows a sum, such as ``EUR where Supplier is Holm``."""
-        currency = visible(self.currency)
+        currency = reveal_invisible(self.currency)
         if not self.cells:
             return currency
-        conditions = [f"{labels[name]} is {visible(value) or 'empty'}" for name, value in self.cells]
+        conditions = [f"{labels[name]} is {reveal_invisible(value) or 'empty'}" for name, value in self.cells]
         return f"{currency} where {' and '.join(conditions)}".lstrip()
 
 
@@ -71,14 +71,14 @@ class AmountColumn:
         except ValueError:
             return None
 
-    def read_group(self, row: Row) -> Group:
+    def read_group(self, row: Row) -> SumGroup:
         """Return the group to whose sum a row belongs."""
         cells = tuple((name, _read_text(row, name)) for name in self.group_columns)
         if self.currency_column is None:
-            return Group(cells=cells)
+            return SumGroup(cells=cells)
         if currency := _read_text(row, self.currency_column):
-            return Group(currency, cells)
-        return Group(cells=((self.currency_column, ""), *cells))
+            return SumGroup(currency, cells)
+        return SumGroup(cells=((self.currency_column, ""), *cells))
 
 
 class Sum(NamedTuple):
@@ -88,7 +88,7 @@ class Sum(NamedTuple):
     """
 
     column: str
-    by_group: dict[Group, Decimal]
+    by_group: dict[SumGroup, Decimal]
     skipped: int
 
 
@@ -97,9 +97,9 @@ def sum_column(column: AmountColumn, rows: Iterable[Row]) -> Sum:
     return add_amounts(column, ((column.read_group(row), column.read_amount(row)) for row in rows))
 
 
-def add_amounts(column: AmountColumn, amounts: Iterable[tuple[Group, Decimal | None]]) -> Sum:
+def add_amounts(column: AmountColumn, amounts: Iterable[tuple[SumGroup, Decimal | None]]) -> Sum:
     """Like :func:`sum_column`, for a caller that has cached the group and the amount of each row."""
-    by_group = defaultdict[Group, Decimal](Decimal)
+    by_group = defaultdict[SumGroup, Decimal](Decimal)
     skipped = 0
     for group, amount in amounts:
         if amount is None:

@@ -20,7 +20,7 @@ from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.api.rest import create_app
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError, ProblemResponse
-from airflow_handoff.server.limits import Limits
+from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.middleware import airflow_ui
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.answers.answer import AnswerService
@@ -32,12 +32,12 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-Payload = apiserver.answer_payload_model()
+Payload = apiserver.get_answer_payload_model()
 #: The scope key that marks a request whose answer was stored, together with its audit log entry.
-_ACCEPTED = "airflow_handoff.accepted"
+_ACCEPTED_KEY = "airflow_handoff.accepted"
 
 
-async def _airflow_answer(
+async def _receive_airflow_answer(
     dag_id: str,
     dag_run_id: str,
     task_id: str,
@@ -48,24 +48,29 @@ async def _airflow_answer(
     airflow: Client,
 ) -> Response:
     inputs = dict(payload.params_input)  # type: ignore[attr-defined]
-    expected = {**_what_was_read(request, inputs), "asked_at": getattr(payload, "request_created_at", None)}
+    expected = {
+        **_extract_question_marker(request, inputs),
+        "asked_at": getattr(payload, "request_created_at", None),
+    }
     submission = Submission(user, tuple(payload.chosen_options), inputs, "airflow", expected)  # type: ignore[attr-defined]
-    task_key = TaskKey(dag_id, dag_run_id, task_id, map_index, records.Region.of(request.query_params))
-    path = shown_question.answer_path(request.scope)
+    task_key = TaskKey(
+        dag_id, dag_run_id, task_id, map_index, records.Region.from_mapping(request.query_params)
+    )
+    path = shown_question.get_answer_path(request.scope)
     try:
-        accepted_answer = await AnswerService.configured().answer(task_key, submission, airflow)
+        accepted_answer = await AnswerService.from_settings().submit_answer(task_key, submission, airflow)
     except ApiError as error:
-        if not shown_question.from_a_page(request.headers):
+        if not shown_question.is_from_browser_page(request.headers):
             raise
         # The Airflow UI shows only the status code, so store the message until it reloads the request.
         await run_in_threadpool(airflow_ui.record_answer_error, task_key, str(user.get_name()), error)
-        response: Response = ProblemResponse.of(error)
-        response.headers.append("set-cookie", airflow_ui.error_cookie(error.detail, path))
+        response: Response = ProblemResponse.from_error(error)
+        response.headers.append("set-cookie", airflow_ui.build_error_cookie(error.detail, path))
         return response
-    request.scope[_ACCEPTED] = True
+    request.scope[_ACCEPTED_KEY] = True
     response = JSONResponse(accepted_answer.response)
     if airflow_ui.COOKIE in request.cookies:
-        response.headers.append("set-cookie", airflow_ui.error_cookie("", path))
+        response.headers.append("set-cookie", airflow_ui.build_error_cookie("", path))
     return response
 
 
@@ -75,7 +80,7 @@ async def _audit_refusal(request: Request, user: User) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        if not request.scope.get(_ACCEPTED):
+        if not request.scope.get(_ACCEPTED_KEY):
             await run_in_threadpool(_record_refusal, request, user, body)
 
 
@@ -89,21 +94,21 @@ def _record_refusal(request: Request, user: BaseUser, body: bytes) -> None:
         content = {}
     names = content.keys() & {"chosen_options", "params_input"}
     try:
-        region = records.Region.of(request.query_params)
+        region = records.Region.from_mapping(request.query_params)
         record = records.read_request(dag_id, run_id, task_id, int(index), region)
         about = record or TaskKey(dag_id, run_id, task_id, int(index))
-        values = masking.masked({name: content[name] for name in names})
+        values = masking.mask_values({name: content[name] for name in names})
         details = entries.AirflowAnswer(**values, map_index=int(index), refused=True)
         username = str(user.get_name())
-        audit_log.append(details, about, username, apiserver.display_name(user))
+        audit_log.append_entry(details, about, username, apiserver.get_display_name(user))
     except Exception:
         log.exception("Could not write the audit log entry for a refused answer to %s", task_id)
 
 
-def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
+def _extract_question_marker(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
     """Return the client's marker for the question that it displayed."""
     marker = inputs.pop(shown_question.FIELD, None)
-    if blanks := shown_question.blanks_after(request.path_params["map_index"]):
+    if blanks := shown_question.extract_marker_spaces(request.path_params["map_index"]):
         return {"blanks": blanks}
     if marker is None:
         headers = request.headers
@@ -111,7 +116,7 @@ def _what_was_read(request: Request, inputs: dict[str, Any]) -> dict[str, Any]:
         marker = headers.get(shown_question.HEADER) or cookies.get(shown_question.COOKIE)
     if marker is None:
         return {}
-    return shown_question.expectation(marker)
+    return shown_question.parse_marker(marker)
 
 
 @functools.cache
@@ -120,6 +125,9 @@ def build_answer_app() -> ASGIApp:
     app = create_app(openapi_url=None)
     app.patch(
         "/api/v2/dags/{dag_id}/dagRuns/{dag_run_id}/taskInstances/{task_id}/{map_index}/hitlDetails",
-        dependencies=[Depends(apiserver.access_dependency("PUT", "HITL_DETAIL")), Depends(_audit_refusal)],
-    )(_airflow_answer)
-    return Limits(app)
+        dependencies=[
+            Depends(apiserver.build_access_dependency("PUT", "HITL_DETAIL")),
+            Depends(_audit_refusal),
+        ],
+    )(_receive_airflow_answer)
+    return RequestLimitsMiddleware(app)

@@ -20,9 +20,9 @@ from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.delivery.callback import Address, Post
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server import models
-from airflow_handoff.server.caller import JSON_ONLY, Client, Index, InLoop, Name, User
-from airflow_handoff.server.errors import ApiError, handle_errors
-from airflow_handoff.server.limits import Limits
+from airflow_handoff.server.caller import JSON_ONLY, Client, LoopIteration, MapIndex, Name, User
+from airflow_handoff.server.errors import ApiError, register_error_handlers
+from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.pages import app as pages
 from airflow_handoff.server.services import downloads
 from airflow_handoff.server.services.answers import callbacks
@@ -30,8 +30,8 @@ from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import decisions, reading
 from airflow_handoff.server.services.lists import listing, runs
-from airflow_handoff.server.services.lists.runs import RequestPath, Run
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.lists.runs import RequestPath, RunPath
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import delegations
 from airflow_handoff.server.slack import endpoint as slack
 
@@ -51,18 +51,22 @@ _PROBLEMS: dict[int | str, dict[str, Any]] = {
         425: "The task is not ready, and nothing was saved. Retry after Retry-After seconds.",
     }.items()
 }
-_READ: dict[int | str, dict[str, Any]] = {status: _PROBLEMS[status] for status in (400, 401, 403, 404, 409)}
-_SERVICE: dict[int | str, dict[str, Any]] = {401: _PROBLEMS[401]}
+_READ_PROBLEMS: dict[int | str, dict[str, Any]] = {
+    status: _PROBLEMS[status] for status in (400, 401, 403, 404, 409)
+}
+_LOGIN_PROBLEMS: dict[int | str, dict[str, Any]] = {401: _PROBLEMS[401]}
 
 router = APIRouter(prefix="/v1")
 Route = TypeVar("Route", bound=Callable[..., Any])
 
 
-async def _named_dag(dag_id: Name) -> None:
+async def _declare_dag_id(dag_id: Name) -> None:
     """Declare the ``dag_id`` path parameter in the OpenAPI document."""
 
 
-def _of_a_run(method: str, path: str, dag_description: str, **options: Any) -> Callable[[Route], Route]:
+def _register_run_endpoint(
+    method: str, path: str, dag_description: str, **options: Any
+) -> Callable[[Route], Route]:
     """Register an endpoint with and without a Dag prefix, because run IDs are unique only per Dag.
 
     :param dag_description: The OpenAPI description of the variant with the Dag prefix.
@@ -70,7 +74,7 @@ def _of_a_run(method: str, path: str, dag_description: str, **options: Any) -> C
 
     def register(route: Route) -> Route:
         router.add_api_route(f"/runs/{{run_id}}{path}", route, methods=[method], **options)
-        options["dependencies"] = [*options.get("dependencies", ()), Depends(_named_dag)]
+        options["dependencies"] = [*options.get("dependencies", ()), Depends(_declare_dag_id)]
         router.add_api_route(
             f"/dags/{{dag_id}}/runs/{{run_id}}{path}",
             route,
@@ -84,58 +88,68 @@ def _of_a_run(method: str, path: str, dag_description: str, **options: Any) -> C
     return register
 
 
-async def _run(request: Request, run_id: Name) -> Run:
-    return Run(request.path_params.get("dag_id"), run_id)
+async def _parse_run_path(request: Request, run_id: Name) -> RunPath:
+    return RunPath(request.path_params.get("dag_id"), run_id)
 
 
-async def _address(
-    request: Request, run_id: Name, callback_key: Name, map_index: Index = -1, iteration: InLoop = None
+async def _parse_callback_address(
+    request: Request,
+    run_id: Name,
+    callback_key: Name,
+    map_index: MapIndex = -1,
+    iteration: LoopIteration = None,
 ) -> Address:
     return Address(request.path_params.get("dag_id", ""), run_id, callback_key, map_index, iteration)
 
 
-async def _request_path(
+async def _parse_request_path(
     request: Request,
     run_id: Name,
     approval_key: Name,
-    map_index: Annotated[Index | None, Query(description="The map index of a mapped task.")] = None,
-    iteration: InLoop = None,
+    map_index: Annotated[MapIndex | None, Query(description="The map index of a mapped task.")] = None,
+    iteration: LoopIteration = None,
 ) -> RequestPath:
-    return RequestPath(Run(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
+    return RequestPath(RunPath(request.path_params.get("dag_id"), run_id), approval_key, map_index, iteration)
 
 
-RequestPathParam = Annotated[RequestPath, Depends(_request_path)]
+RequestPathParam = Annotated[RequestPath, Depends(_parse_request_path)]
 
 
-_for_answers = functools.partial(_of_a_run, "POST", responses=_PROBLEMS, dependencies=[JSON_ONLY])
+_register_answer_endpoint = functools.partial(
+    _register_run_endpoint, "POST", responses=_PROBLEMS, dependencies=[JSON_ONLY]
+)
 
 
-@_for_answers("/approve/{approval_key:path}", "Approve or reject a request in a run of the given Dag.")
+@_register_answer_endpoint(
+    "/approve/{approval_key:path}", "Approve or reject a request in a run of the given Dag."
+)
 async def approve(
     ref: RequestPathParam, body: models.Approval, user: User, airflow: Client
 ) -> models.AnswerTaken:
     """Approve or reject a request by run ID and approval key."""
-    request = await run_in_threadpool(runs.find_by_key, user, ref)
+    request = await run_in_threadpool(runs.find_request_by_key, user, ref)
     options = request.question.options
     if set(options) != {APPROVE, REJECT}:
         text = f"This request is not an approval. Choose from {', '.join(options)} "
         allowed = {"options": list(options), "multiple": request.question.multiple}
         raise ApiError(400, f"{text}with .../answer/{ref.key}.", allowed=allowed)
     option = APPROVE if body.approved else REJECT
-    submission = _given(user, (option,), body, "approve")
-    return await _answer(request, ref, submission, airflow)
+    submission = _build_submission(user, (option,), body, "approve")
+    return await _submit_answer(request, ref, submission, airflow)
 
 
-@_for_answers("/answer/{approval_key:path}", "Answer a request in a run of the given Dag.")
+@_register_answer_endpoint("/answer/{approval_key:path}", "Answer a request in a run of the given Dag.")
 async def answer(
     ref: RequestPathParam, body: models.Choice, user: User, airflow: Client
 ) -> models.AnswerTaken:
     """Answer a request by run ID and approval key."""
-    request = await run_in_threadpool(runs.find_by_key, user, ref)
-    return await _answer(request, ref, _given(user, tuple(body.options), body, "answer"), airflow)
+    request = await run_in_threadpool(runs.find_request_by_key, user, ref)
+    return await _submit_answer(
+        request, ref, _build_submission(user, tuple(body.options), body, "answer"), airflow
+    )
 
 
-def _given(
+def _build_submission(
     user: BaseUser, chosen_options: tuple[str, ...], body: models.Approval | models.Choice, channel: str
 ) -> Submission:
     inputs = dict(body.data)
@@ -148,10 +162,10 @@ def _given(
     )
 
 
-async def _answer(
-    request: OpenRequest, ref: RequestPath, submission: Submission, airflow: Client
+async def _submit_answer(
+    request: StoredRequest, ref: RequestPath, submission: Submission, airflow: Client
 ) -> models.AnswerTaken:
-    accepted_answer = await AnswerService.configured().answer(request.task_key, submission, airflow)
+    accepted_answer = await AnswerService.from_settings().submit_answer(request.task_key, submission, airflow)
     reply = accepted_answer.response
     return models.AnswerTaken(
         **accepted_answer.request.task_key._asdict(),
@@ -165,7 +179,7 @@ async def _answer(
     )
 
 
-_CALLBACK: dict[int | str, dict[str, Any]] = {
+_CALLBACK_PROBLEMS: dict[int | str, dict[str, Any]] = {
     **{status: _PROBLEMS[status] for status in (400, 403, 404, 413, 425)},
     429: {"model": models.Problem, "description": "Too many posts for this callback."},
     401: {
@@ -177,42 +191,48 @@ _CALLBACK: dict[int | str, dict[str, Any]] = {
         "description": "The task is no longer waiting, or the Idempotency-Key was used with another body.",
     },
 }
-_POST = {
+_CALLBACK_OPENAPI = {
     "requestBody": {"required": True, "content": {"application/json": {"schema": Post.model_json_schema()}}},
     "parameters": [
         {"name": name, "in": "header", "required": False, "schema": {"type": "string"}}
-        for name in (callbacks.SIGNATURE, callbacks.IDEMPOTENCY)
+        for name in (callbacks.SIGNATURE_HEADER, callbacks.IDEMPOTENCY_HEADER)
     ],
 }
 
 
-@_of_a_run(
+@_register_run_endpoint(
     "POST",
     "/callbacks/{callback_key:path}",
     "Post a callback to a task in a run of the given Dag.",
-    responses=_CALLBACK,
-    openapi_extra=_POST,
+    responses=_CALLBACK_PROBLEMS,
+    openapi_extra=_CALLBACK_OPENAPI,
 )
-async def call_back(request: Request, address: Annotated[Address, Depends(_address)]) -> models.CallbackTaken:
+async def call_back(
+    request: Request, address: Annotated[Address, Depends(_parse_callback_address)]
+) -> models.CallbackTaken:
     """Post a callback. Requires a signature, or a user with permission to answer requests."""
-    return await callbacks.take(request, address)
+    return await callbacks.receive_callback(request, address)
 
 
-@_of_a_run("GET", "", "Get the status of a run of the given Dag, without request content.", responses=_READ)
-def run_status(run: Annotated[Run, Depends(_run)], user: User) -> models.RunStatus:
+@_register_run_endpoint(
+    "GET", "", "Get the status of a run of the given Dag, without request content.", responses=_READ_PROBLEMS
+)
+def run_status(run: Annotated[RunPath, Depends(_parse_run_path)], user: User) -> models.RunStatus:
     """Get the status of a Dag run by run ID, without request content."""
-    return runs.status(user, run)
+    return runs.read_run_status(user, run)
 
 
-@router.get("/health", responses=_READ, dependencies=[Depends(apiserver.configuration_dependency())])
+@router.get(
+    "/health", responses=_READ_PROBLEMS, dependencies=[Depends(apiserver.build_configuration_dependency())]
+)
 def health() -> models.Health:
     """Check this API server's configuration. Requires permission to read it and to edit Connections."""
-    from airflow_handoff.doctor.examination import configuration
+    from airflow_handoff.doctor.examination import check_configuration
     from airflow_handoff.doctor.patches import check_unchecked_starts
-    from airflow_handoff.server.middleware.start_check import UNCHECKED
+    from airflow_handoff.server.middleware.start_check import UNCHECKED_START_COUNTS
 
-    findings, _ = configuration()
-    findings = [*findings, *check_unchecked_starts(UNCHECKED)]
+    findings, _ = check_configuration()
+    findings = [*findings, *check_unchecked_starts(UNCHECKED_START_COUNTS)]
     return models.Health(
         errors=sum(finding.level == "error" for finding in findings),
         warnings=sum(finding.level == "warning" for finding in findings),
@@ -220,63 +240,63 @@ def health() -> models.Health:
     )
 
 
-@router.get("/requests", responses=_READ, openapi_extra={"parameters": listing.FILTERS})
+@router.get("/requests", responses=_READ_PROBLEMS, openapi_extra={"parameters": listing.OPENAPI_FILTERS})
 async def list_requests(request: Request, user: User, airflow: Client) -> models.Requests:
     """List requests with Handoff's additional fields. Supports all of Airflow's filters."""
-    return await listing.listed(request.query_params.multi_items(), user, airflow)
+    return await listing.list_hitl_details(request.query_params.multi_items(), user, airflow)
 
 
-@router.get("/pending", responses=_READ, response_model=models.PendingRequests)
+@router.get("/pending", responses=_READ_PROBLEMS, response_model=models.PendingRequests)
 def list_pending(user: User, query: Annotated[listing.PendingQuery, Query()]) -> Response:
     """List pending requests by cursor, including those whose latest vote is still being counted."""
-    return Response(listing.pending(user, query), media_type="application/json")
+    return Response(listing.render_pending_page(user, query), media_type="application/json")
 
 
-@router.get("/inbox", responses=_READ, response_model=models.PendingRequests)
+@router.get("/inbox", responses=_READ_PROBLEMS, response_model=models.PendingRequests)
 def list_oldest(user: User, query: Annotated[listing.InboxQuery, Query()]) -> Response:
     """List pending requests, oldest first. To read all of them, `/v1/pending` is faster."""
-    return Response(listing.oldest(user, query), media_type="application/json")
+    return Response(listing.render_inbox_page(user, query), media_type="application/json")
 
 
-@router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}", responses=_READ)
+@router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}", responses=_READ_PROBLEMS)
 async def show_request(
     dag_id: Name,
     run_id: Name,
     task_id: Name,
     user: User,
     airflow: Client,
-    map_index: Index = -1,
-    iteration: InLoop = None,
+    map_index: MapIndex = -1,
+    iteration: LoopIteration = None,
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
 ) -> dict[str, Any]:
     """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
     task_key = TaskKey(dag_id, run_id, task_id, map_index, iteration)
-    return await listing.shown(task_key, try_number, user, airflow)
+    return await listing.read_hitl_detail(task_key, try_number, user, airflow)
 
 
-async def _task_key(
-    dag_id: Name, run_id: Name, task_id: Name, map_index: Index = -1, iteration: InLoop = None
+async def _parse_task_key(
+    dag_id: Name, run_id: Name, task_id: Name, map_index: MapIndex = -1, iteration: LoopIteration = None
 ) -> TaskKey:
     return TaskKey(dag_id, run_id, task_id, map_index, iteration)
 
 
-@router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files", responses=_READ)
+@router.get("/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files", responses=_READ_PROBLEMS)
 def list_files(
-    task_key: Annotated[TaskKey, Depends(_task_key)],
+    task_key: Annotated[TaskKey, Depends(_parse_task_key)],
     user: User,
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
 ) -> models.Files:
     """List the attachments and row files of a request, also after its run is deleted."""
-    return models.Files(files=downloads.listed(user, task_key, try_number))
+    return models.Files(files=downloads.list_request_files(user, task_key, try_number))
 
 
 @router.get(
     "/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files/{sha256}",
-    responses={**_READ, 200: {"content": {"application/octet-stream": {}}}},
+    responses={**_READ_PROBLEMS, 200: {"content": {"application/octet-stream": {}}}},
     response_class=Response,
 )
 def download_file(
-    task_key: Annotated[TaskKey, Depends(_task_key)],
+    task_key: Annotated[TaskKey, Depends(_parse_task_key)],
     sha256: Name,
     user: User,
     csv: Annotated[
@@ -284,13 +304,13 @@ def download_file(
     ] = None,
 ) -> Response:
     """Download a file that a request lists."""
-    return downloads.serve(user, task_key, sha256, csv)
+    return downloads.serve_file(user, task_key, sha256, csv)
 
 
 @router.post(
     "/dags/{dag_id}/runs/{run_id}/requests/{task_id}/hand-over",
     responses=_PROBLEMS,
-    dependencies=[JSON_ONLY, Depends(apiserver.access_dependency("GET", "HITL_DETAIL"))],
+    dependencies=[JSON_ONLY, Depends(apiserver.build_access_dependency("GET", "HITL_DETAIL"))],
 )
 def hand_over(
     dag_id: Name,
@@ -298,27 +318,27 @@ def hand_over(
     task_id: Name,
     user: User,
     body: models.HandOver,
-    map_index: Index = -1,
-    iteration: InLoop = None,
+    map_index: MapIndex = -1,
+    iteration: LoopIteration = None,
 ) -> models.HandedOver:
     """Reassign a request to another user."""
-    request = OpenRequest.at(TaskKey(dag_id, run_id, task_id, map_index, iteration))
-    reassignment = delegations.reassign(request, user, body.delegator, body.receiver, body.note)
+    request = StoredRequest.load(TaskKey(dag_id, run_id, task_id, map_index, iteration))
+    reassignment = delegations.reassign_request(request, user, body.delegator, body.receiver, body.note)
     is_verified = delegations.can_verify_user(reassignment.receiver)
     return models.HandedOver(
         **{"from": reassignment.delegator, "to": reassignment.receiver, "checked": is_verified}
     )
 
 
-@router.get("/audit", responses=_READ)
+@router.get("/audit", responses=_READ_PROBLEMS)
 def read_audit(user: User, query: Annotated[reading.AuditQuery, Query()]) -> models.Audit:
     """List the answers and votes of all tries, oldest first."""
     if query.full:
-        return decisions.read(user, query)
-    return reading.read(user, query)
+        return decisions.read_decisions(user, query)
+    return reading.read_answers(user, query)
 
 
-@router.get("/audit/entries", responses=_READ)
+@router.get("/audit/entries", responses=_READ_PROBLEMS)
 def read_audit_entries(
     user: User,
     dag_id: Annotated[str | None, Query(max_length=1000)] = None,
@@ -328,31 +348,35 @@ def read_audit_entries(
     limit: Annotated[int, Query(ge=1, le=1000)] = 100,
 ) -> models.StoredEntries:
     """List all of Handoff's audit log entries as they are stored, for a backup."""
-    return reading.read_stored(user, dag_id, cursor, limit)
+    return reading.read_backup_page(user, dag_id, cursor, limit)
 
 
-@router.get("/delegations", responses=_SERVICE)
+@router.get("/delegations", responses=_LOGIN_PROBLEMS)
 def list_delegations(_user: User) -> models.Delegations:
     """List the active and scheduled delegations."""
-    return models.Delegations(delegations=[_delegated(delegation) for delegation in delegations.listed()])
+    return models.Delegations(
+        delegations=[_to_api_delegation(delegation) for delegation in delegations.list_delegations()]
+    )
 
 
 @router.post("/delegations", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
     """Create a temporary delegation. It also applies to pending requests."""
-    delegation, updated_count = delegations.delegate(
+    delegation, updated_count = delegations.create_delegation(
         user, body.delegator, body.receiver, body.until, body.start
     )
     is_verified = delegations.can_verify_user(delegation.receiver)
     return models.DelegationMade(
-        delegation=_delegated(delegation), open_requests=updated_count, checked=is_verified
+        delegation=_to_api_delegation(delegation), open_requests=updated_count, checked=is_verified
     )
 
 
 @router.post("/delegations/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_delegation(user: User, body: models.EndedDelegation) -> models.DelegationEnded:
     """End a delegation before it expires."""
-    return models.DelegationEnded(open_requests=delegations.end(user, body.delegator, body.receiver))
+    return models.DelegationEnded(
+        open_requests=delegations.end_delegation(user, body.delegator, body.receiver)
+    )
 
 
 @router.post("/links/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
@@ -362,32 +386,32 @@ def end_links(user: User, body: models.WhoseLinks) -> models.LinksEnded:
     return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=pending_count)
 
 
-def _delegated(delegation: Delegated) -> models.DelegationShown:
+def _to_api_delegation(delegation: Delegated) -> models.DelegationShown:
     return models.DelegationShown.model_validate(delegation.model_dump(by_alias=True))
 
 
-@router.get("/service", responses=_SERVICE)
+@router.get("/service", responses=_LOGIN_PROBLEMS)
 def describe_service(_user: User) -> models.Service:
     """Get the Handoff version and settings of this API server."""
     return models.Service(
         version=__version__,
-        settle_seconds=AnswerService.configured().settle.total_seconds(),
-        guard_airflow_api=settings.switch("guard_airflow_api"),
+        settle_seconds=AnswerService.from_settings().resume_delay.total_seconds(),
+        guard_airflow_api=settings.get_boolean("guard_airflow_api"),
     )
 
 
 def create_app(**options: Any) -> FastAPI:
     """Create an application with Handoff's error handlers."""
     app = FastAPI(docs_url=None, redoc_url=None, version=__version__, **options)
-    handle_errors(app)
+    register_error_handlers(app)
     return app
 
 
 @functools.cache
-def build() -> ASGIApp:
+def build_api_app() -> ASGIApp:
     """Build the application that Airflow mounts at ``/handoff``."""
     app = create_app(title="Handoff", description="Answer human-in-the-loop requests in Apache Airflow.")
     app.include_router(router)
     app.include_router(slack.router)
-    app.mount("", pages.build())
-    return Limits(app)
+    app.mount("", pages.build_pages_app())
+    return RequestLimitsMiddleware(app)

@@ -25,66 +25,66 @@ from airflow_handoff._store import audit_log, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.hitl.delivery.links import prefilled, request_query
-from airflow_handoff.hitl.presentation.text import escaped
+from airflow_handoff.hitl.delivery.links import build_request_query, prefill_fields
+from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers import shown_question
-from airflow_handoff.server.services.request import OpenRequest, is_managed
+from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
 
 log = logging.getLogger(__name__)
 
 #: The cookie that stores the last error message.
 COOKIE = "handoff-refused"
 #: Its lifetime in seconds, and its size in bytes.
-MAX_AGE = 600
-MAX_BYTES = 2000
+COOKIE_LIFETIME_SECONDS = 600
+MAX_COOKIE_BYTES = 2000
 _SALT = "airflow-handoff.refusal"
 
 
 def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
     """Extend a HITL detail response, or a list of them, for a browser."""
     request = exchange.request
-    reply = exchange.reply
-    is_from_page = shown_question.from_a_page(request.headers)
+    reply = exchange.response
+    is_from_page = shown_question.is_from_browser_page(request.headers)
     if not is_from_page and not request.cookies:
         return reply
-    content = reply.json()
+    content = reply.parse_json()
     if not isinstance(content, dict):
         return reply
     details = content.get("hitl_details", [content])
-    requests = _managed_requests([detail for detail in details if not detail.get("response_received")])
+    requests = _load_handoff_requests([detail for detail in details if not detail.get("response_received")])
     if not requests:
         return reply
     is_single_detail = details == [content]
     # If this setting is off, answers go directly to Airflow's endpoint, which ignores the markers.
-    is_guarded = settings.switch("guard_airflow_api")
+    is_guarded = settings.get_boolean("guard_airflow_api")
     if not is_from_page:
         needs_cookie = is_guarded and is_single_detail
         return _add_marker_cookie(exchange, content, requests) if needs_cookie else reply
-    if settings.switch("ui_details"):
+    if settings.get_boolean("ui_details"):
         for detail in details:
-            _link_to_the_page(detail, requests, request.scope.get("root_path", ""))
+            _add_page_link(detail, requests, request.scope.get("root_path", ""))
             if is_single_detail:
                 _add_values_and_error(detail, request)
             if is_guarded:
                 _hide_patch_fields(detail, requests)
     if is_guarded:
-        shown_question.add(details, requests)
-    return reply.with_json(content)
+        shown_question.add_markers(details, requests)
+    return reply.replace_json(content)
 
 
 def _add_marker_cookie(
-    exchange: Exchange, detail: dict[str, Any], requests: Mapping[TaskKey, OpenRequest]
+    exchange: Exchange, detail: dict[str, Any], requests: Mapping[TaskKey, StoredRequest]
 ) -> BufferedResponse:
     """Identify the question in a cookie, for a browser that does not say which page it is on."""
-    reply = exchange.reply
-    path = shown_question.answer_path(exchange.request.scope)
+    reply = exchange.response
+    path = shown_question.get_answer_path(exchange.request.scope)
     if not path:
         return reply
-    cookie = shown_question.cookie(detail, requests, path)
+    cookie = shown_question.build_marker_cookie(detail, requests, path)
     if cookie is None:
         return reply
     return replace(reply, headers=(*reply.headers, (b"set-cookie", cookie.encode("latin-1"))))
@@ -92,25 +92,27 @@ def _add_marker_cookie(
 
 def _add_values_and_error(detail: dict[str, Any], request: Request) -> None:
     """Prefill the fields of a single request from its link, and show why the last answer was refused."""
-    if not (task_key := shown_question.task_key_of(detail)):
+    if not (task_key := shown_question.parse_task_key(detail)):
         return
     if isinstance(detail.get("params"), dict):
-        detail["params"] = prefilled(detail["params"], _query_of_the_page(request, task_key))
-    if reason := _last_error(request):
-        notice = f"> **Your last answer was not accepted.** {escaped(' '.join(reason.split()))}"
+        detail["params"] = prefill_fields(detail["params"], _get_referer_query(request, task_key))
+    if reason := _read_error_cookie(request):
+        notice = f"> **Your last answer was not accepted.** {escape_markdown(' '.join(reason.split()))}"
         detail["body"] = f"{notice}\n\n{detail.get('body') or ''}".rstrip()
 
 
-def _link_to_the_page(detail: dict[str, Any], requests: Mapping[Any, OpenRequest], root: str) -> None:
+def _add_page_link(detail: dict[str, Any], requests: Mapping[Any, StoredRequest], root: str) -> None:
     """Link to the request page if there is a form, result or file, which it shows more clearly."""
-    request = requests.get(shown_question.task_key_of(detail))
+    request = requests.get(shown_question.parse_task_key(detail))
     if request is None or request.state is None:
         return
     state = request.state
     if not (state.result or state.files or state.question.form):
         return
     record = request.record
-    query = request_query(record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration)
+    query = build_request_query(
+        record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration
+    )
     text = "Open the request page"
     if state.table and state.result:
         text = "Review and correct the rows" if state.result.is_correctable else "Review the rows"
@@ -118,9 +120,9 @@ def _link_to_the_page(detail: dict[str, Any], requests: Mapping[Any, OpenRequest
     detail["body"] = f"{link}\n\n{detail.get('body') or ''}".rstrip()
 
 
-def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, OpenRequest]) -> None:
+def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, StoredRequest]) -> None:
     """Remove the JSON editors of a table, unless a link has filled them in. Omitting them keeps the patch."""
-    request = requests.get(shown_question.task_key_of(detail))
+    request = requests.get(shown_question.parse_task_key(detail))
     if request is None or request.state is None or request.state.table is None:
         return
     params = detail.get("params") or {}
@@ -129,7 +131,7 @@ def _hide_patch_fields(detail: dict[str, Any], requests: Mapping[Any, OpenReques
             del params[name]
 
 
-def _query_of_the_page(request: Request, task_key: TaskKey) -> str:
+def _get_referer_query(request: Request, task_key: TaskKey) -> str:
     """Return the query of the page that sent the request, if it is the page of the task at *task_key*."""
     task: tuple[str, ...] = ()
     with contextlib.suppress(ValueError):  # The Referer is not a valid URL.
@@ -144,32 +146,32 @@ def _query_of_the_page(request: Request, task_key: TaskKey) -> str:
     return referer.query
 
 
-def _managed_requests(details: list[dict[str, Any]]) -> dict[Any, OpenRequest]:
+def _load_handoff_requests(details: list[dict[str, Any]]) -> dict[Any, StoredRequest]:
     """Load the Handoff requests among *details*. They may have changed since Airflow read them."""
-    task_keys = [task_key for task_key in map(shown_question.task_key_of, details) if task_key is not None]
+    task_keys = [task_key for task_key in map(shown_question.parse_task_key, details) if task_key is not None]
     requests = {}
     for record in records.read_requests(task_keys):
         with contextlib.suppress(HandoffError):  # Reported by the task and the answer service.
-            if is_managed(record):
-                requests[record.coordinates] = OpenRequest.of(record)
+            if is_handled_by_handoff(record):
+                requests[record.task_key] = StoredRequest.from_record(record)
     return requests
 
 
 # -- Error messages
 
 
-def error_cookie(reason: str, path: str) -> str:
+def build_error_cookie(reason: str, path: str) -> str:
     """Return the ``Set-Cookie`` value that stores *reason* for *path*. An empty reason clears it."""
-    signer = signing.serializer(_SALT) if reason else None
+    signer = signing.build_serializer(_SALT) if reason else None
     value = ""
     max_age = 0
     if signer is not None:
-        value = str(signer.dumps(reason.encode(errors="replace")[:MAX_BYTES].decode(errors="ignore")))
-        max_age = MAX_AGE
+        value = str(signer.dumps(reason.encode(errors="replace")[:MAX_COOKIE_BYTES].decode(errors="ignore")))
+        max_age = COOKIE_LIFETIME_SECONDS
     return f"{COOKIE}={value}; Path={path}; Max-Age={max_age}; HttpOnly; SameSite=Strict"
 
 
-def _last_error(request: Request) -> str:
+def _read_error_cookie(request: Request) -> str:
     """Return the error message in the cookie, or an empty string.
 
     The cookie is signed, because other applications on the same host can set cookies too.
@@ -177,11 +179,11 @@ def _last_error(request: Request) -> str:
     value = request.cookies.get(COOKIE)
     if not value:
         return ""
-    signer = signing.serializer(_SALT)
+    signer = signing.build_serializer(_SALT)
     if signer is None:
         return ""
     try:
-        return str(signer.loads(value, max_age=MAX_AGE))
+        return str(signer.loads(value, max_age=COOKIE_LIFETIME_SECONDS))
     except itsdangerous.BadData:
         return ""
 
@@ -190,7 +192,7 @@ def record_answer_error(task_key: TaskKey, username: str, error: ApiError) -> No
     """Write the error to the task's audit log. Blocks on the database."""
     details = entries.InvalidAnswer(channel="airflow", code=error.code, reason=error.detail)
     try:
-        audit_log.append(details, task_key, username)
+        audit_log.append_entry(details, task_key, username)
     except Exception:
         log.warning(
             "Could not write the audit log entry for an invalid answer to %s", task_key.task_id, exc_info=True

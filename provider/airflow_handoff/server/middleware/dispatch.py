@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._airflow.routes import START_CHECK_PROBE
 from airflow_handoff._schema.keys import CALLS, XCom
-from airflow_handoff.server.scope import AIRFLOW, HIDDEN_QUERY, VALIDATED
+from airflow_handoff.server.scope import AIRFLOW_CLIENT_KEY, HIDDEN_QUERY_KEY, VALIDATED_KEY
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,17 +23,17 @@ if TYPE_CHECKING:
     from airflow_handoff._store.records import TaskKey
     from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 
-    Changed = Callable[[Exchange], BufferedResponse]
+    ResponseTransform = Callable[[Exchange], BufferedResponse]
 
 log = logging.getLogger(__name__)
 
 # Must match exactly like Starlette's router, whose "$" also allows a trailing newline.
-_ANSWER = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
-_UPSERT = re.compile(r"/execution/hitlDetails/[^/]*\Z")
-_NEW_RUN = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
-_START = re.compile(r"/execution/task-instances/[^/]+/run$")
-_CHANGES_TASKS = re.compile(r"/api/v2/(dags/[^/]+/|backfills)")
-_PUSHES = (XCom.RUN_NOTE, XCom.ONCE, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
+_ANSWER_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/([^/]+)/hitlDetails$")
+_UPSERT_PATH = re.compile(r"/execution/hitlDetails/[^/]*\Z")
+_NEW_RUN_PATH = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
+_TASK_START_PATH = re.compile(r"/execution/task-instances/[^/]+/run$")
+_TASK_CHANGE_PATH = re.compile(r"/api/v2/(dags/[^/]+/|backfills)")
+_INTERCEPTED_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
 
 class HandoffMiddleware:
@@ -62,109 +62,119 @@ class HandoffMiddleware:
         if scope["type"] == "lifespan":
             _start_gauges()
             _watch_new_accounts()
-        path = _inner_path(scope) if scope["type"] == "http" else ""
+        path = _get_relative_path(scope) if scope["type"] == "http" else ""
         if path.startswith("/execution/"):
             await self._route_execution_api(path, scope, receive, send)
         elif path.startswith("/handoff/"):
             if path.rstrip("/") == "/handoff/link":
                 # Modify the server's own scope, so that the token does not appear in access logs.
-                scope[HIDDEN_QUERY] = scope.get("query_string", b"")
+                scope[HIDDEN_QUERY_KEY] = scope.get("query_string", b"")
                 scope["query_string"] = b""
-            await self._own_api(scope, receive, send)
+            await self._serve_handoff_api(scope, receive, send)
         elif "/api/v2/" in path:
             await self._route_public_api(path, scope, receive, send)
         elif (
-            scope.get("method") == "GET" and path in ("", "/") and (login := _load("middleware.login_return"))
+            scope.get("method") == "GET"
+            and path in ("", "/")
+            and (login := _try_import("middleware.login_return"))
         ):
             await login.redirect_after_login(self.app, scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
-    async def _own_api(self, scope: Scope, receive: Receive, send: Send) -> None:
-        from airflow_handoff.server.middleware.fallback import refuse
+    async def _serve_handoff_api(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.server.middleware.fallback import respond_unavailable
 
-        if _load("api.rest"):
-            await self.app(self._with_client(scope), receive, send)
+        if _try_import("api.rest"):
+            await self.app(self._add_client_to_scope(scope), receive, send)
         else:
-            await refuse(scope, receive, send)
+            await respond_unavailable(scope, receive, send)
 
     async def _route_public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
-        if method == "PATCH" and _ANSWER.match(path):
-            await self._answer(scope, receive, send)
+        if method == "PATCH" and _ANSWER_PATH.match(path):
+            await self._route_answer(scope, receive, send)
         elif (
             method == "GET"
             and "/hitlDetails" in path
             and _is_browser(scope)
-            and (ui := _load("middleware.airflow_ui"))
+            and (ui := _try_import("middleware.airflow_ui"))
         ):
-            await self._change(ui.extend_hitl_details, {200}, scope, receive, send)
-        elif method == "POST" and _NEW_RUN.match(path) and (requester := _load("middleware.requester")):
-            await requester.record_requester(self._guarded, scope, receive, send)
-        elif method not in ("GET", "HEAD", "OPTIONS") and _CHANGES_TASKS.match(path):
-            await self._guarded(scope, receive, send)
+            await self._transform_response(ui.extend_hitl_details, {200}, scope, receive, send)
+        elif (
+            method == "POST"
+            and _NEW_RUN_PATH.match(path)
+            and (requester := _try_import("middleware.requester"))
+        ):
+            await requester.record_requester(self._serve_with_guards, scope, receive, send)
+        elif method not in ("GET", "HEAD", "OPTIONS") and _TASK_CHANGE_PATH.match(path):
+            await self._serve_with_guards(scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
-    async def _guarded(self, scope: Scope, receive: Receive, send: Send) -> None:
-        guards_marks = self._is_on("guard_mark_success")
-        guards_clears = self._is_on("guard_partial_clears")
-        if not self._is_on("guards"):
+    async def _serve_with_guards(self, scope: Scope, receive: Receive, send: Send) -> None:
+        guards_marks = self._is_setting_enabled("guard_mark_success")
+        guards_clears = self._is_setting_enabled("guard_partial_clears")
+        if not self._is_setting_enabled("guards"):
             await self.app(scope, receive, send)
-        elif guards := _load("middleware.marks"):
+        elif guards := _try_import("middleware.marks"):
             await guards.guard_state_changes(
                 self.app, scope, receive, send, marks=guards_marks, partial_clears=guards_clears
             )
         else:
-            await self._without_module(scope, receive, send)
+            await self._serve_fallback(scope, receive, send)
 
-    async def _without_module(self, scope: Scope, receive: Receive, send: Send) -> None:
-        from airflow_handoff.server.middleware.fallback import refuse_for_approvals
+    async def _serve_fallback(self, scope: Scope, receive: Receive, send: Send) -> None:
+        from airflow_handoff.server.middleware.fallback import block_dags_with_approvals
 
-        if self._is_on("guards"):
-            await refuse_for_approvals(self.app, scope, receive, send)
+        if self._is_setting_enabled("guards"):
+            await block_dags_with_approvals(self.app, scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
     async def _route_execution_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
         xcom = path.rpartition("/")[2] if path.startswith("/execution/xcoms/") else ""
-        is_push = xcom in _PUSHES or xcom.startswith(XCom.FILE)
+        is_push = xcom in _INTERCEPTED_XCOMS or xcom.startswith(XCom.FILE)
         is_call = (method == "GET" and xcom.startswith(CALLS)) or (method == "POST" and is_push)
-        if method == "POST" and _UPSERT.match(path) and (refresh := _load("middleware.refresh")):
-            await self._change(refresh.refresh_request, {201}, scope, receive, send)
-        elif method == "PATCH" and _START.match(path) and self._is_on("start_check"):
+        if method == "POST" and _UPSERT_PATH.match(path) and (refresh := _try_import("middleware.refresh")):
+            await self._transform_response(refresh.refresh_request, {201}, scope, receive, send)
+        elif method == "PATCH" and _TASK_START_PATH.match(path) and self._is_setting_enabled("start_check"):
             from airflow_handoff.server.middleware.start_check import check_start
 
-            await self._change(check_start, {200}, scope, receive, send)
-        elif method == "GET" and path == f"/execution/{START_CHECK_PROBE}" and self._is_on("start_check"):
+            await self._transform_response(check_start, {200}, scope, receive, send)
+        elif (
+            method == "GET"
+            and path == f"/execution/{START_CHECK_PROBE}"
+            and self._is_setting_enabled("start_check")
+        ):
             await send({"type": "http.response.start", "status": 204, "headers": []})
             await send({"type": "http.response.body"})
-        elif is_call and (calls := _load("middleware.worker_calls")):
+        elif is_call and (calls := _try_import("middleware.worker_calls")):
             if method == "GET":
-                await self._change(calls.serve_read, {200, 404}, scope, receive, send)
+                await self._transform_response(calls.serve_read, {200, 404}, scope, receive, send)
             else:
-                await self._change(calls.serve_push, {201}, scope, receive, send)
+                await self._transform_response(calls.serve_push, {201}, scope, receive, send)
         elif is_call:
-            await self._without_module(scope, receive, send)
+            await self._serve_fallback(scope, receive, send)
         else:
             await self.app(scope, receive, send)
 
-    async def _change(
-        self, transform: Changed, statuses: set[int], scope: Scope, receive: Receive, send: Send
+    async def _transform_response(
+        self, transform: ResponseTransform, statuses: set[int], scope: Scope, receive: Receive, send: Send
     ) -> None:
-        from airflow_handoff.server.exchanges import change
+        from airflow_handoff.server.exchanges import transform_response
 
-        await change(transform, statuses, self.app, scope, receive, send)
+        await transform_response(transform, statuses, self.app, scope, receive, send)
 
-    async def _answer(self, scope: Scope, receive: Receive, send: Send) -> None:
-        is_guarded = self._is_on("guard_airflow_api") and not scope.get(VALIDATED)
-        if is_guarded and not _load("api.airflow_answer"):
-            await self._without_module(scope, receive, send)
+    async def _route_answer(self, scope: Scope, receive: Receive, send: Send) -> None:
+        is_guarded = self._is_setting_enabled("guard_airflow_api") and not scope.get(VALIDATED_KEY)
+        if is_guarded and not _try_import("api.airflow_answer"):
+            await self._serve_fallback(scope, receive, send)
             return
-        task_key = _task_key(scope) if is_guarded else None
+        task_key = _parse_task_key(scope) if is_guarded else None
         try:
-            is_handoff_request = task_key is not None and await _is_managed(task_key)
+            is_handoff_request = task_key is not None and await _is_handoff_request(task_key)
         except Exception:
             # This may be a Handoff task, which an unvalidated answer could fail.
             from airflow_handoff.server.errors import ProblemResponse
@@ -176,24 +186,24 @@ class HandoffMiddleware:
         if not is_handoff_request:
             await self.app(scope, receive, send)
             return
-        answer_app = _load("api.airflow_answer").build_answer_app()
-        await answer_app(self._with_client(scope), receive, send)
+        answer_app = _try_import("api.airflow_answer").build_answer_app()
+        await answer_app(self._add_client_to_scope(scope), receive, send)
 
-    def _with_client(self, scope: Scope) -> Scope:
+    def _add_client_to_scope(self, scope: Scope) -> Scope:
         from airflow_handoff.server.client import AirflowClient
 
-        return {**scope, AIRFLOW: AirflowClient(self.app, scope)}
+        return {**scope, AIRFLOW_CLIENT_KEY: AirflowClient(self.app, scope)}
 
-    def _is_on(self, name: str) -> bool:
+    def _is_setting_enabled(self, name: str) -> bool:
         if name not in self._switches:
-            from airflow_handoff.compat.settings import switch
+            from airflow_handoff.compat.settings import get_boolean
 
-            self._switches[name] = switch(name)
+            self._switches[name] = get_boolean(name)
         return self._switches[name]
 
 
 @functools.cache
-def _load(name: str) -> Any:
+def _try_import(name: str) -> Any:
     """Import a module of this package, or return ``None`` if a later Airflow lacks what it needs."""
     try:
         return importlib.import_module(f"airflow_handoff.server.{name}")
@@ -226,7 +236,7 @@ def _is_browser(scope: Scope) -> bool:
     return any(name.lower() in (b"cookie", b"referer", b"sec-fetch-site") for name, _ in scope["headers"])
 
 
-def _inner_path(scope: Scope) -> str:
+def _get_relative_path(scope: Scope) -> str:
     """Return the path relative to ``[api] base_url``, as Starlette's router sees it."""
     path: str = scope["path"]
     root: str = scope.get("root_path", "")
@@ -235,20 +245,20 @@ def _inner_path(scope: Scope) -> str:
     return path
 
 
-def _task_key(scope: Scope) -> TaskKey | None:
+def _parse_task_key(scope: Scope) -> TaskKey | None:
     """Parse an answer's task instance exactly as Airflow does. Return ``None`` if the URL is invalid."""
     from pydantic import TypeAdapter
     from starlette.datastructures import QueryParams
 
     from airflow_handoff._store.records import Region, TaskKey
 
-    match = _ANSWER.match(_inner_path(scope))
+    match = _ANSWER_PATH.match(_get_relative_path(scope))
     if match is None:
         return None
     dag_id, run_id, task_id, index_text = match.groups()
     try:
         map_index = TypeAdapter(int).validate_python(index_text)
-        region = Region.of(QueryParams(scope.get("query_string", b"")))
+        region = Region.from_mapping(QueryParams(scope.get("query_string", b"")))
     except ValueError:
         return None
     if abs(map_index) >= 2**31:  # It would overflow the database column.
@@ -256,24 +266,26 @@ def _task_key(scope: Scope) -> TaskKey | None:
     return TaskKey(dag_id, run_id, task_id, map_index, region)
 
 
-async def _is_managed(task_key: TaskKey) -> bool:
+async def _is_handoff_request(task_key: TaskKey) -> bool:
     from starlette.concurrency import run_in_threadpool
 
     from airflow_handoff._store import dags, records
     from airflow_handoff.exceptions import HandoffError
     from airflow_handoff.server.services.lists.approval_keys import is_handoff_task
-    from airflow_handoff.server.services.request import is_managed
+    from airflow_handoff.server.services.request import is_handled_by_handoff
 
     def check_in_database() -> bool:
         try:
             record = records.read_request(*task_key)
         except (ImportError, AttributeError):
             # Airflow's HITL models have changed. Other providers' requests must keep working.
-            if dags.any_instance(task_key.dag_id, task_key.run_id, task_key.task_id, is_handoff_task):
+            if dags.has_matching_instance(
+                task_key.dag_id, task_key.run_id, task_key.task_id, is_handoff_task
+            ):
                 raise
             return False
         try:
-            return record is not None and is_managed(record)
+            return record is not None and is_handled_by_handoff(record)
         except HandoffError:
             return True  # The answer service reports the error to authorized users.
 

@@ -15,7 +15,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from airflow_handoff._store.sql import serialized_dags
+from airflow_handoff._store.sql import iter_serialized_dags
 from airflow_handoff.hitl.guards.graph import mentions_approvals
 from airflow_handoff.server.errors import ProblemResponse
 from airflow_handoff.server.known_dags import KNOWN_DAGS
@@ -23,7 +23,7 @@ from airflow_handoff.server.known_dags import KNOWN_DAGS
 log = logging.getLogger(__name__)
 
 
-async def refuse(scope: Scope, receive: Receive, send: Send) -> None:
+async def respond_unavailable(scope: Scope, receive: Receive, send: Send) -> None:
     """Answer with 503 and the reason."""
     text = "The Handoff plugin cannot be loaded with this Airflow version. Run `handoff doctor` for details."
     await ProblemResponse(503, text)(scope, receive, send)
@@ -34,13 +34,13 @@ def may_have_approvals(dag_ids: Collection[str]) -> bool:
     if not KNOWN_DAGS.isdisjoint(dag_ids):  # Their serialized versions may have been deleted.
         return True
     try:
-        return any(map(mentions_approvals, serialized_dags(dag_ids)))
+        return any(map(mentions_approvals, iter_serialized_dags(dag_ids)))
     except Exception:
         log.exception("Could not read the Dags %s", dag_ids)
         return True
 
 
-async def refuse_for_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
+async def block_dags_with_approvals(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Answer with 503 if the path or the body names a Dag with approvals, and otherwise run *app*."""
     body = await Request(scope, receive).body()
     dag_ids = re.findall(r"/(?:api/v2/dags|execution/xcoms)/([^/]+)", scope["path"])
@@ -48,7 +48,7 @@ async def refuse_for_approvals(app: ASGIApp, scope: Scope, receive: Receive, sen
     with contextlib.suppress(ValueError, RecursionError):
         json.loads(body, object_hook=lambda fields: dag_ids.append(str(fields.get("dag_id", "~"))))
     if await run_in_threadpool(may_have_approvals, set(dag_ids)):
-        await refuse(scope, receive, send)
+        await respond_unavailable(scope, receive, send)
         return
     messages: list[Message] = [{"type": "http.request", "body": body}]
 

@@ -15,7 +15,7 @@ from airflow_handoff.server.scope import RETURN_COOKIE
 async def redirect_after_login(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Redirect a user who has just logged in from Airflow's home page to the page that they asked for."""
     page = Request(scope).cookies.get(RETURN_COOKIE)
-    if not page or not await apiserver.authenticated_user(scope):
+    if not page or not await apiserver.authenticate_request(scope):
         await app(scope, receive, send)
         return
     response = RedirectResponse(f"{scope.get('root_path', '')}/handoff/to/{quote(page, safe='')}", 302)

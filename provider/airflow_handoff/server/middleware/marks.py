@@ -26,7 +26,7 @@ from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, records, task_changes
 from airflow_handoff.hitl.guards import clearing
 from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
-from airflow_handoff.server.exchanges import BufferedResponse, hold
+from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 from airflow_handoff.server.services.lists import approval_keys
 
@@ -35,10 +35,10 @@ if TYPE_CHECKING:
 
     from airflow_handoff._store.airflow_types import BaseUser
 
-_BULK_RUNS = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
-_RUN = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
+_BULK_RUNS_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
+_RUN_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
 #: Marking a run sets the state of these task instances, and skips the ones that have not started.
-_ACTIVE = ("running", "deferred", "awaiting_input", "up_for_reschedule")
+_ACTIVE_STATES = ("running", "deferred", "awaiting_input", "up_for_reschedule")
 
 
 async def guard_state_changes(
@@ -48,21 +48,21 @@ async def guard_state_changes(
     is_patch = scope["method"] == "PATCH"
     bulk_match = None
     if marks and is_patch:
-        bulk_match = _BULK_RUNS.search(scope["path"])
+        bulk_match = _BULK_RUNS_PATH.search(scope["path"])
     guard = _Guard(scope, marks=marks and is_patch, partial_clears=partial_clears, is_atomic=bool(bulk_match))
     dag_id = scope["path"].partition("/api/v2/dags/")[2].partition("/")[0]
-    if (guard.marks or partial_clears) and dag_id in KNOWN_DAGS:
+    if (guard.guards_marks or partial_clears) and dag_id in KNOWN_DAGS:
         # The auth manager may need a connection, which it should not wait for while Airflow holds one.
         await run_in_threadpool(lambda: guard.is_exempt)
-    with task_changes.observing(guard):
+    with task_changes.observe_changes(guard):
         if bulk_match:
             receive, send = await _remove_denied_runs(guard, bulk_match[1], Request(scope, receive), send)
-        elif guard.marks and (run_match := _RUN.search(scope["path"])):
+        elif guard.guards_marks and (run_match := _RUN_PATH.search(scope["path"])):
             request = Request(scope, receive)
-            receive = _replaying(await request.body(), request)
+            receive = _replay_body(await request.body(), request)
             # Airflow 3.3.1 commits the tasks that it skips before it marks the ones that the guard protects.
             if await _marks_success(request):
-                reason = await run_in_threadpool(guard.run_denial, run_match[1], run_match[2])
+                reason = await run_in_threadpool(guard.find_run_denial, run_match[1], run_match[2])
                 if reason:
                     await JSONResponse({"detail": reason}, 403)(scope, receive, send)
                     return
@@ -79,7 +79,7 @@ async def _marks_success(request: Request) -> bool:
     return isinstance(content, dict) and content.get("state") == "success" and (not mask or "state" in mask)
 
 
-def _replaying(body: bytes, request: Request) -> Receive:
+def _replay_body(body: bytes, request: Request) -> Receive:
     """Return a ``receive`` that delivers *body* in place of the body that was read from *request*."""
     messages: list[Message] = [{"type": "http.request", "body": body}]
 
@@ -99,22 +99,22 @@ class _Guard:
 
     def __init__(self, scope: Scope, *, marks: bool, partial_clears: bool, is_atomic: bool) -> None:
         self.scope = {**scope}
-        self.marks = marks
-        self.partial_clears = partial_clears
+        self.guards_marks = marks
+        self.guards_partial_clears = partial_clears
         self.is_atomic = is_atomic
         self._denial = ""
         self._has_marked = False
         #: Marking a run asks for each of its task instances.
-        self._latest_version = functools.cache(dags.read_latest_version)
-        self._is_pinned = functools.cache(dags.is_pinned)
-        self._graph = functools.cache(self._read_graph)
+        self._read_latest_version = functools.cache(dags.read_latest_version)
+        self._is_pinned = functools.cache(dags.is_run_pinned)
+        self._read_cached_graph = functools.cache(self._read_graph)
 
     @functools.cached_property
     def user(self) -> BaseUser | None:
         """The caller, or ``None`` if they cannot be identified."""
         user: BaseUser | None = None
         with contextlib.suppress(RuntimeError):  # An endpoint that runs in the event loop cannot wait.
-            user = from_thread.run(apiserver.authenticated_user, self.scope)
+            user = from_thread.run(apiserver.authenticate_request, self.scope)
         return user
 
     @functools.cached_property
@@ -122,12 +122,12 @@ class _Guard:
         """Whether the user may edit Variables."""
         return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
 
-    def graph_of(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> Graph | None:
+    def read_run_graph(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> Graph | None:
         """Return the structure of the Dag that a run uses. A task instance can name an earlier version."""
-        latest_version_id = self._latest_version(dag_id)
+        latest_version_id = self._read_latest_version(dag_id)
         if dag_version_id != latest_version_id and self._is_pinned(dag_id, run_id):
-            return self._graph(dag_id, dag_version_id)
-        return self._graph(dag_id, latest_version_id)
+            return self._read_cached_graph(dag_id, dag_version_id)
+        return self._read_cached_graph(dag_id, latest_version_id)
 
     def _read_graph(self, dag_id: str, dag_version_id: UUID | str | None) -> Graph | None:
         """Return the structure of a Dag version, or of the latest one if that is missing.
@@ -150,14 +150,16 @@ class _Guard:
             "parsed again, or ask a user with permission to edit Variables.",
         )
 
-    def checks_clears(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> bool:
+    def should_check_clears(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> bool:
         """Return whether the user's clears in this run are checked."""
-        has_approvals = self.partial_clears and self.graph_of(dag_id, run_id, dag_version_id) is not None
+        has_approvals = (
+            self.guards_partial_clears and self.read_run_graph(dag_id, run_id, dag_version_id) is not None
+        )
         return has_approvals and not self.is_exempt
 
     def check_success(self, ti: Any) -> None:
         """Raise 403 if the user may not mark a task instance as successful."""
-        if self.marks and (reason := self.mark_denial(ti)):
+        if self.guards_marks and (reason := self.find_mark_denial(ti)):
             self._denial = reason
             # The same action may have marked other tasks, for example with Upstream.
             self.is_atomic = self.is_atomic or self._has_marked
@@ -169,12 +171,12 @@ class _Guard:
         if self.is_atomic and self._denial:
             raise HTTPException(403, self._denial)
         for run in runs:
-            if graph := self.graph_of(run.dag_id, run.run_id, run.dag_version_id):
+            if graph := self.read_run_graph(run.dag_id, run.run_id, run.dag_version_id):
                 _check_clear(graph, run)
 
-    def mark_denial(self, ti: Any) -> str | None:
+    def find_mark_denial(self, ti: Any) -> str | None:
         """Return why the user may not mark a task instance as successful, or ``None``."""
-        kind = self._kind_of(ti)
+        kind = self._get_task_kind(ti)
         # The start check detects a summary or loop gate that is marked before it has started.
         is_guarded = kind == "decision" or (kind and ti.pid is not None) or approval_keys.is_handoff_task(ti)
         if not is_guarded or self.is_exempt:
@@ -184,31 +186,31 @@ class _Guard:
             "Answer the request, or ask a user with permission to edit Variables to mark it."
         )
 
-    def mark_entry(self, ti: Any) -> Any:
+    def build_mark_entry(self, ti: Any) -> Any:
         """Return the audit log entry for marking a deciding task, or ``None`` for any other task."""
         if self.scope["method"] != "PATCH":
             return None
         if ti.state == "skipped":
-            record = records.read_attempt(str(ti.id)) if self._kind_of(ti) else None
+            record = records.read_attempt(str(ti.id)) if self._get_task_kind(ti) else None
             if record is None:
                 return None
             username = str(self.user.get_name()) if self.user else ""
-            return audit_log.entry(entries.MarkedSkipped(), record, username)
+            return audit_log.build_entry(entries.MarkedSkipped(), record, username)
         if not approval_keys.is_handoff_task(ti):
             return None
         from airflow_handoff.server.services.audit import recording
 
-        return recording.mark_entry(str(ti.id), self.user)
+        return recording.build_mark_entry(str(ti.id), self.user)
 
-    def run_denial(self, dag_id: str, run_id: str) -> str | None:
+    def find_run_denial(self, dag_id: str, run_id: str) -> str | None:
         """Return why the user may not mark a run. Airflow itself reports a missing permission."""
-        reason = dags.first_of_instances(dag_id, run_id, _ACTIVE, self.mark_denial)
+        reason = dags.find_first_instance_value(dag_id, run_id, _ACTIVE_STATES, self.find_mark_denial)
         if reason and self.user and apiserver.may_access(self.user, "PUT", "RUN", dag_id):
             return reason
         return None
 
-    def _kind_of(self, ti: Any) -> str | None:
-        graph = self.graph_of(ti.dag_id, ti.run_id, ti.dag_version_id)
+    def _get_task_kind(self, ti: Any) -> str | None:
+        graph = self.read_run_graph(ti.dag_id, ti.run_id, ti.dag_version_id)
         if graph and ti.task_id in graph.nodes:
             return graph.nodes[ti.task_id].kind
         return None
@@ -227,7 +229,7 @@ async def _remove_denied_runs(
     def is_allowed(run: object) -> bool:
         if not isinstance(run, dict) or run.get("state") != "success":
             return True
-        reason = guard.run_denial(str(run.get("dag_id") or dag_id), str(run.get("dag_run_id")))
+        reason = guard.find_run_denial(str(run.get("dag_id") or dag_id), str(run.get("dag_run_id")))
         if reason:
             errors.append({"error": f"Run {run['dag_run_id']}: {reason}", "status_code": 403})
         return reason is None
@@ -242,30 +244,30 @@ async def _remove_denied_runs(
             errors.clear()
         return json.dumps(content).encode() if errors else body
 
-    receive = _replaying(await run_in_threadpool(filter_body), request)
+    receive = _replay_body(await run_in_threadpool(filter_body), request)
 
     async def add_errors(reply: BufferedResponse) -> None:
-        content = reply.json()
+        content = reply.parse_json()
         content["update"]["errors"] += errors
-        reply = reply.with_json(content)
+        reply = reply.replace_json(content)
         await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
         await send({"type": "http.response.body", "body": reply.body})
 
     if not errors:
         return receive, send
-    return receive, hold(add_errors, {200}, send)
+    return receive, buffer_response(add_errors, {200}, send)
 
 
 def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
     """Raise 409 if an approval would be applied to an input that its approvers have not seen."""
-    changed_keys = run.cleared | run.deleted
-    instances = {key: clearing.Instance(*fields) for key, fields in run.before.items()}
+    changed_keys = run.cleared_keys | run.deleted_keys
+    instances = {key: clearing.Instance(*fields) for key, fields in run.instances_before.items()}
     kept_instances = [instance for key, instance in instances.items() if key not in changed_keys]
     cleared_instances = [instance for key, instance in instances.items() if key in changed_keys]
     # The remaining instances of a mapped approval would count as all of them.
-    remaining_tasks = {instance.task_id for key, instance in instances.items() if key not in run.deleted}
+    remaining_tasks = {instance.task_id for key, instance in instances.items() if key not in run.deleted_keys}
     partly_deleted_tasks = {
-        instances[key].task_id for key in run.deleted & instances.keys()
+        instances[key].task_id for key in run.deleted_keys & instances.keys()
     } & remaining_tasks
     names = sorted(name for name in partly_deleted_tasks if name in graph.nodes and graph.nodes[name].kind)
     if names:
@@ -274,7 +276,7 @@ def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
             f"Deleting only some instances of {', '.join(names)} in run {run.run_id} would let "
             "downstream tasks run without their answers. Clear them or mark them as failed instead.",
         )
-    if names := sorted(clearing.also_needed(graph, cleared_instances, kept_instances)):
+    if names := sorted(clearing.find_tasks_to_clear(graph, cleared_instances, kept_instances)):
         cleared_tasks = {instance.task_id for instance in cleared_instances}
         task_list = ", ".join(
             f"more instances of {name}" if name in cleared_tasks else name for name in names

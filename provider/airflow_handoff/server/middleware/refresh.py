@@ -14,11 +14,11 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import answers, audit_log, records
 from airflow_handoff.compat import settings
 from airflow_handoff.compat.versions import HAS_REPLACED_QUESTIONS
-from airflow_handoff.hitl.question import RESUMES, Respondent
+from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services.audit import reading, recording
-from airflow_handoff.server.services.request import is_managed
-from airflow_handoff.server.services.users.respondents import unknown_users, unknown_warning
+from airflow_handoff.server.services.request import is_handled_by_handoff
+from airflow_handoff.server.services.users.respondents import describe_unknown_user, find_unknown_users
 
 log = logging.getLogger(__name__)
 
@@ -27,46 +27,48 @@ def refresh_request(exchange: Exchange) -> BufferedResponse:
     """Write the current question to the row and the response, and report unknown assignees."""
     # Airflow has checked the path's task instance against the task's token.
     ti_id = exchange.request.scope["path"].rpartition("/")[2]
-    question = json.loads(exchange.sent)
-    if (record := records.read_attempt(ti_id)) is None or not is_managed(record):
-        return exchange.reply
-    reply = exchange.reply
+    question = json.loads(exchange.request_body)
+    if (record := records.read_attempt(ti_id)) is None or not is_handled_by_handoff(record):
+        return exchange.response
+    reply = exchange.response
     if not HAS_REPLACED_QUESTIONS:
-        reply = _refreshed(exchange, ti_id, question)
+        reply = _replace_question(exchange, ti_id, question)
     try:
         if not HAS_REPLACED_QUESTIONS:
             record = records.read_attempt(ti_id)  # Its row has just been updated.
         if record is not None:
             recording.record_request(record)
-            _note_unknown(record, question)
+            _record_unknown_assignees(record, question)
     except Exception:
         log.exception("Could not record the request of task instance %s", ti_id)
     return reply
 
 
-def _refreshed(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> BufferedResponse:
-    written_fields = answers.refresh_question(ti_id, question, exchange.began)
-    content = {name: written_fields.get(name, value) for name, value in exchange.reply.json().items()}
-    resumes_at_once = answers.can_resume() and settings.switch("guard_airflow_api")
+def _replace_question(exchange: Exchange, ti_id: str, question: dict[str, Any]) -> BufferedResponse:
+    written_fields = answers.refresh_question(ti_id, question, exchange.received_at)
+    content = {
+        name: written_fields.get(name, value) for name, value in exchange.response.parse_json().items()
+    }
+    resumes_at_once = answers.can_resume_deferred_tasks() and settings.get_boolean("guard_airflow_api")
     if resumes_at_once and isinstance(content.get("params"), dict):
         # This flag is for the task only, and is not stored in the row.
-        content["params"] = {**content["params"], RESUMES: {"value": True}}
-    return exchange.reply.with_json(content)
+        content["params"] = {**content["params"], RESUMES_KEY: {"value": True}}
+    return exchange.response.replace_json(content)
 
 
-def _note_unknown(record: records.RequestRecord, upsert: dict[str, Any]) -> None:
+def _record_unknown_assignees(record: records.RequestRecord, upsert: dict[str, Any]) -> None:
     """Write an audit log entry for assignees that match no user.
 
     Airflow checks assignees only when a user answers, so a typo would otherwise go unnoticed until then.
     """
-    unknown_assignees = unknown_users(map(Respondent.of, upsert.get("assigned_users") or ()))
+    unknown_assignees = find_unknown_users(map(Respondent.from_value, upsert.get("assigned_users") or ()))
     if not unknown_assignees:
         return
-    detail = " ".join(map(unknown_warning, unknown_assignees))
-    earlier_entries = reading.read_kind(record.coordinates, entries.UnknownAssignee, limit=1000)
+    detail = " ".join(map(describe_unknown_user, unknown_assignees))
+    earlier_entries = reading.read_entries_by_kind(record.task_key, entries.UnknownAssignee, limit=1000)
     if any(
         (entry.details.ti_id, entry.details.detail) == (record.ti_id, detail) for entry in earlier_entries
     ):
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
-    audit_log.append(entries.UnknownAssignee(detail=detail), record, "handoff")
+    audit_log.append_entry(entries.UnknownAssignee(detail=detail), record, "handoff")

@@ -13,19 +13,19 @@ from airflow_handoff.server.services.lists import approval_keys
 
 async def record_requester(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Run *app*, recording the caller as the requester of the runs that it creates or reconfigures."""
-    if (user := await apiserver.authenticated_user(scope)) is None:
+    if (user := await apiserver.authenticate_request(scope)) is None:
         await app(scope, receive, send)
         return
     # A backfill asks once for each run.
-    get_account = functools.cache(lambda: accounts.Account.of(user)._asdict())
-    with requesters.recording(get_account, functools.cache(_can_ask)):
+    get_account = functools.cache(lambda: accounts.Account.from_user(user)._asdict())
+    with requesters.record_requesters(get_account, functools.cache(_can_create_requests)):
         await app(scope, receive, send)
 
 
-def _can_ask(dag_id: str, dag_version_id: str | None) -> bool:
-    if approval_keys.of_dag(dag_id, dag_version_id):
+def _can_create_requests(dag_id: str, dag_version_id: str | None) -> bool:
+    if approval_keys.read_approval_keys(dag_id, dag_version_id):
         return True
     return any(
         (task.get("_operator_name") or task.get("task_type")) in records.NON_PYTHON_OPERATORS
-        for task in dags.read_dag(dag_id, dag_version_id).values()
+        for task in dags.read_serialized_tasks(dag_id, dag_version_id).values()
     )

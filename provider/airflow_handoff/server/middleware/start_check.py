@@ -16,14 +16,14 @@ from airflow_handoff.server.middleware.fallback import may_have_approvals
 log = logging.getLogger(__name__)
 
 #: The number of errors in this process after which a task of a Dag without approvals started, by type.
-UNCHECKED: Counter[str] = Counter()
+UNCHECKED_START_COUNTS: Counter[str] = Counter()
 
 
 def check_start(exchange: Exchange) -> BufferedResponse:
     """Replace the response with 409 if the task must not start, or with 503 if that is unknown."""
-    reply = exchange.reply
+    reply = exchange.response
     path = exchange.request.scope["path"]
-    context = reply.json() or {}
+    context = reply.parse_json() or {}
     # A task that resumes passed the check when it started, and its external job may be running.
     if context.get("next_method"):
         return reply
@@ -31,15 +31,15 @@ def check_start(exchange: Exchange) -> BufferedResponse:
         from airflow_handoff.server.services.tasks import starts  # This can fail with a later Airflow.
 
         ti_id = path.split("/")[-2]
-        denial = starts.enforce(ti_id)
+        denial = starts.enforce_approvals(ti_id)
     except Exception as error:
         log.exception("Could not check the approvals for %s", path)
         dag_id = (context.get("dag_run") or {}).get("dag_id")
         if dag_id and not may_have_approvals([dag_id]):
-            UNCHECKED[type(error).__name__] += 1
+            UNCHECKED_START_COUNTS[type(error).__name__] += 1
             return reply
         # The worker repeats the call, and Airflow accepts a duplicate start.
-        return reply.with_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
+        return reply.replace_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
     if denial is None:
         return reply
     state, reason = denial
@@ -47,6 +47,6 @@ def check_start(exchange: Exchange) -> BufferedResponse:
         # With any other state, the container fails, and the executor keeps it or launches another.
         # This one makes the worker log that the task was cleared, so other executors get the real state.
         state = "restarting"
-    return reply.with_json(
+    return reply.replace_json(
         {"detail": {"reason": "invalid_state", "message": reason, "previous_state": state}}, 409
     )

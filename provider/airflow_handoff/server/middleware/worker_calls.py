@@ -21,94 +21,103 @@ from airflow_handoff._schema.keys import Call, XCom
 from airflow_handoff._store import audit_log, dags, notes, records, tickets
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
-from airflow_handoff.hitl.delivery.revocations import users_of
-from airflow_handoff.hitl.delivery.token import decoded
+from airflow_handoff.hitl.delivery.revocations import decode_users_key
+from airflow_handoff.hitl.delivery.token import decode_json
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import recording
-from airflow_handoff.server.services.request import is_managed
+from airflow_handoff.server.services.request import is_handled_by_handoff
 from airflow_handoff.server.services.tasks import recovery, superseding
 from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
 
 
-def _requester(record: RequestRecord) -> RequesterInfo:
-    requester = identity.requester_of(record)
-    users = [alias.model_dump() for account in requester.candidates for alias in identity.aliases(account)]
-    return RequesterInfo(users=users, unknown=requester.unknown, name=record.started_by)
+def _describe_requester(record: RequestRecord) -> RequesterInfo:
+    requester = identity.identify_requester(record)
+    users = [
+        alias.model_dump() for account in requester.candidates for alias in identity.list_aliases(account)
+    ]
+    return RequesterInfo(users=users, unknown=requester.is_unknown, name=record.started_by)
 
 
-def _requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
+def _list_requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
     return [
         {"id": account.id, "name": account.username, "mail": account.email}
-        for account in identity.requester_of(record).candidates
+        for account in identity.identify_requester(record).candidates
     ]
 
 
 _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.ATTEMPTS: recovery.describe_attempts,
-    Call.CHECKS_STARTS: lambda _: settings.switch("start_check"),
-    Call.DELAYED_ANSWERS: lambda record: {"tickets": len(tickets.read(record))},
-    Call.REASSIGNMENTS: recovery.reassignments,
-    Call.THREADS: recovery.threads,
-    Call.REQUESTER: _requester,
-    Call.REQUESTER_CONTACTS: _requester_contacts,
-    Call.TASK_OPTIONS: lambda record: limits.read_limit(record.ti_id),
+    Call.CHECKS_STARTS: lambda _: settings.get_boolean("start_check"),
+    Call.DELAYED_ANSWERS: lambda record: {"tickets": len(tickets.read_tickets(record))},
+    Call.REASSIGNMENTS: recovery.read_reassignments,
+    Call.THREADS: recovery.read_notification_threads,
+    Call.REQUESTER: _describe_requester,
+    Call.REQUESTER_CONTACTS: _list_requester_contacts,
+    Call.TASK_OPTIONS: lambda record: limits.read_timeout_and_ignored_options(record.ti_id),
     Call.PARAMS: lambda record: {"params": dags.read_params(record.ti_id)},
 }
 _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
-    Call.ANSWERS: lambda record, argument: argument.isdecimal() and recovery.answers(record, int(argument)),
+    Call.ANSWERS: lambda record, argument: (
+        argument.isdecimal() and recovery.recover_answers(record, int(argument))
+    ),
     Call.ONCE_RESULTS: lambda record, argument: (
-        argument.isdecimal() and recovery.once_results(record, int(argument))
+        argument.isdecimal() and recovery.read_once_results(record, int(argument))
     ),
     Call.EMAIL_ADDRESSES: lambda _, argument: [
-        [name, account.email] for name, account in accounts.find(decoded(argument)).items()
+        [name, account.email] for name, account in accounts.find_accounts(decode_json(argument)).items()
     ],
     Call.ROLE_MEMBERS: lambda _, argument: [
-        {"id": account.id, "name": account.username} for account in accounts.with_role(decoded(argument))
+        {"id": account.id, "name": account.username}
+        for account in accounts.list_role_members(decode_json(argument))
     ],
-    Call.SUPERSEDED_BY: lambda record, argument: superseding.superseded_by(record, decoded(argument)),
+    Call.SUPERSEDED_BY: lambda record, argument: superseding.find_superseding_run(
+        record, decode_json(argument)
+    ),
     # Airflow would log an empty list as a missing XCom.
     Call.EARLIER: lambda record, argument: {
-        "lines": stages.in_words(record, Respondent.of(decoded(argument)))
+        "lines": stages.describe_earlier_stages(record, Respondent.from_value(decode_json(argument)))
     },
-    Call.RESUME_OLDER: lambda record, argument: superseding.resume_older(record, decoded(argument)),
-    Call.UNAVAILABLE_USERS: lambda record, argument: respondents.screen_recipients(
-        users_of(argument), record.dag_id
+    Call.RESUME_OLDER: lambda record, argument: superseding.resume_older_requests(
+        record, decode_json(argument)
+    ),
+    Call.UNAVAILABLE_USERS: lambda record, argument: respondents.find_unauthorized_recipients(
+        decode_users_key(argument), record.dag_id
     ),
 }
 
 
 def serve_read(exchange: Exchange) -> BufferedResponse:
     """Return a virtual XCom. A stored XCom with its key is ignored, because users can write XComs."""
-    reply = exchange.reply
-    key = _key(exchange)
+    reply = exchange.response
+    key = _get_xcom_key(exchange)
     if reply.status != 200 and not _is_missing_xcom(reply):
         return reply
     try:
-        record = _caller(exchange)
-        value = _call(record, key) if record else None
+        record = _read_calling_task(exchange)
+        value = _dispatch_call(record, key) if record else None
     except Exception:
-        return _unavailable(exchange)
+        return _build_retry_response(exchange)
     if value or reply.status == 200:
-        return reply.with_json({"key": key, "value": value or None}, 200)
+        return reply.replace_json({"key": key, "value": value or None}, 200)
     return reply
 
 
 def serve_push(exchange: Exchange) -> BufferedResponse:
     """Copy a pushed XCom to where it outlives the attempt."""
     try:
-        if (record := _caller(exchange)) is not None:
-            _store(record, _key(exchange), json.loads(exchange.sent or "null"))
+        if (record := _read_calling_task(exchange)) is not None:
+            _store_pushed_value(record, _get_xcom_key(exchange), json.loads(exchange.request_body or "null"))
     except Exception:
-        return _unavailable(exchange)
-    return exchange.reply
+        return _build_retry_response(exchange)
+    return exchange.response
 
 
-def _call(record: RequestRecord, key: str) -> object:
+def _dispatch_call(record: RequestRecord, key: str) -> object:
     for prefix, call in _CALLS_WITH_ARGUMENT.items():
         if key.startswith(prefix):
             return call(record, key.removeprefix(prefix))
@@ -117,42 +126,46 @@ def _call(record: RequestRecord, key: str) -> object:
     return None
 
 
-def _store(record: RequestRecord, key: str, value: Any) -> None:
+def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
     if key == XCom.ONCE:
-        details = entries.Once(name=value["name"], encrypted=audit_log.encrypt(value["value"]))
-        audit_log.append(details, record, record.task_id)
+        details = entries.Once(name=value["name"], encrypted=audit_log.encrypt_value(value["value"]))
+        audit_log.append_entry(details, record, record.task_id)
     elif key.startswith(XCom.FILE):
-        request_files.keep_pushed(record, key.removeprefix(XCom.FILE), value)
+        request_files.archive_pushed_file(record, key.removeprefix(XCom.FILE), value)
     elif key != XCom.RUN_NOTE:
         recording.record_outcome(record, value)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
-    elif is_managed(record) and not notes.add_to_note(record.dag_id, record.run_id, str(value)):
+    elif is_handled_by_handoff(record) and not notes.append_to_run_note(
+        record.dag_id, record.run_id, str(value)
+    ):
         log.warning("The note of Dag %s, run %s is too long to add %r", record.dag_id, record.run_id, value)
 
 
-def _unavailable(exchange: Exchange) -> BufferedResponse:
+def _build_retry_response(exchange: Exchange) -> BufferedResponse:
     """Make the worker retry. Airflow's own response would look as if nothing had been recorded."""
-    log.exception("Could not serve %s for a worker", _key(exchange))
-    return exchange.reply.with_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
+    log.exception("Could not serve %s for a worker", _get_xcom_key(exchange))
+    return exchange.response.replace_json(
+        {"detail": "The Handoff plugin failed. Check the API server log."}, 503
+    )
 
 
-def _key(exchange: Exchange) -> str:
+def _get_xcom_key(exchange: Exchange) -> str:
     return str(exchange.request.scope["path"].rpartition("/")[2])
 
 
 def _is_missing_xcom(reply: BufferedResponse) -> bool:
     """Distinguish a missing XCom from an unknown API version, for which Airflow checks no token."""
-    detail = (reply.json() or {}).get("detail")
+    detail = (reply.parse_json() or {}).get("detail")
     return isinstance(detail, dict) and detail.get("reason") == "not_found"
 
 
-def _caller(exchange: Exchange) -> RequestRecord | None:
+def _read_calling_task(exchange: Exchange) -> RequestRecord | None:
     """Return the task instance in the token that Airflow verified, if the path refers to that task."""
     token = exchange.request.headers["authorization"].split()[-1]
     record = records.read_attempt(str(jwt.decode(token, options={"verify_signature": False})["sub"]))
     if record is None:
         return None
-    own_path = f"/xcoms/{record.dag_id}/{record.run_id}/{record.task_id}/{_key(exchange)}"
+    own_path = f"/xcoms/{record.dag_id}/{record.run_id}/{record.task_id}/{_get_xcom_key(exchange)}"
     if not exchange.request.scope["path"].endswith(own_path):
         return None
     return record

@@ -22,19 +22,19 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.server.caller import Client, InLoop, User
-from airflow_handoff.server.errors import ApiError, handle_database_errors
+from airflow_handoff.server.caller import Client, LoopIteration, User
+from airflow_handoff.server.errors import ApiError, register_database_error_handlers
 from airflow_handoff.server.pages import failures, forms, link, out_of_office, users
 from airflow_handoff.server.pages.drafts import browser_storage, form_input
-from airflow_handoff.server.pages.html import SecurityHeaders, home, page_of, render
+from airflow_handoff.server.pages.html import SecurityHeaders, build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.inbox import export, history, lists
-from airflow_handoff.server.pages.localization import formats_of
+from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import downloads, receipt, view
 from airflow_handoff.server.scope import RETURN_COOKIE
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import delegations
 
 if TYPE_CHECKING:
@@ -44,49 +44,53 @@ log = logging.getLogger(__name__)
 
 router = APIRouter()
 #: The path at which Airflow mounts the plugin.
-MOUNT = "/handoff"
+MOUNT_PATH = "/handoff"
 
 
-async def _task_key(
+async def _parse_task_key(
     request: Request,
     dag_id: Annotated[str, Query(min_length=1, max_length=1000)],
     run_id: Annotated[str, Query(min_length=1, max_length=1000)],
     task_id: Annotated[str, Query(min_length=1, max_length=1000)],
     map_index: Annotated[int, Query(ge=-1, le=2**31 - 1)] = -1,
-    iteration: InLoop = None,
+    iteration: LoopIteration = None,
 ) -> TaskKey:
     """Parse the request's task instance. Airflow's buttons identify a loop iteration by its region."""
     try:
-        iteration_or_region = iteration or records.Region.of(request.query_params)
+        iteration_or_region = iteration or records.Region.from_mapping(request.query_params)
         return TaskKey(dag_id, run_id, task_id, map_index, iteration_or_region)
     except ValueError:
         raise ApiError(400, "region_id and region_index do not name a task instance.") from None
 
 
-TaskKeyParam = Annotated[TaskKey, Depends(_task_key)]
+TaskKeyParam = Annotated[TaskKey, Depends(_parse_task_key)]
 
 
-async def _found(task_key: TaskKey, user: BaseUser) -> OpenRequest:
+async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredRequest:
     """Return the request at *task_key*, if *user* may read it."""
     if not await run_in_threadpool(apiserver.may_access, user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    return await forms.after_counting(await run_in_threadpool(OpenRequest.at, task_key))
+    return await forms.wait_for_vote_count(await run_in_threadpool(StoredRequest.load, task_key))
 
 
-def _page(
-    request: Request, stored_request: OpenRequest, user: BaseUser, status: int = 200, **content: Any
+def _render_request_page(
+    request: Request, stored_request: StoredRequest, user: BaseUser, status: int = 200, **content: Any
 ) -> Response:
     answered_request = stored_request if receipt.has_answered(stored_request, user) else None
-    navigation = lists.navigation(request, answered_request)
-    csrf_token = forms.mark(f"user:{user.get_id()}")
-    action = "&".join(filter(None, (page_of(request, stored_request.record), navigation.get("list"))))
-    formats = formats_of(request)
-    page = view.build(
+    navigation = lists.build_navigation(request, answered_request)
+    csrf_token = forms.create_csrf_token(f"user:{user.get_id()}")
+    action = "&".join(filter(None, (build_page_url(request, stored_request.record), navigation.get("list"))))
+    formats = read_browser_formats(request)
+    page = view.build_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )
-    page |= view.for_account(page, user)
-    return render(
-        request, view.template(page), page.get("http_status", status), page=page, **users.header(user)
+    page |= view.build_account_content(page, user)
+    return render_page(
+        request,
+        view.choose_template(page),
+        page.get("http_status", status),
+        page=page,
+        **users.build_header_context(user),
     )
 
 
@@ -94,50 +98,54 @@ def _page(
 async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent: str = "") -> Response:
     """Show a request and its form. *sent* is the signed confirmation of the user's previous action."""
     if await run_in_threadpool(records.read_request, *task_key) is None:
-        return await run_in_threadpool(history.record_page, request, task_key, user)
+        return await run_in_threadpool(history.render_record_page, request, task_key, user)
     notice = forms.read_notice(sent, user)
     if notice and notice.get("back"):
         notice["lines"] = [("The next request is shown below.", "")]
-    return await run_in_threadpool(_page, request, await _found(task_key, user), user, notice=notice)
+    return await run_in_threadpool(
+        _render_request_page, request, await _load_readable_request(task_key, user), user, notice=notice
+    )
 
 
 @router.get("/record")
 def show_record(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Show a task instance's requests from the audit log."""
-    return history.record_page(request, task_key, user)
+    return history.render_record_page(request, task_key, user)
 
 
 @router.post("/withdraw")
 async def send_withdrawal(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Withdraw a request from a Dag run that the user triggered."""
-    form_data = await forms.sent_by(request)
-    forms.check_mark(form_data, f"user:{user.get_id()}")
-    stored_request = await _found(task_key, user)
+    form_data = await forms.read_form_data(request)
+    forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
+    stored_request = await _load_readable_request(task_key, user)
     try:
-        await withdrawal.withdraw(
+        await withdrawal.withdraw_request(
             stored_request, form_data.get("ti_id", ""), form_data.get("note", ""), user, airflow
         )
     except ApiError as error:
-        return await run_in_threadpool(_page, request, stored_request, user, error.status, error=error)
-    notice = forms.notice(user, "Request withdrawn.")
-    return RedirectResponse(f"{page_of(request, stored_request.record)}&{notice}", 303)
+        return await run_in_threadpool(
+            _render_request_page, request, stored_request, user, error.status, error=error
+        )
+    notice = forms.build_notice_query(user, "Request withdrawn.")
+    return RedirectResponse(f"{build_page_url(request, stored_request.record)}&{notice}", 303)
 
 
 @router.post("/hand-over")
 async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: User) -> Response:
     """Reassign a request."""
-    form_data = await forms.sent_by(request)
-    forms.check_mark(form_data, f"user:{user.get_id()}")
-    stored_request = await _found(task_key, user)
+    form_data = await forms.read_form_data(request)
+    forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
+    stored_request = await _load_readable_request(task_key, user)
     receiver = form_data.get("to", "").strip()
     try:
         if not receiver:
             raise ApiError(409, "Enter the user to reassign this request to.")
         # Only users who may reassign are allowed to search the accounts.
-        if any(await run_in_threadpool(delegations.reassignable, stored_request, user)):
-            receiver = await run_in_threadpool(users.resolve, receiver)
+        if any(await run_in_threadpool(delegations.list_reassignable, stored_request, user)):
+            receiver = await run_in_threadpool(users.resolve_username, receiver)
         await run_in_threadpool(
-            delegations.reassign,
+            delegations.reassign_request,
             stored_request,
             user,
             form_data.get("from"),
@@ -146,7 +154,7 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
         )
     except ApiError as error:
         return await run_in_threadpool(
-            _page,
+            _render_request_page,
             request,
             stored_request,
             user,
@@ -158,75 +166,77 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
     caveat = ""
     if not is_verified:
         caveat = "Airflow cannot verify this username, so check its spelling."
-    notice = forms.notice(user, f"Request reassigned to {receiver}.", caveat)
-    return RedirectResponse(f"{page_of(request, stored_request.record)}&{notice}", 303)
+    notice = forms.build_notice_query(user, f"Request reassigned to {receiver}.", caveat)
+    return RedirectResponse(f"{build_page_url(request, stored_request.record)}&{notice}", 303)
 
 
 @router.post("/answer")
 async def send_answer(request: Request, task_key: TaskKeyParam, user: User, airflow: Client) -> Response:
     """Process the form: submit the answer, download a file, or show the input on another page."""
-    form_data = await forms.sent_by(request)
-    forms.check_mark(form_data, f"user:{user.get_id()}")
-    stored_request = await _found(task_key, user)
+    form_data = await forms.read_form_data(request)
+    forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
+    stored_request = await _load_readable_request(task_key, user)
     if "download" in form_data:
-        download = await run_in_threadpool(downloads.file_for, stored_request, form_data)
+        download = await run_in_threadpool(downloads.serve_download, stored_request, form_data)
         if download is not None:
             return download
     if {"add", "go", "download"} & set(form_data):
-        return await run_in_threadpool(_redisplay, request, stored_request, user, form_data)
+        return await run_in_threadpool(_render_with_input, request, stored_request, user, form_data)
     try:
         if not await run_in_threadpool(apiserver.may_access, user, "PUT", "HITL_DETAIL", task_key.dag_id):
             raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
-        submission = await run_in_threadpool(form_input.submission, user, form_data, stored_request, "page")
-        await AnswerService.configured().answer(task_key, submission, airflow)
+        submission = await run_in_threadpool(
+            form_input.build_submission, user, form_data, stored_request, "page"
+        )
+        await AnswerService.from_settings().submit_answer(task_key, submission, airflow)
     except ApiError as error:
         return await run_in_threadpool(
-            _redisplay, request, await _found(task_key, user), user, form_data, error
+            _render_with_input, request, await _load_readable_request(task_key, user), user, form_data, error
         )
     return await run_in_threadpool(_redirect_after_answer, request, stored_request, submission)
 
 
-def _redirect_after_answer(request: Request, stored_request: OpenRequest, answer: Submission) -> Response:
+def _redirect_after_answer(request: Request, stored_request: StoredRequest, answer: Submission) -> Response:
     """Go to the next request of a list. A table stays open instead, because its page has the receipt."""
-    page_url = page_of(request, stored_request.record)
-    position = lists.navigation(request).get("list")
-    draft_key = browser_storage.storage_key(stored_request.record, answer.user)
+    page_url = build_page_url(request, stored_request.record)
+    position = lists.build_navigation(request).get("list")
+    draft_key = browser_storage.build_storage_key(stored_request.record, answer.user)
     if stored_request.state and stored_request.state.table:
-        notice = forms.notice(answer.user, "Answer saved.", forget=draft_key)
+        notice = forms.build_notice_query(answer.user, "Answer saved.", forget=draft_key)
         return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
-    text = receipt.confirm_answer(stored_request, answer, formats_of(request))
+    text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
     if position:
-        notice = forms.notice(answer.user, "Answer saved.", text, draft_key, back=page_url)
-        return RedirectResponse(f"{home(request)}/next?{position}&{notice}", 303)
-    notice = forms.notice(answer.user, "Answer saved.", text, draft_key)
+        notice = forms.build_notice_query(answer.user, "Answer saved.", text, draft_key, back=page_url)
+        return RedirectResponse(f"{get_base_path(request)}/next?{position}&{notice}", 303)
+    notice = forms.build_notice_query(answer.user, "Answer saved.", text, draft_key)
     return RedirectResponse(f"{page_url}&{notice}", 303)
 
 
-def _redisplay(
+def _render_with_input(
     request: Request,
-    stored_request: OpenRequest,
+    stored_request: StoredRequest,
     user: BaseUser,
-    form_data: forms.Sent,
+    form_data: forms.FormData,
     error: ApiError | None = None,
 ) -> Response:
     """Show the page again, with the user's input."""
     status = error.status if error else 200
-    return _page(request, stored_request, user, status, form_data=form_data, error=error)
+    return _render_request_page(request, stored_request, user, status, form_data=form_data, error=error)
 
 
 @router.get("/to/{packed}")
 async def go_back(request: Request, packed: str, _user: User) -> Response:
     """Return to a Handoff page after login."""
-    path = unpacked(packed)
+    path = decode_return_path(packed)
     if path is None:
         raise ApiError(404, "This page does not exist.")
-    response = RedirectResponse(f"{home(request)}{path}", 302)
+    response = RedirectResponse(f"{get_base_path(request)}{path}", 302)
     response.delete_cookie(RETURN_COOKIE)
     return response
 
 
-def unpacked(text: str) -> str | None:
-    """Decode the path that :func:`_login` has encoded, or return ``None``."""
+def decode_return_path(text: str) -> str | None:
+    """Decode the path that :func:`_redirect_to_login` has encoded, or return ``None``."""
     try:
         path = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)).decode()
     except ValueError:
@@ -238,44 +248,44 @@ def unpacked(text: str) -> str | None:
     return path
 
 
-def _login(request: Request) -> Response:
+def _redirect_to_login(request: Request) -> Response:
     """Redirect to Airflow's login, which redirects back to the page."""
-    root = home(request)
+    root = get_base_path(request)
     path = request.url.path.removeprefix(root)
     if request.url.query:
         path += f"?{request.url.query}"
     # Base64 is unaffected by login pages that decode the URL more than once.
     encoded_path = base64.urlsafe_b64encode(path.encode()).decode().rstrip("=")
-    if base_url := apiserver.base_url().rstrip("/"):
-        handoff_url = f"{base_url}{MOUNT}"
+    if base_url := apiserver.get_base_url().rstrip("/"):
+        handoff_url = f"{base_url}{MOUNT_PATH}"
     else:
         handoff_url = f"{request.url.scheme}://{request.url.netloc}{root}"
     return_url = quote(f"{handoff_url}/to/{encoded_path}", safe="")
-    response = RedirectResponse(f"{root.removesuffix(MOUNT)}/api/v2/auth/login?next={return_url}", 302)
+    response = RedirectResponse(f"{root.removesuffix(MOUNT_PATH)}/api/v2/auth/login?next={return_url}", 302)
     # Some single sign-on flows ignore ``next`` and end on Airflow's home page.
     response.set_cookie(RETURN_COOKIE, encoded_path, max_age=600, httponly=True)
     return response
 
 
-_TITLES = {401: "Session expired", 403: "Access denied", 404: "Not found", 410: "Link no longer valid"}
+_ERROR_TITLES = {401: "Session expired", 403: "Access denied", 404: "Not found", 410: "Link no longer valid"}
 
 
-def _message(request: Request, status: int, text: str, **content: Any) -> Response:
-    title = _TITLES.get(status, "Something went wrong")
-    return render(request, "message.html", status, title=title, text=text, **content)
+def _render_message(request: Request, status: int, text: str, **content: Any) -> Response:
+    title = _ERROR_TITLES.get(status, "Something went wrong")
+    return render_page(request, "message.html", status, title=title, text=text, **content)
 
 
 def _handle_api_error(request: Request, error: Any) -> Response:
     by_link = request.url.path.endswith("/link")
     unsent = []
     current_url = None
-    if isinstance(error, link.Outdated):
-        unsent = error.unsent
+    if isinstance(error, link.OutdatedLink):
+        unsent = error.unsent_changes
         if error.record:
-            current_url = link.current_page(request, error.record)
+            current_url = link.find_pending_page_url(request, error.record)
     if request.method == "POST" and request.url.path.endswith("/answer"):
-        current_url = f"{home(request)}/answer?{request.url.query}"
-    response = _message(
+        current_url = f"{get_base_path(request)}/answer?{request.url.query}"
+    response = _render_message(
         request, error.status, error.detail, by_link=by_link, current=current_url, unsent=unsent
     )
     if error.retry_after is not None:
@@ -283,48 +293,48 @@ def _handle_api_error(request: Request, error: Any) -> Response:
     return response
 
 
-def _offer_login(request: Request, form_data: forms.Sent) -> Response:
+def _offer_login(request: Request, form_data: forms.FormData) -> Response:
     """Keep the input of a user whose login has expired. Returning to the request sends no answer."""
     # The pages' script adds "submission" if it has stored the changes. It never stores a comment.
     is_stored = bool(form_data.get("submission")) and not form_data.get("comment")
     buttons = ("go", "add", "download", "option", "confirmed")
     fields = [(name, text) for name, text in form_data.multi_items() if name not in buttons]
-    url = f"{home(request)}/answer?{request.url.query}"
-    return render(request, "login_expired.html", 401, url=url, is_stored=is_stored, fields=fields)
+    url = f"{get_base_path(request)}/answer?{request.url.query}"
+    return render_page(request, "login_expired.html", 401, url=url, is_stored=is_stored, fields=fields)
 
 
-async def _http(request: Request, error: Any) -> Response:
+async def _handle_http_error(request: Request, error: Any) -> Response:
     if error.status_code in (401, 403) and not request.url.path.endswith("/link"):
         # There is no login, or it has expired.
         if request.method in ("GET", "HEAD"):
-            return _login(request)
+            return _redirect_to_login(request)
         if request.url.path.endswith("/answer"):
             with suppress(ApiError):
-                return _offer_login(request, await forms.sent_by(request))
-        return _message(request, 401, "Nothing was sent. Log in again, and repeat your last step.")
+                return _offer_login(request, await forms.read_form_data(request))
+        return _render_message(request, 401, "Nothing was sent. Log in again, and repeat your last step.")
     if error.status_code == 404:
-        return _message(request, 404, "This page does not exist.")
-    return _message(request, error.status_code, str(error.detail))
+        return _render_message(request, 404, "This page does not exist.")
+    return _render_message(request, error.status_code, str(error.detail))
 
 
-async def _malformed(request: Request, _error: Exception) -> Response:
+async def _handle_invalid_url(request: Request, _error: Exception) -> Response:
     text = "This URL is incomplete. Open the request from a notification or from the inbox."
-    return _message(request, 400, text)
+    return _render_message(request, 400, text)
 
 
-async def _unreadable(request: Request, error: Exception) -> Response:
+async def _handle_unreadable_request(request: Request, error: Exception) -> Response:
     log.error("Could not load a request: %s", error)
-    return _message(request, 503, str(error))
+    return _render_message(request, 503, str(error))
 
 
-def build() -> ASGIApp:
+def build_pages_app() -> ASGIApp:
     """Build the pages."""
     app = FastAPI(openapi_url=None, docs_url=None, redoc_url=None)
     app.add_exception_handler(ApiError, _handle_api_error)
-    handle_database_errors(app, _handle_api_error)
-    app.add_exception_handler(HTTPException, _http)
-    app.add_exception_handler(HandoffError, _unreadable)
-    app.add_exception_handler(RequestValidationError, _malformed)
+    register_database_error_handlers(app, _handle_api_error)
+    app.add_exception_handler(HTTPException, _handle_http_error)
+    app.add_exception_handler(HandoffError, _handle_unreadable_request)
+    app.add_exception_handler(RequestValidationError, _handle_invalid_url)
     app.add_exception_handler(Exception, failures.render_unexpected_error)
     for page_router in (router, link.router, lists.router, export.router, out_of_office.router):
         app.include_router(page_router)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from fastapi import Request, Response
 
 from airflow_handoff.exceptions import describe_import_error
-from airflow_handoff.server.pages.html import render
+from airflow_handoff.server.pages.html import render_page
 
 
 def render_unexpected_error(request: Request, error: Exception) -> Response:
@@ -19,4 +19,4 @@ def render_unexpected_error(request: Request, error: Exception) -> Response:
         "and to check the API server's log."
     )
     by_link = request.url.path.endswith("/link")
-    return render(request, "message.html", 500, title="Something went wrong", text=text, by_link=by_link)
+    return render_page(request, "message.html", 500, title="Something went wrong", text=text, by_link=by_link)

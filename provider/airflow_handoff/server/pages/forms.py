@@ -15,16 +15,16 @@ from starlette.requests import Request
 
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import signing
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
     from airflow_handoff.server.services.users.identity import SignedUser
 
 #: The lifetime of a CSRF token, in seconds.
-MAX_AGE = 24 * 3600
+TOKEN_LIFETIME_SECONDS = 24 * 3600
 #: A form as the browser sent it.
-Sent = QueryParams
+FormData = QueryParams
 _SALT = "airflow_handoff.server.pages"
 _MAX_FIELDS = 20_000
 
@@ -33,7 +33,7 @@ class InvalidForm(ApiError):
     """Raised when form controls contain invalid input."""
 
 
-async def sent_by(request: Request) -> Sent:
+async def read_form_data(request: Request) -> FormData:
     """Read the form that a browser sent."""
     # Browsers without this header are protected by the CSRF token alone.
     if request.headers.get("sec-fetch-site", "same-origin") not in ("same-origin", "none"):
@@ -43,12 +43,12 @@ async def sent_by(request: Request) -> Sent:
         raise ApiError(415, "Send the form as application/x-www-form-urlencoded.")
     try:
         text = (await request.body()).decode()
-        return Sent(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
+        return FormData(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
     except ValueError:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
 
 
-async def after_counting(request: OpenRequest, seconds: float = 5.0) -> OpenRequest:
+async def wait_for_vote_count(request: StoredRequest, seconds: float = 5.0) -> StoredRequest:
     """Wait briefly for a running task that may be applying a correction, and reload its request.
 
     The task clears the vote from the HITL row before it stores its new state, so the form is outdated in
@@ -61,65 +61,67 @@ async def after_counting(request: OpenRequest, seconds: float = 5.0) -> OpenRequ
     may_change = is_rewritten and state and state.policy and state.question.form
     while may_change and request.status is RequestStatus.BUSY and time.monotonic() < give_up_at:
         await asyncio.sleep(0.2)
-        request = await run_in_threadpool(OpenRequest.at, request.task_key)
+        request = await run_in_threadpool(StoredRequest.load, request.task_key)
     return request
 
 
-def notice(user: BaseUser | SignedUser, title: str, text: str = "", forget: str = "", back: str = "") -> str:
+def build_notice_query(
+    user: BaseUser | SignedUser, title: str, text: str = "", forget: str = "", back: str = ""
+) -> str:
     """Return the query parameter that shows a confirmation on the next page.
 
     :param forget: The storage key of the changes that were sent, which that page removes from the browser.
     :param back: The URL of the answered request, if the next page shows something else.
     """
-    signed_notice = sealed([title, text, forget, back], f"notice:{user.get_id()}")
+    signed_notice = sign_value([title, text, forget, back], f"notice:{user.get_id()}")
     return f"sent={signed_notice}"
 
 
 def read_notice(parameter: str, user: BaseUser | SignedUser) -> dict[str, Any] | None:
-    """Return the confirmation created by :func:`notice`, if it is valid for this user."""
-    fields = unsealed(parameter, f"notice:{user.get_id()}")
+    """Return the confirmation created by :func:`build_notice_query`, if it is valid for this user."""
+    fields = read_signed_value(parameter, f"notice:{user.get_id()}")
     if not fields:
         return None
     return {"kind": "good", **dict(zip(("title", "text", "forget", "back"), fields, strict=False))}
 
 
-def mark(audience: str) -> str:
+def create_csrf_token(audience: str) -> str:
     """Return a CSRF token for a user or link."""
-    return str(_serializer().dumps(_digest(audience)))
+    return str(_require_serializer().dumps(_hash_audience(audience)))
 
 
-def sealed(value: object, audience: str) -> str:
+def sign_value(value: object, audience: str) -> str:
     """Sign a value for one user or purpose, to pass it to the next page in the URL."""
-    return str(_serializer().dumps([_digest(audience), value]))
+    return str(_require_serializer().dumps([_hash_audience(audience), value]))
 
 
-def unsealed(text: str, audience: str) -> Any:
-    """Verify the output of :func:`sealed`. Return ``None`` if it is invalid or has expired."""
+def read_signed_value(text: str, audience: str) -> Any:
+    """Verify the output of :func:`sign_value`. Return ``None`` if it is invalid or has expired."""
     try:
-        audience_hash, value = _serializer().loads(text, max_age=MAX_AGE)
+        audience_hash, value = _require_serializer().loads(text, max_age=TOKEN_LIFETIME_SECONDS)
     except (itsdangerous.BadData, ValueError):
         return None
-    return value if audience_hash == _digest(audience) else None
+    return value if audience_hash == _hash_audience(audience) else None
 
 
-def check_mark(form_data: Sent, audience: str) -> None:
+def verify_csrf_token(form_data: FormData, audience: str) -> None:
     """Verify a form's CSRF token."""
     try:
-        audience_hash = _serializer().loads(form_data.get("mark", ""), max_age=MAX_AGE)
+        audience_hash = _require_serializer().loads(form_data.get("mark", ""), max_age=TOKEN_LIFETIME_SECONDS)
     except itsdangerous.SignatureExpired:
         raise ApiError(403, "This page has expired. Reload it and try again.") from None
     except itsdangerous.BadData:
         audience_hash = None
-    if audience_hash != _digest(audience):
+    if audience_hash != _hash_audience(audience):
         raise ApiError(403, "This form is not valid for your session. Reload the page and try again.")
 
 
-def _digest(audience: str) -> str:
+def _hash_audience(audience: str) -> str:
     return hashlib.sha256(audience.encode()).hexdigest()[:32]
 
 
-def _serializer() -> itsdangerous.URLSafeTimedSerializer:
-    serializer = signing.serializer(_SALT)
+def _require_serializer() -> itsdangerous.URLSafeTimedSerializer:
+    serializer = signing.build_serializer(_SALT)
     if serializer is None:
         raise ApiError(503, "This page requires [api] secret_key. Set the same value on all API servers.")
     return serializer

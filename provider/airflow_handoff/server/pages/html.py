@@ -13,14 +13,18 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from airflow_handoff import __version__
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.delivery.links import request_query
+from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.fields.temporal import format_datetime
-from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, as_html
-from airflow_handoff.server.pages.localization import due, formats_of, relative
+from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, render_html
+from airflow_handoff.server.pages.localization import (
+    format_deadline,
+    format_relative_time,
+    read_browser_formats,
+)
 
 #: Nothing from other hosts, no inline scripts, and no frames outside of Airflow.
-POLICY = (
+CONTENT_SECURITY_POLICY = (
     "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; form-action 'self'; "
     "connect-src 'self'; base-uri 'none'; frame-ancestors {ancestors}"
 )
@@ -33,33 +37,35 @@ def _format_count(context: jinja2.runtime.Context, count: int) -> str:
 
 
 @functools.cache
-def _templates() -> jinja2.Environment:
+def _get_jinja_environment() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
     environment = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
-    environment.filters.update(relative=relative, due=due, datetime=format_datetime, number=_format_count)
+    environment.filters.update(
+        relative=format_relative_time, due=format_deadline, datetime=format_datetime, number=_format_count
+    )
     return environment
 
 
-def home(request: Request) -> str:
+def get_base_path(request: Request) -> str:
     """Return the path prefix of Handoff's pages, including that of ``[api] base_url``."""
     return str(request.scope.get("root_path", ""))
 
 
-def page_of(request: Request, record: RequestRecord) -> str:
+def build_page_url(request: Request, record: RequestRecord) -> str:
     """Return the path of the page on which a request is answered."""
-    return f"{home(request)}/answer?{request_query(*record.coordinates[:4], record.iteration)}"
+    return f"{get_base_path(request)}/answer?{build_request_query(*record.task_key[:4], record.iteration)}"
 
 
 def render_template(template: str, **values: object) -> str:
     """Render a template."""
-    return _templates().get_template(template).render(values)
+    return _get_jinja_environment().get_template(template).render(values)
 
 
-def render(request: Request, template: str, status: int = 200, **values: object) -> HTMLResponse:
+def render_page(request: Request, template: str, status: int = 200, **values: object) -> HTMLResponse:
     """Render a page."""
-    root = home(request)
+    root = get_base_path(request)
     context = {"home": root, "airflow": root.removesuffix("/handoff"), "version": __version__, **values}
-    context |= {"formats": formats_of(request), "reloadable": request.method == "GET"}
+    context |= {"formats": read_browser_formats(request), "reloadable": request.method == "GET"}
     return HTMLResponse(render_template(template, **context), status)
 
 
@@ -75,7 +81,7 @@ class SecurityHeaders:
         ancestors = "'none'" if is_link_page else "'self'"
         is_static = "/static/" in scope["path"]
         headers = {
-            "content-security-policy": POLICY.format(ancestors=ancestors),
+            "content-security-policy": CONTENT_SECURITY_POLICY.format(ancestors=ancestors),
             "referrer-policy": "no-referrer",
             "x-content-type-options": "nosniff",
             "x-frame-options": "DENY" if is_link_page else "SAMEORIGIN",
@@ -92,6 +98,6 @@ class SecurityHeaders:
         await self.app(scope, receive, send_with_headers)
 
 
-def markdown(text: str | None, limit: int | None = MAX_CHARS) -> Markup:
+def render_markdown(text: str | None, limit: int | None = MAX_CHARS) -> Markup:
     """Render up to *limit* characters of Markdown as HTML that is safe to show."""
-    return Markup(as_html(text, limit, on_page=True))  # noqa: S704 - the parser escapes raw HTML
+    return Markup(render_html(text, limit, on_page=True))  # noqa: S704 - the parser escapes raw HTML

@@ -19,22 +19,22 @@ from airflow_handoff.server.errors import ApiError
 ZONE_COOKIE = "handoff-zone"
 
 
-def formats_of(request: Request) -> Formats:
+def read_browser_formats(request: Request) -> Formats:
     """Return the browser's preferred formats."""
-    zone = _zone(request.cookies.get(ZONE_COOKIE))
+    zone = _parse_zone(request.cookies.get(ZONE_COOKIE))
     for preference in request.headers.get("accept-language", "").split(",")[:5]:
         tag = preference.partition(";")[0].strip()
-        if locale := _locale(tag):
+        if locale := _parse_locale(tag):
             return Formats(locale, zone)
     return Formats("en", zone)
 
 
-def submitted_formats(form_data: QueryParams) -> Formats:
+def read_submitted_formats(form_data: QueryParams) -> Formats:
     """Return the formats in which a submitted form was rendered, even if the preferences changed since."""
-    return Formats(_locale(form_data.get("locale", "")), _zone(form_data.get("zone")))
+    return Formats(_parse_locale(form_data.get("locale", "")), _parse_zone(form_data.get("zone")))
 
 
-def _locale(tag: str) -> str | None:
+def _parse_locale(tag: str) -> str | None:
     if re.fullmatch(r"[A-Za-z]{2,3}([-_][A-Za-z0-9]{2,8}){0,3}", tag):
         name = tag.replace("-", "_")
         for candidate in (name, name.partition("_")[0]):
@@ -43,14 +43,14 @@ def _locale(tag: str) -> str | None:
     return None
 
 
-def _zone(name: str | None) -> tzinfo:
+def _parse_zone(name: str | None) -> tzinfo:
     if name:
         with suppress(ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
             return zoneinfo.ZoneInfo(name)
     return timezone.utc
 
 
-def days(first_day: str, last_day: str, zone: tzinfo) -> tuple[datetime | None, datetime | None]:
+def parse_date_range(first_day: str, last_day: str, zone: tzinfo) -> tuple[datetime | None, datetime | None]:
     """Return the start of the first day and the end of the last. An empty date input means no limit.
 
     :raises ApiError: If a date is invalid, or they are in the wrong order.
@@ -71,7 +71,7 @@ def days(first_day: str, last_day: str, zone: tzinfo) -> tuple[datetime | None, 
     return start, end
 
 
-def relative(timestamp: datetime, now: datetime | None = None) -> str:
+def format_relative_time(timestamp: datetime, now: datetime | None = None) -> str:
     """Return ``in 3 hours`` or ``3 hours ago``, rounded down to at least two whole units."""
     seconds = (timestamp - (now or datetime.now(timezone.utc))).total_seconds()
     for unit_seconds, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
@@ -81,13 +81,13 @@ def relative(timestamp: datetime, now: datetime | None = None) -> str:
     return "in a moment" if seconds > 0 else "just now"
 
 
-def due(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:
+def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:
     """Describe a deadline briefly: ``in 5 hours``, ``tomorrow``, ``Friday`` or a date."""
     now = now or datetime.now(timezone.utc)
     day = timestamp.astimezone(formats.zone).date()
     days_left = (day - now.astimezone(formats.zone).date()).days
     if (timestamp - now).days < 1 or days_left < 1:
-        return relative(timestamp, now)
+        return format_relative_time(timestamp, now)
     if days_left == 1:
         return "tomorrow"
     if days_left < 7:

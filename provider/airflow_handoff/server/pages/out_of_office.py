@@ -13,9 +13,13 @@ from starlette.responses import RedirectResponse
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
-from airflow_handoff.server.pages.html import home, render
+from airflow_handoff.server.pages.html import get_base_path, render_page
 from airflow_handoff.server.pages.inbox import lists
-from airflow_handoff.server.pages.localization import days, formats_of, submitted_formats
+from airflow_handoff.server.pages.localization import (
+    parse_date_range,
+    read_browser_formats,
+    read_submitted_formats,
+)
 from airflow_handoff.server.services.users import delegations
 
 if TYPE_CHECKING:
@@ -27,79 +31,81 @@ router = APIRouter()
 @router.get("/out-of-office")
 def show(request: Request, user: User, sent: str = "") -> Response:
     """Show the user's delegations, and the form for a new one."""
-    return _page(request, user, notice=forms.read_notice(sent, user))
+    return _render_delegations(request, user, notice=forms.read_notice(sent, user))
 
 
 @router.post("/out-of-office")
 async def submit(request: Request, user: User) -> Response:
     """Create or revoke a delegation."""
-    form_data = await forms.sent_by(request)
-    forms.check_mark(form_data, f"user:{user.get_id()}")
+    form_data = await forms.read_form_data(request)
+    forms.verify_csrf_token(form_data, f"user:{user.get_id()}")
     if "revoke" in form_data:
-        handle_form = _revoke
+        handle_form = _revoke_delegation
         typed_values = {}
     else:
-        handle_form = _delegate
+        handle_form = _create_delegation
         typed_values = dict(form_data)
     try:
         notice = await run_in_threadpool(handle_form, user, form_data)
     except ApiError as error:
         error_notice = {"kind": "bad", "title": error.detail}
         return await run_in_threadpool(
-            _page, request, user, error.status, notice=error_notice, typed=typed_values
+            _render_delegations, request, user, error.status, notice=error_notice, typed=typed_values
         )
-    return RedirectResponse(f"{home(request)}/out-of-office?{notice}", 303)
+    return RedirectResponse(f"{get_base_path(request)}/out-of-office?{notice}", 303)
 
 
-def _delegate(user: BaseUser, form_data: forms.Sent) -> str:
+def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     # Only users who may delegate are allowed to search the accounts.
     if not delegations.may_delegate(user):
         raise ApiError(403, "You may not answer requests, and so cannot delegate.")
     receiver = form_data.get("to", "").strip()
     if not 0 < len(receiver) <= 250 or not receiver.isprintable():
         raise ApiError(400, "Enter the name, username or email address of your delegate.")
-    start, until = days(
-        form_data.get("first", ""), form_data.get("last", ""), submitted_formats(form_data).zone
+    start, until = parse_date_range(
+        form_data.get("first", ""), form_data.get("last", ""), read_submitted_formats(form_data).zone
     )
     if until is None or until <= datetime.now(timezone.utc):
         raise ApiError(400, "Enter a last day that is today or later.")
-    delegation, pending_count = delegations.delegate(user, None, users.resolve(receiver), until, start)
+    delegation, pending_count = delegations.create_delegation(
+        user, None, users.resolve_username(receiver), until, start
+    )
     text = ""
     if pending_count:
         noun = "request" if pending_count == 1 else "requests"
         text = f"It applies to {pending_count} pending {noun}."
     if not delegations.can_verify_user(delegation.receiver):
         text += " Airflow cannot verify this username, so check its spelling."
-    return forms.notice(user, f"Delegation to {delegation.receiver} saved.", text)
+    return forms.build_notice_query(user, f"Delegation to {delegation.receiver} saved.", text)
 
 
-def _revoke(user: BaseUser, form_data: forms.Sent) -> str:
-    outgoing, _ = delegations.concerning(user)
+def _revoke_delegation(user: BaseUser, form_data: forms.FormData) -> str:
+    outgoing, _ = delegations.list_user_delegations(user)
     for delegation in outgoing:
         if f"{delegation.until.isoformat()} {delegation.receiver}" == form_data["revoke"]:
-            delegations.end(user, delegation.delegator, delegation.receiver, delegation.until)
-            return forms.notice(user, f"Delegation to {delegation.receiver} revoked.")
+            delegations.end_delegation(user, delegation.delegator, delegation.receiver, delegation.until)
+            return forms.build_notice_query(user, f"Delegation to {delegation.receiver} revoked.")
     raise ApiError(404, "This delegation has already ended.")
 
 
-def _page(request: Request, user: BaseUser, status: int = 200, **content: Any) -> Response:
-    outgoing, incoming = delegations.concerning(user)
+def _render_delegations(request: Request, user: BaseUser, status: int = 200, **content: Any) -> Response:
+    outgoing, incoming = delegations.list_user_delegations(user)
     may_delegate = delegations.may_delegate(user)
-    now = datetime.now(formats_of(request).zone)
+    now = datetime.now(read_browser_formats(request).zone)
     content.setdefault("typed", {})
-    return render(
+    return render_page(
         request,
         "out_of_office.html",
         status,
-        **users.header(user),
+        **users.build_header_context(user),
         **content,
         titles=lists.TITLES,
         query=lists.ListQuery(),
         given=outgoing,
         received=incoming,
         may_delegate=may_delegate,
-        users=users.colleagues(user) if may_delegate else (),
-        names=users.Names(),
+        users=users.list_other_users(user) if may_delegate else (),
+        names=users.DisplayNames(),
         now=now,
-        mark=forms.mark(f"user:{user.get_id()}"),
+        mark=forms.create_csrf_token(f"user:{user.get_id()}"),
     )

@@ -8,22 +8,22 @@ from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import requesters
-from airflow_handoff.hitl.approvers import listed, turns
+from airflow_handoff.hitl.approvers import find_eligible_users, join_with_and
 from airflow_handoff.hitl.policy import needed_approvals
-from airflow_handoff.hitl.presentation.text import starter
+from airflow_handoff.hitl.presentation.text import describe_run_trigger
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
-from airflow_handoff.hitl.votes import can_fill, filled
-from airflow_handoff.server.pages.users import Names
+from airflow_handoff.hitl.votes import can_fill_slot, count_filled_slots
+from airflow_handoff.server.pages.users import DisplayNames
 from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers import withdrawal
-from airflow_handoff.server.services.answers.validation import over
+from airflow_handoff.server.services.answers.validation import describe_finished_task
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.lists.runs import Outcome, outcomes_of
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 _MAX_NAMES = 3
-_SUPERSEDED = "This request was cancelled because a newer run was approved."
+_SUPERSEDED_MESSAGE = "This request was cancelled because a newer run was approved."
 _VERBS: dict[tuple[str, ...], str] = {(APPROVE,): "approved", (REJECT,): "rejected"}
 
 
@@ -37,21 +37,21 @@ class Status(NamedTuple):
     text: str
 
 
-def requester(request: OpenRequest) -> str:
+def read_requester_name(request: StoredRequest) -> str:
     """Name the user or event that triggered the request's Dag run."""
-    return requesters_of([request])[0]
+    return read_requester_names([request])[0]
 
 
-def requesters_of(requests: Sequence[OpenRequest]) -> list[str]:
-    """Like :func:`requester`, with one query. Airflow may record a display name instead of the username."""
+def read_requester_names(requests: Sequence[StoredRequest]) -> list[str]:
+    """Like :func:`read_requester_name`, with one query. Airflow may record a display name instead of the username."""
     records = [request.record for request in requests]
     accounts = {}
     if any(record.started_by for record in records):
-        accounts = requesters.recorded_for(records)
+        accounts = requesters.read_requesters(records)
     names = []
     for record in records:
         username = accounts.get(record.ti_id, {}).get("username", record.started_by)
-        names.append(starter(username, record.run_type))
+        names.append(describe_run_trigger(username, record.run_type))
     return names
 
 
@@ -60,17 +60,17 @@ def classify_answer(options: Sequence[str]) -> str:
     return _VERBS.get(tuple(options), "answered")
 
 
-def verb(options: Sequence[str]) -> str:
+def describe_choice(options: Sequence[str]) -> str:
     """Describe an answer as ``approved``, ``rejected`` or ``chose a, b``."""
     return _VERBS.get(tuple(options)) or f"chose {', '.join(options)}"
 
 
-def status_of(request: OpenRequest, names: Names | None = None) -> Status:
+def describe_status(request: StoredRequest, names: DisplayNames | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
     row = request.record.row
     status = request.status
     if names is None:
-        names = Names()
+        names = DisplayNames()
     if row is None and status is RequestStatus.OVER:
         return _describe_task_that_never_asked(request)
     if row is None:
@@ -81,27 +81,27 @@ def status_of(request: OpenRequest, names: Names | None = None) -> Status:
         )
     if row.responded_at is not None:
         respondent_name = names[row.responded_by["name"]] if row.responded_by else None
-        return answer_status(row.chosen_options, respondent_name)
+        return build_answer_status(row.chosen_options, respondent_name)
     if status is RequestStatus.OVER:
-        return Status("closed", why_closed(request))
-    if status is RequestStatus.BUSY and (withdrawal_message := withdrawal.withdrawn(request)):
+        return Status("closed", explain_closure(request))
+    if status is RequestStatus.BUSY and (withdrawal_message := withdrawal.describe_withdrawal(request)):
         return Status("closed", withdrawal_message)
-    return Status("pending", _waiting_for(request, names))
+    return Status("pending", _describe_pending_assignees(request, names))
 
 
-def _describe_task_that_never_asked(request: OpenRequest) -> Status:
-    outcome = outcomes_of([request]).get(request.record.ti_id, {}).get("outcome", "")
+def _describe_task_that_never_asked(request: StoredRequest) -> Status:
+    outcome = read_outcomes([request]).get(request.record.ti_id, {}).get("outcome", "")
     if outcome.endswith("_by_rule"):
         kind = outcome.removesuffix("_by_rule")
         return Status(kind, f"{kind.capitalize()} by rule, without asking")
     if outcome:
-        return Status("closed", why_closed(request))
+        return Status("closed", explain_closure(request))
     if request.record.state == "failed":
         return Status("closed", "This task failed before asking.")
     return Status("closed", "This task finished without asking.")
 
 
-def answer_status(options: Sequence[str], user: str | None) -> Status:
+def build_answer_status(options: Sequence[str], user: str | None) -> Status:
     """Summarize an answer. It has no user if the defaults were applied."""
     kind = classify_answer(options)
     cause = f"by {user}" if user else "on timeout"
@@ -111,64 +111,68 @@ def answer_status(options: Sequence[str], user: str | None) -> Status:
     return Status(kind, text)
 
 
-def final_status(request: OpenRequest, last_answer: Status, names: Names | None = None) -> Status:
+def read_final_status(
+    request: StoredRequest, last_answer: Status, names: DisplayNames | None = None
+) -> Status:
     """Replace the status of a quorum's last approval with that of the whole vote, once it is recorded.
 
     Mark Success overrides any answer.
     """
     if names is None:
-        names = Names()
+        names = DisplayNames()
     for entry in reading.read_entries(request.task_key, Event.MARKED, limit=100):
         if entry.details.ti_id == request.record.ti_id:
-            return Status("closed", f"Marked as successful by {names[entry.who or '']}")
+            return Status("closed", f"Marked as successful by {names[entry.owner or '']}")
     if last_answer.kind != "approved":
         return last_answer
-    outcome = outcomes_of([request]).get(request.record.ti_id)
-    return decided_status(outcome, last_answer, names)
+    outcome = read_outcomes([request]).get(request.record.ti_id)
+    return build_outcome_status(outcome, last_answer, names)
 
 
-def decided_status(outcome: Outcome | None, last_answer: Status, names: Names) -> Status:
+def build_outcome_status(outcome: Outcome | None, last_answer: Status, names: DisplayNames) -> Status:
     """Name every approver of an outcome."""
     if outcome is None or last_answer.kind != "approved":
         return last_answer
     if outcome["outcome"] == "superseded":
-        return Status("closed", _SUPERSEDED)
+        return Status("closed", _SUPERSEDED_MESSAGE)
     if outcome["outcome"] == "rejected":
         return Status("rejected", "Rejected because the quorum was not reached")
     approvers = []
     for vote in map(Vote.model_validate, outcome.get("votes") or ()):
         if vote.approved and vote.respondent:
             delegator = vote.on_behalf_of.name if vote.on_behalf_of else None
-            approvers.append(names.acting(vote.respondent.name, delegator))
+            approvers.append(names.format_with_delegator(vote.respondent.name, delegator))
     if not approvers:  # With a custom XCom backend, only the voters are known.
         voters = outcome.get("voters") or ()
         approvers = [names[voter["name"]] for voter in voters if voter["options"] == [APPROVE]]
     if not approvers:
         return last_answer
-    return answer_status([APPROVE], listed(approvers))
+    return build_answer_status([APPROVE], join_with_and(approvers))
 
 
-def _waiting_for(request: OpenRequest, display_names: Names) -> str:
+def _describe_pending_assignees(request: StoredRequest, display_names: DisplayNames) -> str:
     state = request.state
     now = datetime.now(timezone.utc)
     if state is None:
         names = [user.name for user in request.question.assigned_users]
-        return f"Waiting for {_names(names, 'or', display_names)}"
+        return f"Waiting for {_join_names(names, 'or', display_names)}"
     if state.callback is not None:
         return "Waiting for a callback"
-    slots = {user: delegator or user for user, delegator in turns(state, now).items()}
-    slots = {user: slot for user, slot in slots.items() if not state.vote_of(slot)}
+    slots = {user: delegator or user for user, delegator in find_eligible_users(state, now).items()}
+    slots = {user: slot for user, slot in slots.items() if not state.find_vote(slot)}
     approval_count = 0
     needed_count = 1
     rules = state.policy
     if state.kind == "approval" and rules is not None:
-        approval_count = filled(rules, state.votes)
+        approval_count = count_filled_slots(rules, state.votes)
         needed_count = needed_approvals(rules)
         if rules.groups:
-            useful_slots = {user: slot for user, slot in slots.items() if can_fill(rules, state.votes, slot)}
+            useful_slots = {
+                user: slot for user, slot in slots.items() if can_fill_slot(rules, state.votes, slot)
+            }
             slots = useful_slots or slots
     conjunction = "and" if needed_count - approval_count >= len(slots) else "or"
-    assignees = _names([user.name for user in slots], conjunction, display_names)
+    assignees = _join_names([user.name for user in slots], conjunction, display_names)
     if approval_count and not slots:
         assignees = "another approver"
     if needed_count > 1:
@@ -176,8 +180,8 @@ def _waiting_for(request: OpenRequest, display_names: Names) -> str:
     return f"Waiting for {assignees}"
 
 
-def _names(names: list[str], conjunction: str, display_names: Names) -> str:
-    names = sorted(names, key=lambda name: name != display_names.reader)
+def _join_names(names: list[str], conjunction: str, display_names: DisplayNames) -> str:
+    names = sorted(names, key=lambda name: name != display_names.viewer_name)
     labels = [display_names[name] for name in names[:_MAX_NAMES]]
     if len(names) > _MAX_NAMES:
         labels[-1] = f"{len(names) - _MAX_NAMES + 1} others"
@@ -186,27 +190,27 @@ def _names(names: list[str], conjunction: str, display_names: Names) -> str:
     return "".join(labels) or "an answer"
 
 
-def why_closed(request: OpenRequest) -> str:
+def explain_closure(request: StoredRequest) -> str:
     """Explain why a request ended without an answer."""
-    if withdrawal_message := withdrawal.withdrawn(request):
+    if withdrawal_message := withdrawal.describe_withdrawal(request):
         return withdrawal_message
-    outcome = outcomes_of([request]).get(request.record.ti_id)
+    outcome = read_outcomes([request]).get(request.record.ti_id)
     if outcome is None:
         run_deadline = request.run_deadline
         ended_at = request.record.updated_at
         if request.record.state == "skipped" and run_deadline and ended_at and run_deadline <= ended_at:
             return "This request is no longer open because its Dag run timed out."
-        return quorum.why_not_opened(request) or over(request)
+        return quorum.read_not_opened_reason(request) or describe_finished_task(request)
     if outcome["outcome"] == "superseded":
-        return _SUPERSEDED
+        return _SUPERSEDED_MESSAGE
     if outcome["outcome"] == "timed_out":
         missing = "enough votes" if outcome.get("voters") else "an answer"
         return f"This request timed out without {missing}."
     reason = "timed out" if outcome.get("timedout") else "is no longer open"
-    return f"This request {reason}. Outcome: {task_result(request, outcome)}."
+    return f"This request {reason}. Outcome: {describe_task_result(request, outcome)}."
 
 
-def task_result(request: OpenRequest, outcome: Outcome | None) -> str:
+def describe_task_result(request: StoredRequest, outcome: Outcome | None) -> str:
     """Describe what the task did after the answer, or return an empty string if that is unknown."""
     record = request.record
     has_failed = record.state in ("failed", "up_for_retry")
@@ -225,6 +229,8 @@ def task_result(request: OpenRequest, outcome: Outcome | None) -> str:
         return result
     if has_failed and not (record.row and record.row.responded_at):
         return f"{attempt} failed"
-    if has_failed and record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id):
+    if has_failed and record.task_id in approval_keys.read_approval_keys(
+        record.dag_id, record.dag_version_id
+    ):
         return f"{attempt} failed before processing the answer"
     return ""

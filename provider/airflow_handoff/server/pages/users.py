@@ -8,18 +8,18 @@ from airflow_handoff._airflow import accounts
 from airflow_handoff._airflow.accounts import Account
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.users.respondents import unknown_users
+from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.respondents import find_unknown_users
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
     from airflow_handoff.server.services.users.identity import SignedUser
 
-_MAX_LISTED = 500
-_MAX_SUGGESTED = 5
+_MAX_LISTED_USERS = 500
+_MAX_SUGGESTIONS = 5
 
 
-class Names(dict[str, str]):
+class DisplayNames(dict[str, str]):
     """Maps usernames and email addresses to the one name that pages use, looking each one up once.
 
     It includes the username, because users can edit their display name, so that is no evidence of who acted.
@@ -28,13 +28,13 @@ class Names(dict[str, str]):
     """
 
     def __init__(self, viewer: BaseUser | SignedUser | None = None) -> None:
-        self.reader = str(viewer.get_name()) if viewer else None
+        self.viewer_name = str(viewer.get_name()) if viewer else None
 
     def __missing__(self, name: str) -> str:
         # A numeric username would be looked up as the ID of another user.
-        account = None if name.isdecimal() else accounts.find([name]).get(name)
+        account = None if name.isdecimal() else accounts.find_accounts([name]).get(name)
         username = account.username if account else name
-        if username == self.reader:
+        if username == self.viewer_name:
             label = "you"
         elif account and account.display_name not in ("", username):
             label = f"{account.display_name} ({username})"
@@ -42,54 +42,58 @@ class Names(dict[str, str]):
             label = username
         return self.setdefault(name, label)
 
-    def acting(self, name: str, delegator: str | None) -> str:
+    def format_with_delegator(self, name: str, delegator: str | None) -> str:
         """Name a user who may have answered as a delegate."""
         return f"{self[name]} for {self[delegator]}" if delegator else self[name]
 
 
-def header(user: BaseUser) -> dict[str, Any]:
+def build_header_context(user: BaseUser) -> dict[str, Any]:
     """Return the template variables that name the logged-in user."""
-    account = Account.of(user)
+    account = Account.from_user(user)
     return {"who": account.username, "display_name": account.display_name}
 
 
-def candidates(request: OpenRequest) -> list[Account]:
+def list_reassignment_candidates(request: StoredRequest) -> list[Account]:
     """Return the active users who are neither assigned to the request nor excluded from it."""
     ineligible_users = list(request.question.assigned_users)
     if request.state and request.state.policy:
         ineligible_users += [exclusion.person for exclusion in request.state.policy.excluded]
-    users = accounts.search("", _MAX_LISTED)
+    users = accounts.search_accounts("", _MAX_LISTED_USERS)
     return [
         user for user in users if not Respondent(id=user.id, name=user.username).is_one_of(ineligible_users)
     ]
 
 
-def colleagues(user: BaseUser) -> list[Account]:
+def list_other_users(user: BaseUser) -> list[Account]:
     """Return the other active users."""
-    return [account for account in accounts.search("", _MAX_LISTED) if account.id != str(user.get_id())]
+    return [
+        account
+        for account in accounts.search_accounts("", _MAX_LISTED_USERS)
+        if account.id != str(user.get_id())
+    ]
 
 
-def matching(text: str) -> list[str]:
+def search_usernames(text: str) -> list[str]:
     """Return the usernames of the active users whose full name contains *text*."""
     return [
         account.username
-        for account in accounts.search(text, _MAX_LISTED)
+        for account in accounts.search_accounts(text, _MAX_LISTED_USERS)
         if text.lower() in account.display_name.lower()
     ]
 
 
-def resolve(text: str) -> str:
+def resolve_username(text: str) -> str:
     """Return the username for a username, email address or full name, ignoring case.
 
     :raises ApiError: With suggestions, if the text matches only partly or is ambiguous.
     """
-    matches = accounts.search(text, _MAX_LISTED)
+    matches = accounts.search_accounts(text, _MAX_LISTED_USERS)
     # Users can edit their full name, so it must not take precedence over another user's username or email.
     for field in ("username", "email", "display_name"):
         exact_matches = [user for user in matches if getattr(user, field).casefold() == text.casefold()]
         if len(exact_matches) == 1:
             return exact_matches[0].username
-    if not matches or not unknown_users([Respondent.of(text)]):
+    if not matches or not find_unknown_users([Respondent.from_value(text)]):
         return text
-    names = ", ".join(f"{user.display_name} ({user.username})" for user in matches[:_MAX_SUGGESTED])
+    names = ", ".join(f"{user.display_name} ({user.username})" for user in matches[:_MAX_SUGGESTIONS])
     raise ApiError(400, f"{text} does not identify one user. Did you mean: {names}?")

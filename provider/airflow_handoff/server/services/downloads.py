@@ -14,56 +14,62 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import history, snapshots
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 
-def listed(user: BaseUser, task_key: TaskKey, try_number: int | None) -> list[File]:
+def list_request_files(user: BaseUser, task_key: TaskKey, try_number: int | None) -> list[File]:
     """Return the files of an attempt, by default the latest."""
-    record, attempts = _read(user, task_key)
-    if record and try_number in (None, record.try_number) and (state := OpenRequest.of(record).state):
+    record, attempts = _authorize_and_read(user, task_key)
+    if (
+        record
+        and try_number in (None, record.try_number)
+        and (state := StoredRequest.from_record(record).state)
+    ):
         return list(state.files)
     for attempt in attempts:
         if try_number in (None, attempt.entries[0].try_number):
-            return snapshots.files_in(attempt.question, is_released=attempt.is_released)
+            return snapshots.list_files(attempt.question, is_released=attempt.is_released)
     suffix = f" in attempt {try_number}" if try_number else ""
     raise ApiError(404, f"There is no record of {task_key}{suffix}.")
 
 
-def serve(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None) -> Response:
+def serve_file(user: BaseUser, task_key: TaskKey, sha256: str, table: str | None) -> Response:
     """Return a file that the request lists or has listed.
 
     :param table: The field whose rows to return as CSV.
     """
-    record, attempts = _read(user, task_key)
-    state = OpenRequest.of(record).state if record else None
-    all_snapshots = [snapshots.of_files(state.table, state.attachments)] if state else []
+    record, attempts = _authorize_and_read(user, task_key)
+    state = StoredRequest.from_record(record).state if record else None
+    all_snapshots = [snapshots.build_file_snapshot(state.table, state.attachments)] if state else []
     all_snapshots += [snapshot for attempt in attempts for snapshot in attempt.snapshots]
     matches = [
         (snapshot, file)
         for snapshot in all_snapshots
-        for file in snapshots.files_in(snapshot)
+        for file in snapshots.list_files(snapshot)
         if file.sha256 == sha256
     ]
     if not matches:
         raise ApiError(404, f"The request {task_key} has no file with this SHA-256.")
     snapshot, file = matches[0]
-    if (content := request_files.read(record or task_key, file)) is None:
+    if (content := request_files.read_file(record or task_key, file)) is None:
         raise ApiError(404, f"{file.name!r} is no longer stored. Only its name, size and hash are left.")
     if table is None:
-        return request_files.download(file.name, content)
-    tables = snapshots.tables_of_file(snapshot, file, content)
+        return request_files.build_download_response(file.name, content)
+    tables = snapshots.parse_file_tables(snapshot, file, content)
     for audit_table in tables:
         if audit_table.field == table:
-            return request_files.download(
-                f"{table}-{file.name[:-5]}.csv", workbook.as_csv(audit_table.columns, audit_table.rows)
+            return request_files.build_download_response(
+                f"{table}-{file.name[:-5]}.csv", workbook.render_csv(audit_table.columns, audit_table.rows)
             )
     raise ApiError(400, f"{file.name!r} has no table {table!r}.")
 
 
-def _read(user: BaseUser, task_key: TaskKey) -> tuple[records.RequestRecord | None, list[history.Attempt]]:
+def _authorize_and_read(
+    user: BaseUser, task_key: TaskKey
+) -> tuple[records.RequestRecord | None, list[history.RecordedAttempt]]:
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    return records.read_request(*task_key), history.recorded(user, task_key)
+    return records.read_request(*task_key), history.read_recorded_attempts(user, task_key)

@@ -8,42 +8,47 @@ from datetime import datetime, timezone
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import keys
 from airflow_handoff._store import xcoms
-from airflow_handoff.hitl.approvers import at_level, level_at, listed, open_to
+from airflow_handoff.hitl.approvers import (
+    compute_escalation_level,
+    join_with_and,
+    list_assignees_and_delegates,
+    list_users_at_level,
+)
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import missing
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.hitl.votes import describe_missing_approvals
+from airflow_handoff.server.services.request import StoredRequest
 
 
-def warnings(requests: Sequence[OpenRequest]) -> list[str]:
+def describe_unreachable_quorums(requests: Sequence[StoredRequest]) -> list[str]:
     """Return for each pending request why its quorum is out of reach, or an empty string."""
     states = [_get_state_with_quorum(request) for request in requests]
     names: set[str] = set()
     for state in filter(None, states):
-        for user in open_to(state):
+        for user in list_assignees_and_delegates(state):
             names.update((user.id, user.name))
-    active_names = apiserver.known_users(names) if names else None
+    active_names = apiserver.filter_known_users(names) if names else None
     if active_names is None:
         return [""] * len(states)
-    return [_warning(state, active_names) if state else "" for state in states]
+    return [_describe_unreachable_quorum(state, active_names) if state else "" for state in states]
 
 
-def _get_state_with_quorum(request: OpenRequest) -> RequestState | None:
+def _get_state_with_quorum(request: StoredRequest) -> RequestState | None:
     """Return the state of a request, or ``None`` unless it needs several approvals."""
-    state = request.once_counted().state
+    state = request.apply_pending_vote().state
     if state and state.policy and needed_approvals(state.policy) > 1:
         return state
     return None
 
 
-def _warning(state: RequestState, active_names: Collection[str]) -> str:
+def _describe_unreachable_quorum(state: RequestState, active_names: Collection[str]) -> str:
     rules = state.policy
     now = datetime.now(timezone.utc)
     if rules is None:
         return ""
-    level = level_at(state, now)
-    current_assignees = at_level(rules, level)
+    level = compute_escalation_level(state, now)
+    current_assignees = list_users_at_level(rules, level)
     if not current_assignees:
         return ""
     delegations = [
@@ -62,20 +67,20 @@ def _warning(state: RequestState, active_names: Collection[str]) -> str:
     slots = tuple(slot for slot in slots if not slot.is_one_of(vote.counts_for for vote in approvals))
     possible_votes = [Vote(chosen_options=(APPROVE,), respondent=slot) for slot in slots if can_vote(slot)]
     inactive_names = [slot.name for slot in slots if not can_vote(slot)]
-    if not inactive_names or not missing(rules, (*approvals, *possible_votes)):
+    if not inactive_names or not describe_missing_approvals(rules, (*approvals, *possible_votes)):
         return ""
     verb = "have" if len(inactive_names) > 1 else "has"
     return (
-        f"This request cannot get enough approvals, because {listed(inactive_names)} "
+        f"This request cannot get enough approvals, because {join_with_and(inactive_names)} "
         f"{verb} no active account. Ask an Airflow administrator to reassign it."
     )
 
 
-def why_not_opened(request: OpenRequest) -> str:
+def read_not_opened_reason(request: StoredRequest) -> str:
     """Return why a task failed instead of opening its request, if it has recorded that."""
     if request.record.state != "failed":
         return ""
-    reason = xcoms.read_xcoms_of([request.record], keys.XCom.NOT_OPENED).get(request.task_key)
+    reason = xcoms.read_task_xcoms([request.record], keys.XCom.NOT_OPENED).get(request.task_key)
     if not isinstance(reason, str):
         return ""
     return f"This request could not be opened: {reason}"

@@ -22,23 +22,23 @@ def to_standard(now: bool) -> None:
     migrated.
     """
     from airflow_handoff.compat.versions import require_airflow
-    from airflow_handoff.output import own_output
+    from airflow_handoff.output import reserve_stdout
 
     require_airflow("handoff to-standard")
     failure_count = 0
-    with own_output() as out:
+    with reserve_stdout() as out:
         from airflow_handoff._store import answers
         from airflow_handoff.exceptions import HandoffError
         from airflow_handoff.hitl.policy import Rules
         from airflow_handoff.hitl.state import RequestState
-        from airflow_handoff.server.services.request import OpenRequest
+        from airflow_handoff.server.services.request import StoredRequest
 
-        for record in answers.pending():
+        for record in answers.iter_pending_requests():
             try:
-                request = OpenRequest.of(record)
+                request = StoredRequest.from_record(record)
             except HandoffError as error:
                 failure_count += 1
-                print(f"{OpenRequest(record, None).task_key}: not migrated: {error}", file=out)
+                print(f"{StoredRequest(record, None).task_key}: not migrated: {error}", file=out)
                 continue
             if (state := request.state) is None:
                 continue  # Created by another provider.
@@ -50,7 +50,7 @@ def to_standard(now: bool) -> None:
                 print(f"{request.task_key}: can be migrated with --now", file=out)
                 continue
             else:
-                kwargs = RequestState.removed(record.next_kwargs)
+                kwargs = RequestState.remove_from_kwargs(record.next_kwargs)
                 if answers.convert_to_standard(record, kwargs, state.defaults, state.deadline):
                     print(f"{request.task_key}: migrated", file=out)
                     continue

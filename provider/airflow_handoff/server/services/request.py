@@ -8,31 +8,39 @@ from enum import Enum
 
 from pydantic import ValidationError
 
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers, events
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.presentation.result import ENGLISH, in_full
+from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Refused, Rejected, after, decide
+from airflow_handoff.hitl.verdict import (
+    Approved,
+    Counted,
+    Decision,
+    Refused,
+    Rejected,
+    apply_decision,
+    evaluate_event,
+)
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.lists import approval_keys
 
-_OVER = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
+_FINISHED_STATES = frozenset({"success", "failed", "skipped", "upstream_failed", "removed"})
 #: The states that a suspended task passes through when it resumes.
-_RESUMING = frozenset({"scheduled", "queued", "running"})
+_RESUMING_STATES = frozenset({"scheduled", "queued", "running"})
 
 #: A scheduler with no heartbeat for this long is considered dead. Its replacement cannot fail the task.
-DEAD_AFTER = timedelta(seconds=30)
+SCHEDULER_HEARTBEAT_TIMEOUT = timedelta(seconds=30)
 #: An Edge worker that has not reported the exit of a suspended task after this long is considered dead.
-_EDGE_REPORTS_WITHIN = timedelta(minutes=2)
+_EDGE_REPORT_TIMEOUT = timedelta(minutes=2)
 #: A heartbeat counts if it is at most this long before the end of the resume delay.
-_EARLY = timedelta(seconds=1)
+_HEARTBEAT_TOLERANCE = timedelta(seconds=1)
 #: Seconds between polls of the scheduler's heartbeat.
-HEARTBEAT_POLL = 0.5
+HEARTBEAT_POLL_SECONDS = 0.5
 
 
 class RequestStatus(Enum):
@@ -50,7 +58,7 @@ class UnreadableState(HandoffError):
 
 
 @dataclass(frozen=True)
-class OpenRequest:
+class StoredRequest:
     """A request's database record and Handoff state.
 
     :param state: ``None`` for another provider's task, and until the task has suspended.
@@ -60,15 +68,15 @@ class OpenRequest:
     state: RequestState | None
 
     @classmethod
-    def at(cls, task_key: TaskKey) -> OpenRequest:
+    def load(cls, task_key: TaskKey) -> StoredRequest:
         """Read the request at *task_key*; blocks on the database."""
         record = records.read_request(*task_key)
         if record is None:
             raise ApiError(404, f"There is no task instance {task_key}.")
-        return cls.of(record)
+        return cls.from_record(record)
 
     @classmethod
-    def of(cls, record: RequestRecord) -> OpenRequest:
+    def from_record(cls, record: RequestRecord) -> StoredRequest:
         """Parse the state in the resume kwargs.
 
         :raises UnknownStateVersion: If a newer version of Handoff wrote it.
@@ -80,34 +88,34 @@ class OpenRequest:
             raise
         except ValueError as error:
             raise UnreadableState(
-                f"The stored state of {record.task_id} cannot be read ({_invalid_fields(error)}). Clear the "
+                f"The stored state of {record.task_id} cannot be read ({_describe_invalid_fields(error)}). Clear the "
                 "task to ask again."
             ) from None
 
     @classmethod
-    def leniently(cls, record: RequestRecord) -> OpenRequest:
-        """Like :meth:`of`, but ignore a state that is invalid or from a newer version."""
+    def from_record_ignoring_errors(cls, record: RequestRecord) -> StoredRequest:
+        """Like :meth:`from_record`, but ignore a state that is invalid or from a newer version."""
         try:
-            return cls.of(record)
+            return cls.from_record(record)
         except HandoffError:
             return cls(record, None)
 
     @property
     def task_key(self) -> TaskKey:
         """The task instance."""
-        return self.record.coordinates
+        return self.record.task_key
 
     @property
     def status(self) -> RequestStatus:
         """The current status."""
         record = self.record
         row = self.record.row
-        if record.state in _OVER:
+        if record.state in _FINISHED_STATES:
             return RequestStatus.OVER
         if row is None:
             return RequestStatus.NOT_ASKED
         is_suspended = record.state in SUSPENDED_STATES
-        is_resuming = record.next_kwargs is not None and record.state in _RESUMING
+        is_resuming = record.next_kwargs is not None and record.state in _RESUMING_STATES
         # An older row belongs to the previous attempt.
         is_new = record.queued_at is None or row.created_at >= record.queued_at
         if not (is_suspended or is_resuming or (record.state == "running" and is_new)):
@@ -116,7 +124,7 @@ class OpenRequest:
             return RequestStatus.ANSWERED
         return RequestStatus.OPEN if is_suspended else RequestStatus.BUSY
 
-    def settled_in(self, now: datetime, resume_delay: timedelta) -> float:
+    def compute_wait_seconds(self, now: datetime, resume_delay: timedelta) -> float:
         """Return the seconds to wait before checking again, or 0 if it is safe to answer.
 
         Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
@@ -124,22 +132,22 @@ class OpenRequest:
         run. EdgeExecutor needs the exit on every version, and records it.
         """
         suspended_at = self.record.updated_at
-        if suspended_at and self.record.edge_job_unfinished and now - suspended_at < _EDGE_REPORTS_WITHIN:
-            return HEARTBEAT_POLL
+        if suspended_at and self.record.edge_job_unfinished and now - suspended_at < _EDGE_REPORT_TIMEOUT:
+            return HEARTBEAT_POLL_SECONDS
         if suspended_at is None or not resume_delay:
             return 0.0
         remaining_seconds = (suspended_at + resume_delay - now).total_seconds()
         if remaining_seconds > 0:
             return remaining_seconds
         heartbeat_at = self.record.scheduler_seen_at
-        if heartbeat_at is None or now - heartbeat_at > DEAD_AFTER:
+        if heartbeat_at is None or now - heartbeat_at > SCHEDULER_HEARTBEAT_TIMEOUT:
             return 0.0
-        tolerance = min(resume_delay / 8, _EARLY)
+        tolerance = min(resume_delay / 8, _HEARTBEAT_TOLERANCE)
         if heartbeat_at >= suspended_at + resume_delay - tolerance:
             return 0.0
-        return HEARTBEAT_POLL
+        return HEARTBEAT_POLL_SECONDS
 
-    def same_question_as(self, other: OpenRequest) -> bool:
+    def has_same_question(self, other: StoredRequest) -> bool:
         """Return whether both have the same attempt and question."""
         if self.record.ti_id != other.record.ti_id:
             return False
@@ -168,10 +176,10 @@ class OpenRequest:
         state = self.state
         if state is None or not (state.deadline and state.wakes_at) or state.wakes_at < state.deadline:
             return False
-        event = unwrapped(self.record.next_kwargs).get("event")
+        event = strip_envelopes(self.record.next_kwargs).get("event")
         if not event:
             return False
-        return isinstance(events.parse(event, state), events.TimerFired | events.DefaultsApplied)
+        return isinstance(events.parse_event(event, state), events.TimerFired | events.DefaultsApplied)
 
     @property
     def vote_being_counted(self) -> Decision | None:
@@ -192,16 +200,16 @@ class OpenRequest:
                 for name, value in row.params_input.items()
                 if name in (COMMENT, *state.question.form)
             },
-            respondent=Respondent.of(row.responded_by),
+            respondent=Respondent.from_value(row.responded_by),
         )
-        decision = decide(state, answer, row.responded_at)
+        decision = evaluate_event(state, answer, row.responded_at)
         # Revised is a subclass of Rejected, and is followed by a different question.
         will_reopen = isinstance(decision, Refused | Counted) and not isinstance(
             decision, Approved | Rejected
         )
         return decision if will_reopen else None
 
-    def once_counted(self) -> OpenRequest:
+    def apply_pending_vote(self) -> StoredRequest:
         """Return the request as it will be once the vote in its row is counted."""
         decision = self.vote_being_counted
         row = self.record.row
@@ -209,14 +217,16 @@ class OpenRequest:
         if decision is None or row is None or row.responded_at is None or state is None:
             return self
         if isinstance(decision, Counted):
-            state = after(state, decision, row.responded_at)
+            state = apply_decision(state, decision, row.responded_at)
         unanswered_row = replace(row, responded_at=None, responded_by=None)
-        return OpenRequest(replace(self.record, row=unanswered_row), state)
+        return StoredRequest(replace(self.record, row=unanswered_row), state)
 
     def can_refresh_assignees(self, now: datetime) -> bool:
         """Return whether the task can run its resolver again now to find new assignees."""
         return (
-            self.state is not None and approvers.can_refresh_assignees(self.state, now) and answers.can_wake()
+            self.state is not None
+            and approvers.can_refresh_assignees(self.state, now)
+            and answers.can_resume_with_event()
         )
 
     @property
@@ -241,11 +251,11 @@ class OpenRequest:
             return self.state.digest
         return self.question.digest
 
-    def content(self, formats: Formats = ENGLISH) -> str:
+    def render_content(self, formats: Formats = ENGLISH) -> str:
         """Return the body and any result in Markdown."""
         if self.state is None:
             return self.question.body or ""
-        return in_full(self.state, formats) or ""
+        return render_full_body(self.state, formats) or ""
 
     @property
     def question(self) -> Question:
@@ -270,11 +280,11 @@ class OpenRequest:
                 )
                 for name, field in row.fields.items()
             },
-            assigned_users=tuple(Respondent.of(user) for user in row.assignees),
+            assigned_users=tuple(Respondent.from_value(user) for user in row.assignees),
         )
 
 
-def _invalid_fields(error: ValueError) -> str:
+def _describe_invalid_fields(error: ValueError) -> str:
     """List the invalid fields of a state. Values are omitted because they may be confidential."""
     if not isinstance(error, ValidationError):
         return type(error).__name__
@@ -285,7 +295,7 @@ def _invalid_fields(error: ValueError) -> str:
     return "; ".join(descriptions)
 
 
-def is_managed(record: RequestRecord) -> bool:
+def is_handled_by_handoff(record: RequestRecord) -> bool:
     """Return whether the answer service handles this request. May block on the database.
 
     It handles Handoff operators, identified by the serialized Dag if the task is not suspended. It also
@@ -293,5 +303,7 @@ def is_managed(record: RequestRecord) -> bool:
     """
     if record.non_python and record.row is not None:
         return True
-    has_state = OpenRequest.of(record).state is not None
-    return has_state or record.task_id in approval_keys.of_dag(record.dag_id, record.dag_version_id)
+    has_state = StoredRequest.from_record(record).state is not None
+    return has_state or record.task_id in approval_keys.read_approval_keys(
+        record.dag_id, record.dag_version_id
+    )

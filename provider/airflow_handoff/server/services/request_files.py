@@ -15,42 +15,44 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, file_contents
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat import settings
-from airflow_handoff.hitl.files import File, packed, unpacked
+from airflow_handoff.hitl.files import File, pack_content, unpack_content
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Review
 
 #: Attachments that compress to more than 256 KB would slow down Airflow's audit log page.
-_MAX_KEPT_CHARS = 256 * 1024 * 4 // 3
+_MAX_ARCHIVED_CHARS = 256 * 1024 * 4 // 3
 _MAX_NAME_CHARS = 200
 
 
-def read(source: RequestRecord | TaskKey, file: File) -> bytes | None:
+def read_file(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     """Return the verified content of a file, or ``None`` if no copy is left.
 
     :param source: The attempt, or the key of a task instance whose run may have been deleted.
     """
     if isinstance(source, RequestRecord):
-        if (content := unpacked(file_contents.from_xcom(source, file.sha256), file.sha256)) is not None:
+        if (
+            content := unpack_content(file_contents.read_from_xcom(source, file.sha256), file.sha256)
+        ) is not None:
             return content
-        source = source.coordinates
-    return unpacked(file_contents.from_audit_log(source, file.sha256), file.sha256)
+        source = source.task_key
+    return unpack_content(file_contents.read_from_audit_log(source, file.sha256), file.sha256)
 
 
 def read_table(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
     """Return a table with its rows, or ``None`` if no copy of them is left."""
-    return Review.load(table, lambda file: read(source, file))
+    return Review.load(table, lambda file: read_file(source, file))
 
 
-def keep(record: RequestRecord, name: str, content: bytes) -> File:
+def archive_file(record: RequestRecord, name: str, content: bytes) -> File:
     """Store a file in the audit log."""
-    file = File.of(name, content)
-    _copy_once(record, file.sha256, packed(content))
+    file = File.from_content(name, content)
+    _archive_if_missing(record, file.sha256, pack_content(content))
     return file
 
 
-def keep_pushed(record: RequestRecord, sha256: str, xcom_value: object) -> None:
+def archive_pushed_file(record: RequestRecord, sha256: str, xcom_value: object) -> None:
     """Copy a file that a task has pushed to the audit log, if it is a table or a small attachment."""
-    if not settings.switch("audit_snapshots") or not isinstance(xcom_value, Mapping):
+    if not settings.get_boolean("audit_snapshots") or not isinstance(xcom_value, Mapping):
         return
     # The task pushes the first part, which has this key, after the others.
     if "is_table" not in xcom_value:
@@ -58,20 +60,24 @@ def keep_pushed(record: RequestRecord, sha256: str, xcom_value: object) -> None:
     if not xcom_value["is_table"] and "name" in xcom_value:
         # Without this entry, a backup could not tell that it lacks the attachment of an unanswered request.
         name = str(xcom_value["name"])[:_MAX_NAME_CHARS]
-        audit_log.append(entries.FilePart(sha256=sha256, name=name, part=-1, data=""), record, "handoff")
+        audit_log.append_entry(
+            entries.FilePart(sha256=sha256, name=name, part=-1, data=""), record, "handoff"
+        )
     data = str(xcom_value.get("data"))
     if "parts" in xcom_value:
-        data = file_contents.from_xcom(record, sha256)
-    if (xcom_value["is_table"] or len(data) <= _MAX_KEPT_CHARS) and unpacked(data, sha256) is not None:
-        _copy_once(record, sha256, data)
+        data = file_contents.read_from_xcom(record, sha256)
+    if (xcom_value["is_table"] or len(data) <= _MAX_ARCHIVED_CHARS) and unpack_content(
+        data, sha256
+    ) is not None:
+        _archive_if_missing(record, sha256, data)
 
 
-def _copy_once(record: RequestRecord, sha256: str, data: str) -> None:
-    if unpacked(file_contents.from_audit_log(record.coordinates, sha256), sha256) is None:
+def _archive_if_missing(record: RequestRecord, sha256: str, data: str) -> None:
+    if unpack_content(file_contents.read_from_audit_log(record.task_key, sha256), sha256) is None:
         file_contents.copy_to_audit_log(record, sha256, data)
 
 
-def download(name: str, content: bytes) -> Response:
+def build_download_response(name: str, content: bytes) -> Response:
     """Return a response that browsers save, and never display or run."""
     name = "".join(char if char.isprintable() else "_" for char in name)
     name = re.sub(r"[/\\]", "_", name)

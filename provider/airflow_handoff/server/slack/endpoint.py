@@ -25,24 +25,24 @@ VALIDATION_SECONDS = 2.0
 async def receive(request: Request) -> Response:
     """Acknowledge an interaction, and process it afterwards."""
     body = await request.body()
-    await asyncio.to_thread(_verify, body, dict(request.headers))
+    await asyncio.to_thread(_verify_signature, body, dict(request.headers))
     try:
         payload = parse_qs(body.decode()).get("payload", ["{}"])[0]
-        interaction = interactions.parse(json.loads(payload))
+        interaction = interactions.parse_interaction(json.loads(payload))
     except (ValueError, LookupError, TypeError, AttributeError):
         raise ApiError(400, "The Slack payload is malformed.") from None
     if interaction is None:  # Link buttons must be acknowledged too.
         return Response()
     if interaction.inputs is not None:
         with contextlib.suppress(asyncio.TimeoutError):
-            check = asyncio.to_thread(interactions.modal_errors, interaction)
+            check = asyncio.to_thread(interactions.validate_modal, interaction)
             if errors := await asyncio.wait_for(check, VALIDATION_SECONDS):
                 return JSONResponse({"response_action": "errors", "errors": errors})
-    return Response(background=BackgroundTask(interactions.process, interaction))
+    return Response(background=BackgroundTask(interactions.process_interaction, interaction))
 
 
-def _verify(body: bytes, headers: dict[str, str]) -> None:
-    if not (secret := slack.signing_secret()):
+def _verify_signature(body: bytes, headers: dict[str, str]) -> None:
+    if not (secret := slack.get_signing_secret()):
         raise ApiError(404, "Answering in Slack is disabled. Set [handoff] slack_signing_secret.")
     try:
         from slack_sdk.signature import SignatureVerifier

@@ -13,12 +13,12 @@ from typing import Any
 
 from starlette.concurrency import run_in_threadpool
 
-from airflow_handoff._airflow.slack import connect
+from airflow_handoff._airflow.slack import get_client_and_workspaces
 from airflow_handoff._schema import keys
 from airflow_handoff._store import records
 from airflow_handoff.compat import secrets
-from airflow_handoff.hitl.approvers import open_to
-from airflow_handoff.hitl.comments import comment_box
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import slack
 from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.fields import display
@@ -29,30 +29,32 @@ from airflow_handoff.server.pages.request.receipt import describe_answer
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import (
     Submission,
+    capitalize_first,
+    describe_restriction,
     evaluate_answer,
-    obstacle,
     require_answerable,
-    sentence,
 )
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import recovery
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import SignedUser
-from airflow_handoff.server.services.users.respondents import link_denial
+from airflow_handoff.server.services.users.respondents import find_link_denial
 from airflow_handoff.server.slack import modal
 
 log = logging.getLogger(__name__)
 #: Seconds for which a delayed answer is retried. Slack's request has ended, so no HTTP timeout applies.
-RETRY_FOR = 30 * 60.0
-_RETRY_AFTER = 0.5
-_OUTDATED = "This message is outdated because the request has changed or is no longer pending."
-_OTHER_WORKSPACE = "Your answer was not saved, because Airflow is connected to another Slack workspace."
-_TRYING = (
-    f"Airflow keeps trying for {RETRY_FOR / 60:.0f} minutes. Your answer counts only once a message here "
+MAX_RETRY_SECONDS = 30 * 60.0
+_RETRY_DELAY_SECONDS = 0.5
+_OUTDATED_MESSAGE = "This message is outdated because the request has changed or is no longer pending."
+_OTHER_WORKSPACE_MESSAGE = (
+    "Your answer was not saved, because Airflow is connected to another Slack workspace."
+)
+_RETRYING_MESSAGE = (
+    f"Airflow keeps trying for {MAX_RETRY_SECONDS / 60:.0f} minutes. Your answer counts only once a message here "
     "says that it was saved."
 )
-_NO_MODAL = (
+_NO_MODAL_MESSAGE = (
     "The form could not be opened, and nothing was saved. Click the button again, or open the request."
 )
 
@@ -84,27 +86,27 @@ class InvalidFields(ApiError):
     """Raised for invalid modal input. Its extra fields have the error of each block."""
 
 
-def parse(payload: Mapping[str, Any]) -> Interaction | None:
+def parse_interaction(payload: Mapping[str, Any]) -> Interaction | None:
     """Parse a verified payload. Return ``None`` if there is nothing to do."""
-    team = _installation_of(payload)
+    team = _get_installation_id(payload)
     view = payload.get("view") or {}
-    if payload.get("type") == "view_submission" and view.get("callback_id") == slack.OPEN_MODAL:
+    if payload.get("type") == "view_submission" and view.get("callback_id") == slack.OPEN_MODAL_ACTION:
         click = Click.model_validate_json(view["private_metadata"])
-        return Interaction(team, payload["user"]["id"], click, inputs=modal.inputs_of(view))
+        return Interaction(team, payload["user"]["id"], click, inputs=modal.extract_inputs(view))
     if payload.get("type") != "block_actions":
         return None
     action = payload["actions"][0]
-    if not action.get("action_id", "").startswith((slack.ANSWER, slack.OPEN_MODAL)):
+    if not action.get("action_id", "").startswith((slack.ANSWER_ACTION, slack.OPEN_MODAL_ACTION)):
         return None
     button = slack.Button.model_validate_json(action["value"])
     click = Click(**dict(button), channel=payload["channel"]["id"], at=action["action_ts"])
     trigger_id = None
-    if action["action_id"].startswith(slack.OPEN_MODAL):
+    if action["action_id"].startswith(slack.OPEN_MODAL_ACTION):
         trigger_id = payload["trigger_id"]
     return Interaction(team, payload["user"]["id"], click, trigger_id)
 
 
-def _installation_of(payload: Mapping[str, Any]) -> str | None:
+def _get_installation_id(payload: Mapping[str, Any]) -> str | None:
     """In a Slack Connect channel, ``team`` is the user's workspace. An organization-wide app gets none."""
     if payload.get("is_enterprise_install") in (True, "true"):
         return (payload.get("enterprise") or {}).get("id")
@@ -116,24 +118,24 @@ def _installation_of(payload: Mapping[str, Any]) -> str | None:
     )
 
 
-def modal_errors(interaction: Interaction) -> dict[str, str]:
+def validate_modal(interaction: Interaction) -> dict[str, str]:
     """Validate a modal without storing anything, so that it can stay open with the user's input."""
-    _, teams = connect()
+    _, teams = get_client_and_workspaces()
     if interaction.team not in teams:
-        return {modal.OPTION: _OTHER_WORKSPACE}
+        return {modal.OPTION_BLOCK_ID: _OTHER_WORKSPACE_MESSAGE}
     try:
-        request, submission = _submission(interaction)
-        evaluate_answer(Viewer(submission.user).access(request), submission)
+        request, submission = _build_submission(interaction)
+        evaluate_answer(Viewer(submission.user).check_access(request), submission)
     except InvalidFields as error:
-        return error.facts
+        return error.extra_fields
     except ApiError as error:
         is_about_comment = error.status == 400 and COMMENT in (interaction.inputs or ())
-        block_id = COMMENT if is_about_comment else modal.OPTION
-        return {block_id: sentence(error.detail)}
+        block_id = COMMENT if is_about_comment else modal.OPTION_BLOCK_ID
+        return {block_id: capitalize_first(error.detail)}
     return {}
 
 
-async def process(interaction: Interaction) -> None:
+async def process_interaction(interaction: Interaction) -> None:
     """Act on an acknowledged interaction. The user is told of success only after the commit."""
 
     async def send_reply(text: str) -> None:
@@ -141,37 +143,37 @@ async def process(interaction: Interaction) -> None:
         await run_in_threadpool(client.chat_postEphemeral, text=slack.escaped(text), **recipient)
 
     try:
-        client, teams = await run_in_threadpool(connect)
+        client, teams = await run_in_threadpool(get_client_and_workspaces)
         if interaction.team not in teams:
             log.warning("Refusing a Slack interaction from workspace %r", interaction.team)
-            await send_reply(_OTHER_WORKSPACE)
+            await send_reply(_OTHER_WORKSPACE_MESSAGE)
         elif not interaction.trigger_id:
-            await send_reply(await _answer(interaction, send_reply))
-        elif text := await run_in_threadpool(_try_modal, client, interaction):
+            await send_reply(await _submit_answer(interaction, send_reply))
+        elif text := await run_in_threadpool(_try_open_modal, client, interaction):
             await send_reply(text)
     except Exception:
         log.exception("Could not respond to Slack member %s", interaction.member)
 
 
-async def _answer(interaction: Interaction, send_reply: Callable[[str], Awaitable[None]]) -> str:
+async def _submit_answer(interaction: Interaction, send_reply: Callable[[str], Awaitable[None]]) -> str:
     """Submit the answer until it is saved or refused, and return the final message."""
     arrived_at = datetime.now(timezone.utc)
-    give_up_at = time.monotonic() + RETRY_FOR
+    give_up_at = time.monotonic() + MAX_RETRY_SECONDS
     is_delayed = False
     while True:
         try:
-            request, submission = await run_in_threadpool(_submission, interaction)
+            request, submission = await run_in_threadpool(_build_submission, interaction)
             submission = replace(submission, arrived_at=arrived_at)
-            accepted_answer = await AnswerService.configured().answer(request.task_key, submission)
+            accepted_answer = await AnswerService.from_settings().submit_answer(request.task_key, submission)
         except ApiError as error:
             if error.code not in ("busy", "paused"):
-                return f"Your answer was not saved. {sentence(error.detail)}"
+                return f"Your answer was not saved. {capitalize_first(error.detail)}"
             if not isinstance(error, NotSavedYet) or time.monotonic() >= give_up_at:
-                return f"{error.detail}{_entered(request, submission)}"
+                return f"{error.detail}{_describe_modal_input(request, submission)}"
             if not is_delayed:
                 with contextlib.suppress(Exception):  # The answer matters more than this message.
-                    text = f"Your answer is not saved yet. {error.reason} {_TRYING}"
-                    await send_reply(text + _entered(request, submission))
+                    text = f"Your answer is not saved yet. {error.reason} {_RETRYING_MESSAGE}"
+                    await send_reply(text + _describe_modal_input(request, submission))
         except Exception:
             log.exception("Could not store the answer of Slack member %s", interaction.member)
             return "Airflow could not confirm your answer. Try again in a few seconds."
@@ -179,14 +181,14 @@ async def _answer(interaction: Interaction, send_reply: Callable[[str], Awaitabl
             description = describe_answer(request, submission.chosen_options)
             return f"Answer saved. {description}\n{accepted_answer.progress or ''}".strip()
         is_delayed = True
-        await asyncio.sleep(_RETRY_AFTER)
+        await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
 
-def _entered(request: OpenRequest, submission: Submission) -> str:
+def _describe_modal_input(request: StoredRequest, submission: Submission) -> str:
     """Repeat a modal's input, because it closed when it was submitted."""
     form = request.question.form
     values = submission.params_input
-    changes = display.changes(form, display.defaults(form), values, slack.FORMATS)
+    changes = display.format_changes(form, display.get_default_values(form), values, slack.FORMATS)
     lines = [f"{change.label}: {change.after}" for change in changes]
     if values.get(COMMENT):
         lines.append(f"Comment: {values[COMMENT]}")
@@ -195,33 +197,35 @@ def _entered(request: OpenRequest, submission: Submission) -> str:
     return "\n".join(["\nYou entered:", *lines])
 
 
-def _try_modal(client: Any, interaction: Interaction) -> str | None:
+def _try_open_modal(client: Any, interaction: Interaction) -> str | None:
     """Open the modal, or return a message for the user."""
     try:
         _open_modal(client, interaction)
     except Exception:
         log.exception("Could not open a modal for Slack member %s", interaction.member)
-        return _NO_MODAL
+        return _NO_MODAL_MESSAGE
     return None
 
 
 def _open_modal(client: Any, interaction: Interaction) -> None:
     # The trigger expires after three seconds, so use it before reading the request.
-    open_response = client.views_open(trigger_id=interaction.trigger_id, view=modal.message("Loading…"))
+    open_response = client.views_open(
+        trigger_id=interaction.trigger_id, view=modal.build_message_modal("Loading…")
+    )
     try:
-        request, user = _authorize(interaction)
-        restriction = obstacle(request, Viewer(user))
+        request, user = _authorize_interaction(interaction)
+        restriction = describe_restriction(request, Viewer(user))
         click = interaction.click
         if set(restriction.options) >= set(request.question.options):
-            raise ApiError(403, restriction.why)
-        if slack.shows_secret(request.question, secrets.redacted_on_server):
+            raise ApiError(403, restriction.reason)
+        if slack.shows_secret(request.question, secrets.redact_on_server):
             raise ApiError(409, "This form contains a secret. Open the request to answer it.")
         rules = request.state and request.state.policy
         needs_comment = bool(rules and rules.comment == "required")
         row = request.record.row
         row_fields = row.fields if row else ()
-        has_comment = comment_box(request.question, request.state, row_fields) == "shown"
-        view = modal.build(
+        has_comment = choose_comment_box(request.question, request.state, row_fields) == "shown"
+        view = modal.build_question_modal(
             request.question,
             click.option,
             click.model_dump_json(),
@@ -229,45 +233,51 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
             has_comment=has_comment,
         )
     except ApiError as error:
-        view = modal.message(error.detail)
+        view = modal.build_message_modal(error.detail)
     client.views_update(view_id=open_response["view"]["id"], view=view)
 
 
-def _authorize(interaction: Interaction) -> tuple[OpenRequest, SignedUser]:
+def _authorize_interaction(interaction: Interaction) -> tuple[StoredRequest, SignedUser]:
     """Load the request, and the user that its Dag maps the Slack member to."""
     click = interaction.click
     if (record := records.read_attempt(str(click.ti_id))) is None:
-        raise ApiError(410, _OUTDATED)
-    request = OpenRequest.of(record).once_counted()
+        raise ApiError(410, _OUTDATED_MESSAGE)
+    request = StoredRequest.from_record(record).apply_pending_vote()
     state = request.state
     if state is None or record.row is None:
         if record.state == "running":
             raise ApiError(409, "The request is not open yet. Try again in a few seconds.")
-        raise ApiError(409, _OUTDATED)
+        raise ApiError(409, _OUTDATED_MESSAGE)
     # A click has the same authority as a signed link from when the request opened, and is revoked like one.
-    approver = _user_of(interaction.member, state)
+    approver = _find_airflow_user(interaction.member, state)
     now = datetime.now(timezone.utc)
-    user = SignedUser.of(
-        LinkClaim(record.ti_id, click.digest, approver, now, made_at=state.asked_at or record.row.created_at)
+    user = SignedUser.from_claim(
+        LinkClaim(
+            record.ti_id, click.digest, approver, now, created_at=state.asked_at or record.row.created_at
+        )
     )
-    if reason := link_denial(user, record.dag_id):
+    if reason := find_link_denial(user, record.dag_id):
         raise ApiError(403, reason, code="barred")
     if (click.digest, click.round) != (request.digest, state.round):
-        raise ApiError(409, _OUTDATED)
+        raise ApiError(409, _OUTDATED_MESSAGE)
     require_answerable(request)
     # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
-    for entry in recovery.entries_of(record, keys.Event.ANSWER):
-        if entry.when.timestamp() >= click.at and user.person.is_same_as(reading.respondent_of(entry)):
+    for entry in recovery.read_attempt_entries(record, keys.Event.ANSWER):
+        if entry.logged_at.timestamp() >= click.at and user.respondent.is_same_as(
+            reading.get_respondent(entry)
+        ):
             raise ApiError(409, "You have already answered since this click.", code="voted")
     return request, user
 
 
-def _user_of(member: str, state: RequestState) -> Respondent:
+def _find_airflow_user(member: str, state: RequestState) -> Respondent:
     users: set[Respondent] = set()
     for member_id, name in state.slack_members:
         if member_id == member:
-            assignees = [assignee for assignee in open_to(state) if name in assignee.known_by]
-            users.update(assignees or [Respondent.of(name)])
+            assignees = [
+                assignee for assignee in list_assignees_and_delegates(state) if name in assignee.known_by
+            ]
+            users.update(assignees or [Respondent.from_value(name)])
     if len(users) != 1:
         problem = "is not mapped to an Airflow user"
         if users:
@@ -276,14 +286,14 @@ def _user_of(member: str, state: RequestState) -> Respondent:
     return users.pop()
 
 
-def _submission(interaction: Interaction) -> tuple[OpenRequest, Submission]:
-    request, user = _authorize(interaction)
+def _build_submission(interaction: Interaction) -> tuple[StoredRequest, Submission]:
+    request, user = _authorize_interaction(interaction)
     click = interaction.click
     inputs = interaction.inputs or {}
     question = request.question
-    index = inputs.get(modal.OPTION, str(click.option))
+    index = inputs.get(modal.OPTION_BLOCK_ID, str(click.option))
     chosen_options = tuple(option for number, option in enumerate(question.options) if str(number) == index)
-    values, errors = modal.read(question, inputs) if inputs else ({}, {})
+    values, errors = modal.parse_inputs(question, inputs) if inputs else ({}, {})
     if errors and not (chosen_options == (REJECT,) and request.state and request.state.kind == "approval"):
         block_errors: dict[str, Any] = errors
         raise InvalidFields(400, ". ".join(errors.values()), **block_errors)

@@ -8,20 +8,20 @@ import pytest
 from tests.unit.capabilities.samples import changed, found, sound
 
 from airflow_handoff.capabilities.checks.schema import (
-    schema_differs_from_build,
-    schema_not_located,
-    schema_unknown_to_airflow,
+    check_airflow_accepts_schema,
+    check_build_file_has_schema,
+    check_schema_matches_build_file,
 )
 from airflow_handoff.capabilities.locate import BuildFile
 
 
 def test_schema_unknown_to_airflow() -> None:
     """The claimed Airflow version must accept the schema. Both fixes are suggested."""
-    (finding,) = found(schema_unknown_to_airflow, changed(supervisor_schema_version="2026-10-30"))
+    (finding,) = found(check_airflow_accepts_schema, changed(supervisor_schema_version="2026-10-30"))
     assert (finding.line, finding.rule) == (3, "schema-unknown-to-airflow")
     assert all(fact in finding.message for fact in ("3.3", "2026-10-30", "2026-06-16"))
     assert (
-        finding.write == "Write `supervisor_schema_version: '2026-06-16'`, or `min_airflow_version: '3.4'`."
+        finding.fix == "Write `supervisor_schema_version: '2026-06-16'`, or `min_airflow_version: '3.4'`."
         " If the SDK supports both schemas, add `oldest_schema_version: '2026-06-16'` instead."
     )
 
@@ -33,57 +33,58 @@ def test_schema_unknown_to_airflow() -> None:
 def test_supported_schema_passes(airflow: str, schema: str) -> None:
     """Patch releases and pre-releases count as their minor release."""
     assert not found(
-        schema_unknown_to_airflow, changed(min_airflow_version=airflow, supervisor_schema_version=schema)
+        check_airflow_accepts_schema, changed(min_airflow_version=airflow, supervisor_schema_version=schema)
     )
 
 
 def test_airflow_must_support_oldest_schema() -> None:
     """An SDK that supports both schemas runs on Airflow 3.3."""
     both = changed(supervisor_schema_version="2026-10-30") | {"oldest_schema_version": "2026-06-16"}
-    assert not found(schema_unknown_to_airflow, both)
-    (finding,) = found(schema_unknown_to_airflow, both | {"oldest_schema_version": "2026-10-30"})
-    assert finding.write.startswith("Write `oldest_schema_version: '2026-06-16'`")
+    assert not found(check_airflow_accepts_schema, both)
+    (finding,) = found(check_airflow_accepts_schema, both | {"oldest_schema_version": "2026-10-30"})
+    assert finding.fix.startswith("Write `oldest_schema_version: '2026-06-16'`")
 
 
 def test_unknown_airflow_version_passes() -> None:
     """Versions newer than this package are not checked."""
     assert not found(
-        schema_unknown_to_airflow, changed(min_airflow_version="9.0", supervisor_schema_version="2031-01-01")
+        check_airflow_accepts_schema,
+        changed(min_airflow_version="9.0", supervisor_schema_version="2031-01-01"),
     )
 
 
 def test_airflow_without_supervisor() -> None:
     """Airflow before 3.1 runs no task in another language."""
-    (finding,) = found(schema_unknown_to_airflow, changed(min_airflow_version="2.10"))
+    (finding,) = found(check_airflow_accepts_schema, changed(min_airflow_version="2.10"))
     assert (finding.line, finding.rule) == (2, "airflow-without-supervisor")
-    assert finding.write == "Write `min_airflow_version: '3.1'` or a later one."
+    assert finding.fix == "Write `min_airflow_version: '3.1'` or a later one."
 
 
 def test_schema_differs_from_build(tmp_path: Path) -> None:
     """The finding names the build file and its key."""
     build = tmp_path / "gradle.properties"
     build.write_text("airflowSupervisorSchemaVersion=2026-10-30\n")
-    (finding,) = found(schema_differs_from_build, sound(), build_file=BuildFile(build))
+    (finding,) = found(check_schema_matches_build_file, sound(), build_file=BuildFile(build))
     assert (finding.line, finding.rule) == (3, "schema-differs-from-build")
     assert f"{build} has airflowSupervisorSchemaVersion = 2026-10-30" in finding.message
-    assert finding.write == "Write `supervisor_schema_version: '2026-10-30'`, or change the build file."
+    assert finding.fix == "Write `supervisor_schema_version: '2026-10-30'`, or change the build file."
     build.write_text("airflowSupervisorSchemaVersion=2026-06-16\n")
-    assert not found(schema_differs_from_build, sound(), build_file=BuildFile(build))
+    assert not found(check_schema_matches_build_file, sound(), build_file=BuildFile(build))
 
 
 def test_schema_not_located(tmp_path: Path) -> None:
     """The finding points to the build file and is not reported as a mismatch."""
     build = tmp_path / "Cargo.toml"
     build.write_text('[package]\nname = "zig"\n')
-    (finding,) = found(schema_not_located, sound(), build_file=BuildFile(build))
+    (finding,) = found(check_build_file_has_schema, sound(), build_file=BuildFile(build))
     assert (finding.path, finding.rule) == (str(build), "schema-not-located")
-    assert "build_file" in finding.write
-    assert not found(schema_differs_from_build, sound(), build_file=BuildFile(build))
+    assert "build_file" in finding.fix
+    assert not found(check_schema_matches_build_file, sound(), build_file=BuildFile(build))
 
 
 @pytest.mark.parametrize(("schema", "is_warning"), [("2026-12-01", True), ("2026-10-03", False)])
 def test_schema_newer_than_all_known_is_a_warning(schema: str, is_warning: bool) -> None:
     """A patch release of Airflow can add a schema, but not an earlier one."""
     manifest = changed(min_airflow_version="3.4.1", supervisor_schema_version=schema)
-    (finding,) = found(schema_unknown_to_airflow, manifest)
+    (finding,) = found(check_airflow_accepts_schema, manifest)
     assert finding.warning is is_warning

@@ -9,13 +9,13 @@ from pydantic import ValidationError
 from tests.unit.capabilities.samples import changed, found, line_of, sound, subject
 
 from airflow_handoff.capabilities.checks import Finding
-from airflow_handoff.capabilities.checks.shape import SHAPE_RULES, invalid_structure, repeated_key
+from airflow_handoff.capabilities.checks.shape import SHAPE_RULES, find_repeated_keys, find_structure_errors
 from airflow_handoff.capabilities.manifest import Manifest
 
 
 def findings(rule: str, data: object) -> list[Finding]:
     """Return the findings of one rule."""
-    return [finding for finding in found(invalid_structure, data) if finding.rule == rule]
+    return [finding for finding in found(find_structure_errors, data) if finding.rule == rule]
 
 
 def test_valid_manifest_passes() -> None:
@@ -28,13 +28,13 @@ def test_not_a_manifest(text: str) -> None:
     """The finding lists the required keys."""
     (finding,) = findings("not-a-manifest", text)
     assert (finding.line, finding.rule) == (1, "not-a-manifest")
-    assert "`min_airflow_version:`" in finding.write
+    assert "`min_airflow_version:`" in finding.fix
 
 
 def test_repeated_key() -> None:
     """The second of two equal keys is named with its line."""
     (finding,) = found(
-        repeated_key, "sdk: zig\nstates:\n  failed: {supported: true}\n  failed: {supported: false}\n"
+        find_repeated_keys, "sdk: zig\nstates:\n  failed: {supported: true}\n  failed: {supported: false}\n"
     )
     assert (finding.line, finding.rule) == (4, "repeated-key")
     assert "`states.failed`" in finding.message
@@ -44,19 +44,19 @@ def test_missing_key() -> None:
     """Missing top-level keys and empty entries are reported with a fix."""
     data = changed(sdk=..., skipped={"note": "soon"})
     top, entry = findings("missing-key", data)
-    assert (top.rule, top.write) == ("missing-key", "Write `sdk: 'rust'`.")
+    assert (top.rule, top.fix) == ("missing-key", "Write `sdk: 'rust'`.")
     assert entry.line == line_of(data, "skipped:")
-    assert entry.write == "Write `supported: true` or `supported: false` below it."
+    assert entry.fix == "Write `supported: true` or `supported: false` below it."
 
 
 def test_unknown_key() -> None:
     """The finding suggests a close match, or lists the valid keys."""
     data = changed(skipped={"supported": False, "sdk_versoin": "1"}, owner="me")
     misspelt, strange = findings("unknown-key", data)
-    assert (misspelt.line, misspelt.write) == (line_of(data, "sdk_versoin"), "Write `sdk_version:`.")
+    assert (misspelt.line, misspelt.fix) == (line_of(data, "sdk_versoin"), "Write `sdk_version:`.")
     assert strange.line == line_of(data, "owner")
     assert findings("unknown-key", changed(json_schema="x"))  # The model's name for `$schema`.
-    assert strange.write.startswith("Remove it; the valid keys are sdk,")
+    assert strange.fix.startswith("Remove it; the valid keys are sdk,")
 
 
 def test_not_a_mapping() -> None:
@@ -64,7 +64,7 @@ def test_not_a_mapping() -> None:
     data = changed(skipped=True)
     data["capabilities"] = ["task-logging"]
     entry, section = findings("not-a-mapping", data)
-    assert (entry.line, entry.write) == (line_of(data, "skipped"), "Write `skipped: {supported: true}`.")
+    assert (entry.line, entry.fix) == (line_of(data, "skipped"), "Write `skipped: {supported: true}`.")
     assert (section.line, section.message) == (
         line_of(data, "capabilities:"),
         "expected a mapping of dimensions for `capabilities`, got a list",
@@ -83,8 +83,8 @@ def test_not_a_string() -> None:
     """An unquoted version keeps the digits that its author typed: 3.10 is not 3.1."""
     text = "sdk: zig\nmin_airflow_version: 3.10\nsupervisor_schema_version: 2026-06-16\n"
     version, schema = findings("not-a-text", text)
-    assert (version.line, version.write) == (2, "Write `min_airflow_version: '3.10'`, with the quotes.")
-    assert (schema.line, schema.write) == (
+    assert (version.line, version.fix) == (2, "Write `min_airflow_version: '3.10'`, with the quotes.")
+    assert (schema.line, schema.fix) == (
         3,
         "Write `supervisor_schema_version: '2026-06-16'`, with the quotes.",
     )
@@ -98,7 +98,7 @@ def test_malformed_version() -> None:
         2,
         "expected an Airflow version for `min_airflow_version`, got 'latest'",
     )
-    assert (entry.line, entry.write) == (
+    assert (entry.line, entry.fix) == (
         line_of(data, "since: '3'\n"[:-1]),
         "Write `since: '3.3'`, with your own value.",
     )

@@ -7,11 +7,11 @@ from tests.unit.capabilities.samples import changed, found, line_of, sound, subj
 
 from airflow_handoff.capabilities.checks.tiers import (
     TIER_RULES,
-    gate_contradiction,
-    must_not_met,
-    since_on_unsupported,
-    stale_gap,
-    unknown_dimension,
+    find_gate_contradictions,
+    find_since_on_unsupported,
+    find_stale_unmet_entries,
+    find_unacknowledged_musts,
+    find_unknown_dimensions,
 )
 
 
@@ -34,8 +34,8 @@ def test_unknown_dimension(section: str, name: str, write: str) -> None:
     data = sound()
     data["states"].pop("skipped")
     data[section][name] = {"supported": False}
-    (finding,) = found(unknown_dimension, data)
-    assert (finding.line, finding.rule, finding.write.partition(" If it is new")[0]) == (
+    (finding,) = found(find_unknown_dimensions, data)
+    assert (finding.line, finding.rule, finding.fix.partition(" If it is new")[0]) == (
         line_of(data, f"{name}:"),
         "unknown-dimension",
         write,
@@ -45,24 +45,24 @@ def test_unknown_dimension(section: str, name: str, write: str) -> None:
 def test_since_on_unsupported() -> None:
     """An unsupported capability cannot have ``since``."""
     data = changed(skipped={"supported": False, "since": "3.4"})
-    (finding,) = found(since_on_unsupported, data)
+    (finding,) = found(find_since_on_unsupported, data)
     assert (finding.line, finding.rule) == (line_of(data, "'3.4'"), "since-on-unsupported")
-    assert finding.write == "Remove `since`, or write `supported: true` if skipped works."
+    assert finding.fix == "Remove `since`, or write `supported: true` if skipped works."
 
 
 @pytest.mark.parametrize("gate", [{"supported": False}, ...])
 def test_gate_contradiction(gate: object) -> None:
     """Task groups require native Dags to be declared as supported."""
     data = changed(native_dag_authoring=gate, task_group={"supported": True})
-    (finding,) = found(gate_contradiction, data)
+    (finding,) = found(find_gate_contradictions, data)
     assert (finding.line, finding.rule) == (line_of(data, "task-group"), "gate-contradiction")
-    assert finding.write == "Write `supported: true` for native-dag-authoring, or `supported: false` here."
+    assert finding.fix == "Write `supported: true` for native-dag-authoring, or `supported: false` here."
 
 
 def test_must_not_met() -> None:
     """Unsupported and omitted MUSTs are reported, with instructions for declaring a known gap."""
     data = changed(up_for_retry={"supported": False}, connection_read=...)
-    denied, left_out = found(must_not_met, data)
+    denied, left_out = found(find_unacknowledged_musts, data)
     assert (denied.line, denied.message) == (
         line_of(data, "up_for_retry"),
         "`up_for_retry` is a MUST, but is not supported",
@@ -71,32 +71,34 @@ def test_must_not_met() -> None:
         line_of(data, "capabilities:"),
         "`connection-read` is a MUST, but is not declared",
     )
-    assert "add 'connection-read' to `unmet`" in left_out.write
+    assert "add 'connection-read' to `unmet`" in left_out.fix
 
 
 def test_newer_must_may_be_omitted() -> None:
     """A dimension that is added to the list breaks no manifest."""
-    assert not found(must_not_met, changed(taskflow_binding=..., retry_policy=...))
-    assert found(must_not_met, changed(taskflow_binding={"supported": False}))
+    assert not found(find_unacknowledged_musts, changed(taskflow_binding=..., retry_policy=...))
+    assert found(find_unacknowledged_musts, changed(taskflow_binding={"supported": False}))
 
 
 def test_conditional_must() -> None:
     """Task arguments are required only for SDKs with native Dags."""
-    assert not found(must_not_met, changed(native_dag_authoring={"supported": False}))
-    opened = found(must_not_met, changed(native_dag_authoring={"supported": True}))
+    assert not found(find_unacknowledged_musts, changed(native_dag_authoring={"supported": False}))
+    opened = found(find_unacknowledged_musts, changed(native_dag_authoring={"supported": True}))
     names = [finding.message.split("`")[1] for finding in opened]
     assert names == ["task-args", "dag-params", "taskflow-dependencies", "dag-args", "explicit-dependencies"]
 
 
 def test_known_gap_passes() -> None:
     """A gap that is listed in the configuration is not reported."""
-    assert not found(must_not_met, changed(connection_read={"supported": False}), unmet=("connection-read",))
+    assert not found(
+        find_unacknowledged_musts, changed(connection_read={"supported": False}), unmet=("connection-read",)
+    )
 
 
 def test_stale_gap() -> None:
     """A listed gap that does not exist is reported."""
-    (finding,) = found(stale_gap, sound(), unmet=("connection-read",))
-    assert (finding.rule, finding.write) == (
+    (finding,) = found(find_stale_unmet_entries, sound(), unmet=("connection-read",))
+    assert (finding.rule, finding.fix) == (
         "stale-gap",
         "Remove 'connection-read' from `unmet` for this SDK in handoff.toml.",
     )

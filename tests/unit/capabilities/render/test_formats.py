@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from airflow_handoff.capabilities.render import render
-from airflow_handoff.capabilities.render.blocks import Cell, Heading, Paragraph, Row, Table
+from airflow_handoff.capabilities.render import render_blocks
+from airflow_handoff.capabilities.render.blocks import Cell, Heading, Paragraph, Row, TableBlock
 
 NASTY = [
     "a | b",
@@ -40,7 +40,7 @@ NASTY = [
 
 def one_cell(text: str, form: str) -> str:
     """Return a table whose second row holds a text."""
-    return render((Table((Cell("Note"), Cell("x")), (Row((Cell(text), Cell("-"))),)),), form)
+    return render_blocks((TableBlock((Cell("Note"), Cell("x")), (Row((Cell(text), Cell("-"))),)),), form)
 
 
 def shown_by_markdown(text: str) -> str:
@@ -90,22 +90,22 @@ def test_any_note_survives_every_format(text: str) -> None:
 def test_blocks_of_each_kind() -> None:
     """Headings, paragraphs, names of dimensions and rows that head others, in each format."""
     heading = Row((Cell("Group"), Cell("")), heading=True)
-    table = Table(
-        (Cell("Name"), Cell("Is")), (heading, Row((Cell("a-b", code=True), Cell("yes", kind="proven"))))
+    table = TableBlock(
+        (Cell("Name"), Cell("Is")), (heading, Row((Cell("a-b", code=True), Cell("yes", css_class="proven"))))
     )
     blocks = (Heading("Title"), Heading("Sub_title", 3), Paragraph("1. Text."), table)
-    assert render(blocks, "md").split("\n") == [
+    assert render_blocks(blocks, "md").split("\n") == [
         *("## Title", "", "### Sub\\_title", "", "1\\. Text.", ""),
         *("| Name | Is |", "| --- | --- |", "| **Group** |  |", "| `a-b` | yes |"),
     ]
-    assert render(blocks, "rst").split("\n") == [
+    assert render_blocks(blocks, "rst").split("\n") == [
         *("Title", "-----", "", "Sub\\_title", "~~~~~~~~~~", "", "\\1. Text.", ""),
         *(".. list-table::", "   :header-rows: 1", ""),
         *("   * - Name", "     - Is", "   * - **Group**", "     -", "   * - ``a-b``", "     - yes"),
     ]
-    page = render(blocks, "html")
+    page = render_blocks(blocks, "html")
     assert "<h2>Title</h2>\n<h3>Sub_title</h3>\n<p>1. Text.</p>" in page
     assert '<tr><th scope="rowgroup" colspan="2">Group</th></tr>' in page
     assert '<td><code>a-b</code></td><td><span class="proven">yes</span></td>' in page
-    tree = publish_doctree(render(blocks[2:], "rst"))
+    tree = publish_doctree(render_blocks(blocks[2:], "rst"))
     assert [node.astext() for node in tree.findall(literal)] == ["a-b"]

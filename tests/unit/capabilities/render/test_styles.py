@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 
 from airflow_handoff.capabilities.cli import capabilities
 from airflow_handoff.capabilities.config import SdkSource
-from airflow_handoff.capabilities.manifest import json_schema
+from airflow_handoff.capabilities.manifest import build_json_schema
 from airflow_handoff.capabilities.project import check_sdk
 
 
@@ -70,7 +70,7 @@ def test_unknown_style_is_an_error() -> None:
 def test_third_generation_manifest(sdk: str) -> None:
     """It validates and renders next to an older one, even with a dimension from the future."""
     text = (Path(__file__).parents[1] / "data" / f"{sdk}-third-generation.yaml").read_text()
-    jsonschema.validate(yaml.safe_load(text), json_schema())
+    jsonschema.validate(yaml.safe_load(text), build_json_schema())
     manifest = Path("new.yaml")
     manifest.write_text(text)
     # These SDKs do not support dag-params, which is a MUST.

@@ -11,17 +11,17 @@ import pytest
 from tests.unit.capabilities.samples import DATA, MANIFESTS, changed, claims, evidence, sound
 
 from airflow_handoff.capabilities.config import SdkSource
-from airflow_handoff.capabilities.dimensions import known_dimensions
+from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.project import read_claims
-from airflow_handoff.capabilities.render import render
-from airflow_handoff.capabilities.render.data import to_data, to_json
-from airflow_handoff.capabilities.render.html import to_page
+from airflow_handoff.capabilities.render import render_blocks
+from airflow_handoff.capabilities.render.data import dump_capabilities, render_json
+from airflow_handoff.capabilities.render.html import render_page
 from airflow_handoff.capabilities.render.tables import (
-    dimension_blocks,
-    matrix_blocks,
-    page_blocks,
-    sdk_blocks,
+    build_dimension_blocks,
+    build_matrix_blocks,
+    build_page_blocks,
+    build_sdk_blocks,
 )
 
 FORMS = ("md", "rst", "html")
@@ -37,7 +37,7 @@ def test_verified_cells_show_evidence() -> None:
     """Only verified cells have cases, an SDK version and a schema."""
     data = changed(retry_policy=..., skipped={"supported": True})
     proven = evidence(task_logging=Proof(("a", "b"), ("c",)), failed=Proof(("a", "b")))
-    found = rows(render(matrix_blocks((claims(data, proven),), known_dimensions()), "md"))
+    found = rows(render_blocks(build_matrix_blocks((claims(data, proven),), load_known_dimensions()), "md"))
     assert found["failed"] == ["MUST", "✓ 2 cases, 1.0.0, 2026-06-16"]
     assert found["success"] == ["MUST", "✓ 1 case, 1.0.0, 2026-06-16"]
     assert found["task-logging"] == ["MUST", "✗ failing 1 of 3 cases"]
@@ -50,7 +50,11 @@ def test_verified_cells_show_evidence() -> None:
 
 def test_outdated_evidence_is_labeled() -> None:
     """The table explains why the check marks are missing."""
-    found = rows(render(matrix_blocks((claims(proven=evidence(), version="2.0"),), known_dimensions()), "md"))
+    found = rows(
+        render_blocks(
+            build_matrix_blocks((claims(proven=evidence(), version="2.0"),), load_known_dimensions()), "md"
+        )
+    )
     assert found["Evidence"] == ["", "outdated: 1.0.0 under airflow-provider-handoff 0.2.0"]
     assert found["failed"] == ["MUST", "unproven"]
 
@@ -58,7 +62,7 @@ def test_outdated_evidence_is_labeled() -> None:
 def test_evidence_without_sdk_version() -> None:
     """The check marks are still shown."""
     shown = claims(changed(), replace(evidence(), sdk_version=""), version=None)
-    found = rows(render(matrix_blocks((shown,), known_dimensions()), "md"))
+    found = rows(render_blocks(build_matrix_blocks((shown,), load_known_dimensions()), "md"))
     assert found["success"] == ["MUST", "✓ 1 case, 2026-06-16"]
     assert found["Evidence"] == ["", "no release under airflow-provider-handoff 0.2.0"]
 
@@ -68,11 +72,11 @@ def test_check_marks_require_evidence(form: str) -> None:
     """Airflow's manifests have no evidence, so no format shows a check mark."""
     sdks = tuple(read_claims(SdkSource(DATA / name)) for name in MANIFESTS[:3])
     blocks = (
-        *matrix_blocks(sdks, known_dimensions()),
-        *(block for one in sdks for block in sdk_blocks(one, known_dimensions())),
+        *build_matrix_blocks(sdks, load_known_dimensions()),
+        *(block for one in sdks for block in build_sdk_blocks(one, load_known_dimensions())),
     )
-    text = render(blocks, form)
-    quoted = render(matrix_blocks(sdks, known_dimensions())[1:], form)
+    text = render_blocks(blocks, form)
+    quoted = render_blocks(build_matrix_blocks(sdks, load_known_dimensions())[1:], form)
     assert "✓" not in text.replace(quoted, "")
     assert text.count("unproven") > 50
 
@@ -80,19 +84,22 @@ def test_check_marks_require_evidence(form: str) -> None:
 def test_matrix_has_a_column_for_each_sdk() -> None:
     """Columns are in argument order and include each SDK's requirements."""
     sdks = tuple(read_claims(SdkSource(DATA / name)) for name in MANIFESTS[:3])
-    found = rows(render(matrix_blocks(sdks, known_dimensions()), "md"))
+    found = rows(render_blocks(build_matrix_blocks(sdks, load_known_dimensions()), "md"))
     assert found["Dimension"] == ["Tier", "go", "java", "ts"]
     assert found["Oldest Airflow"] == ["", "3.3", "3.3", "3.4"]
     assert found["Supervisor schema"] == ["", "2026-10-30", "2026-06-16", "2026-10-30"]
     assert found["variable-read-write"] == ["MUST", "no", "unproven", "unproven"]
-    assert set(known_dimensions().by_name) <= set(found)
+    assert set(load_known_dimensions().by_name) <= set(found)
 
 
 def test_first_generation_manifest() -> None:
     """Dimensions that were added later are undeclared."""
     found = rows(
-        render(
-            sdk_blocks(read_claims(SdkSource(DATA / "java-first-generation.json")), known_dimensions()), "md"
+        render_blocks(
+            build_sdk_blocks(
+                read_claims(SdkSource(DATA / "java-first-generation.json")), load_known_dimensions()
+            ),
+            "md",
         )
     )
     assert found["taskflow-binding"][:2] == ["MUST", "undeclared"]
@@ -105,7 +112,7 @@ def test_table_of_one_sdk_carries_its_notes() -> None:
     data = changed(
         skipped={"supported": True, "since": "3.3.1", "sdk_version": "1.1", "note": "by | \n hand"}
     )
-    text = render(sdk_blocks(claims(data), known_dimensions()), "md")
+    text = render_blocks(build_sdk_blocks(claims(data), load_known_dimensions()), "md")
     assert "| `skipped` | SHOULD | unproven | 3.3.1 | 1.1 | by \\| hand |" in text
     assert text.startswith("zig: Airflow 3.3 or later, supervisor schema 2026-06-16, evidence: none.")
     assert "with its evidence" in text
@@ -114,8 +121,8 @@ def test_table_of_one_sdk_carries_its_notes() -> None:
 def test_json_output() -> None:
     """It has status names and cases, without escaping."""
     data = changed(skipped={"supported": False, "note": "a | b"})
-    written = json.loads(to_json((claims(data, evidence()),)))
-    assert written == to_data((claims(data, evidence()),))
+    written = json.loads(render_json((claims(data, evidence()),)))
+    assert written == dump_capabilities((claims(data, evidence()),))
     (sdk,) = written["sdks"]
     assert (sdk["evidence"]["sdk_version"], sdk["evidence"]["outdated"]) == ("1.0.0", False)
     assert sdk["dimensions"]["failed"] == {
@@ -129,7 +136,9 @@ def test_standalone_page() -> None:
     """One file has the matrix, each SDK's table and notes, and a dark theme."""
     noted = changed(skipped={"supported": False, "note": "<b>soon</b>"})
     other = replace(claims(noted), sdk="ada")
-    page = to_page("Who can do what", page_blocks((claims(sound(), evidence()), other), known_dimensions()))
+    page = render_page(
+        "Who can do what", build_page_blocks((claims(sound(), evidence()), other), load_known_dimensions())
+    )
     assert page.startswith("<!doctype html>")
     assert "<h1>Who can do what</h1>" in page
     assert page.count("<table>") == 3
@@ -141,8 +150,8 @@ def test_standalone_page() -> None:
 
 def test_prose_explains_each_dimension() -> None:
     """Generated from the list, with tier, revision, meaning and gate."""
-    text = render(dimension_blocks(known_dimensions()), "md")
-    for dimension in known_dimensions().dimensions:
+    text = render_blocks(build_dimension_blocks(load_known_dimensions()), "md")
+    for dimension in load_known_dimensions().dimensions:
         assert f"### `{dimension.name}`\n" in text
     assert "MUST; on the list since main. Means: literal and XCom arguments of the stub call" in text
     assert "MUST, while native-dag-authoring is supported; on the list since 3.3." in text

@@ -30,21 +30,21 @@ class ProxiedRun(Run):
         self._send_unchanged = self.host.send
         self.host.send = self._send_replies
 
-    def comm(self, data: bytes) -> None:
+    def receive_comm(self, data: bytes) -> None:
         """Forward the SDK's requests."""
         if not data:
-            super().comm(data)
+            super().receive_comm(data)
         for frame in self._requests.feed(data):
-            super().comm(self._rewrite_frame(frame, inbound=False))
+            super().receive_comm(self._rewrite_frame(frame, inbound=False))
 
-    def logs(self, data: bytes) -> None:
+    def receive_logs(self, data: bytes) -> None:
         """Forward the SDK's log records."""
         if not data:
-            super().logs(data)
+            super().receive_logs(data)
         for line in self._log_lines.feed(data):
             record = json.loads(line.data)
             self._visit(MESSAGES["LogRecord"], record, False)
-            super().logs(json.dumps(record).encode() + b"\n")
+            super().receive_logs(json.dumps(record).encode() + b"\n")
 
     def _send_replies(self, data: bytes) -> None:
         for frame in self._replies.feed(data):

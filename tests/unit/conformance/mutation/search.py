@@ -42,7 +42,7 @@ class RecordedCase:
     """A case with the traffic that it has with a correct SDK."""
 
     def __init__(self, case: Case) -> None:
-        self.case = case.with_timeout_factor(6)
+        self.case = case.scale_timeouts(6)
         self.models = {}
         self._traffic = defaultdict(list)
         self._keys_read = set()

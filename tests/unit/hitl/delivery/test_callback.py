@@ -21,8 +21,8 @@ def test_invalid_signatures_are_rejected() -> None:
     assert len(forged) > 9_000, "nearly all differ"
     for body, signature in forged:
         with pytest.raises(InvalidSignature):
-            callback.verify(keys, ADDRESS, signature, body, NOW)
-    genuine = callback.sign(callback.secret_of(keys, ADDRESS), BODY, NOW)
-    assert callback.verify(keys, ADDRESS, genuine, BODY, NOW)
+            callback.verify_signature(keys, ADDRESS, signature, body, NOW)
+    genuine = callback.sign_body(callback.create_sender_secret(keys, ADDRESS), BODY, NOW)
+    assert callback.verify_signature(keys, ADDRESS, genuine, BODY, NOW)
     with pytest.raises(InvalidSignature):
-        callback.verify(keys, ADDRESS, genuine, BODY, NOW, "a key that was not signed")
+        callback.verify_signature(keys, ADDRESS, genuine, BODY, NOW, "a key that was not signed")

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from airflow_handoff.hitl.delivery.links import prefilled, required_actions_url
+from airflow_handoff.hitl.delivery.links import build_required_actions_url, prefill_fields
 
 BASE = "https://host/airflow/prod/"
 RUN = "manual__2026-01-01T00:00:00+00:00"
@@ -18,7 +18,7 @@ RUN = "manual__2026-01-01T00:00:00+00:00"
 
 def url(base: str = BASE, **kwargs: Any) -> str:
     """Build a link to the task ``group.ask`` of the Dag ``expenses``."""
-    return required_actions_url(base, dag_id="expenses", run_id=RUN, task_id="group.ask", **kwargs)
+    return build_required_actions_url(base, dag_id="expenses", run_id=RUN, task_id="group.ask", **kwargs)
 
 
 def page_options(link: str) -> Any:
@@ -54,7 +54,7 @@ def test_invalid_base_url_is_rejected(base: str) -> None:
 
 def test_ids_with_reserved_characters_stay_one_path_segment() -> None:
     """Slash, question mark and hash in an id do not change the route."""
-    link = required_actions_url(BASE, dag_id="d", run_id="a/b?c#d e", task_id="t")
+    link = build_required_actions_url(BASE, dag_id="d", run_id="a/b?c#d e", task_id="t")
     assert "/runs/a%2Fb%3Fc%23d%20e/tasks/" in link
 
 
@@ -84,30 +84,30 @@ def test_fields_round_trip_through_a_link() -> None:
         name: {"value": None, "description": None, "schema": {"type": types.get(name, "string")}}
         for name in values
     }
-    filled = prefilled(fields, urlsplit(url(params_input=values)).query)
+    filled = prefill_fields(fields, urlsplit(url(params_input=values)).query)
     assert {name: field["value"] for name, field in filled.items()} == values
 
 
 def test_prefilling_ignores_unknown_fields() -> None:
     """Other query keys, options included, never become fields, and bare values are left alone."""
     fields = {"a": {"value": 1, "description": None, "schema": {}}, "bare": 5}
-    assert prefilled(fields, "_options=%5B%5D&zzz=1&bare=6") == fields
+    assert prefill_fields(fields, "_options=%5B%5D&zzz=1&bare=6") == fields
 
 
 def test_prefilling_takes_an_enum_value_as_it_is_written() -> None:
     """A choice "1" of an untyped enum stays the text that was offered."""
     fields = {"a": {"value": None, "schema": {"enum": ["1", "2"]}}}
-    assert prefilled(fields, "a=1")["a"]["value"] == "1"
+    assert prefill_fields(fields, "a=1")["a"]["value"] == "1"
 
 
 def test_prefilling_keeps_invalid_json_as_text() -> None:
     """The user can then correct it."""
     fields = {"a": {"value": None, "schema": {"type": "integer"}}}
-    assert prefilled(fields, "a=ten")["a"]["value"] == "ten"
+    assert prefill_fields(fields, "a=ten")["a"]["value"] == "ten"
 
 
 @pytest.mark.parametrize("text", ["NaN", "-Infinity", "1e999"])
 def test_prefilling_produces_only_valid_json(text: str) -> None:
     """Python accepts numbers that the page cannot parse."""
     fields = {"a": {"value": None, "schema": {"type": "number"}}}
-    assert prefilled(fields, f"a={text}")["a"]["value"] == text
+    assert prefill_fields(fields, f"a={text}")["a"]["value"] == text

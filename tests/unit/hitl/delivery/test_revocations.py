@@ -6,7 +6,11 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.hitl.delivery.revocations import InvalidRevocationList, add_revocation, ended_at
+from airflow_handoff.hitl.delivery.revocations import (
+    InvalidRevocationList,
+    add_revocation,
+    find_revocation_time,
+)
 from airflow_handoff.hitl.question import Respondent
 
 NOW = datetime(2026, 12, 24, 9, tzinfo=timezone.utc)
@@ -18,10 +22,10 @@ def test_revocation_covers_earlier_links_under_any_name() -> None:
     for name in ("carol", "4"):
         stored = add_revocation(None, name, NOW)
         for made_at in (None, NOW - timedelta(days=3), NOW):
-            assert ended_at(stored, [CAROL], made_at) == NOW
-        assert ended_at(stored, [CAROL], NOW + timedelta(seconds=1)) is None
-        assert ended_at(stored, [Respondent(id="5", name="dora")], None) is None
-    assert ended_at(None, [CAROL], None) is None
+            assert find_revocation_time(stored, [CAROL], made_at) == NOW
+        assert find_revocation_time(stored, [CAROL], NOW + timedelta(seconds=1)) is None
+        assert find_revocation_time(stored, [Respondent(id="5", name="dora")], None) is None
+    assert find_revocation_time(None, [CAROL], None) is None
 
 
 def test_old_revocations_are_dropped() -> None:
@@ -36,4 +40,4 @@ def test_old_revocations_are_dropped() -> None:
 def test_unreadable_revocations_block_all_links(written: str) -> None:
     """Any user who can edit Variables can corrupt them."""
     with pytest.raises(InvalidRevocationList, match="handoff_ended_links"):
-        ended_at(written, [CAROL], NOW)
+        find_revocation_time(written, [CAROL], NOW)

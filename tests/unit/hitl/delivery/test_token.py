@@ -10,7 +10,14 @@ from tests.forged import forged_tokens
 
 pytest.importorskip("itsdangerous")
 
-from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim, LinkKeys, NoKey, WeakKey, key_id
+from airflow_handoff.hitl.delivery.token import (
+    InvalidLink,
+    LinkClaim,
+    LinkKeys,
+    NoKey,
+    WeakKey,
+    compute_key_id,
+)
 from airflow_handoff.hitl.question import Respondent
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
@@ -39,29 +46,29 @@ def test_claim_round_trips() -> None:
         claim(option="a b é"),
         claim(person=Respondent(id="ü", name="Ünal 王")),
     ):
-        assert KEYS.read(KEYS.sign(wanted), NOW) == wanted
+        assert KEYS.verify_token(KEYS.sign_claim(wanted), NOW) == wanted
 
 
 def test_token_is_url_safe() -> None:
     """Nothing in it has to be encoded."""
-    assert set(KEYS.sign(claim(option="a b/ü"))) <= set(string.ascii_letters + string.digits + "-_.")
+    assert set(KEYS.sign_claim(claim(option="a b/ü"))) <= set(string.ascii_letters + string.digits + "-_.")
 
 
 def test_keys_rotate() -> None:
     """The first key signs, all verify; a key that was removed does not any more."""
-    old = LinkKeys.parse(OLD).sign(claim())
-    assert KEYS.read(old, NOW) == claim()
-    assert KEYS.sign(claim()).startswith(key_id(NEW))
+    old = LinkKeys.parse(OLD).sign_claim(claim())
+    assert KEYS.verify_token(old, NOW) == claim()
+    assert KEYS.sign_claim(claim()).startswith(compute_key_id(NEW))
     with pytest.raises(InvalidLink, match="no longer in use"):
-        LinkKeys.parse(NEW).read(old, NOW)
+        LinkKeys.parse(NEW).verify_token(old, NOW)
 
 
 def test_link_expires() -> None:
     """Expiry is accurate to the second."""
-    token = KEYS.sign(claim())
-    assert KEYS.read(token, NOW + timedelta(days=1, seconds=-1))
+    token = KEYS.sign_claim(claim())
+    assert KEYS.verify_token(token, NOW + timedelta(days=1, seconds=-1))
     with pytest.raises(InvalidLink) as refused:
-        KEYS.read(token, NOW + timedelta(days=1))
+        KEYS.verify_token(token, NOW + timedelta(days=1))
     assert refused.value.expired
 
 
@@ -70,9 +77,9 @@ def test_weak_and_missing_keys_are_reported() -> None:
     with pytest.raises(WeakKey, match="openssl rand"):
         LinkKeys.parse("short")
     with pytest.raises(NoKey, match="secret_key"):
-        LinkKeys.parse("").sign(claim())
+        LinkKeys.parse("").sign_claim(claim())
     with pytest.raises(InvalidLink):
-        LinkKeys.parse(" , ").read(KEYS.sign(claim()), NOW)
+        LinkKeys.parse(" , ").verify_token(KEYS.sign_claim(claim()), NOW)
     assert not LinkKeys.parse(None)
     assert "key-new" not in repr(KEYS)
 
@@ -80,25 +87,25 @@ def test_weak_and_missing_keys_are_reported() -> None:
 @pytest.mark.slow
 def test_invalid_tokens_are_rejected() -> None:
     """Ten thousand forged, altered, expired or swapped tokens fail verification."""
-    genuine = KEYS.sign(claim())
-    other = KEYS.sign(claim(person=Respondent(id="8", name="otto"), option="Approve"))
+    genuine = KEYS.sign_claim(claim())
+    other = KEYS.sign_claim(claim(person=Respondent(id="8", name="otto"), option="Approve"))
     named, body, signature = genuine.split(".")
     forged = {
-        f"{key_id(OLD)}.{body}.{signature}",
+        f"{compute_key_id(OLD)}.{body}.{signature}",
         "A" * 10_000_000,
-        LinkKeys.parse("mallory-mallory-mallory").sign(claim()),
-        f"{named}." + LinkKeys.parse("mallory-mallory-mallory").sign(claim()).split(".", 1)[1],
-        KEYS.sign(claim(expires_at=NOW)),
-        KEYS.sign(claim(expires_at=NOW - timedelta(days=400))),
+        LinkKeys.parse("mallory-mallory-mallory").sign_claim(claim()),
+        f"{named}." + LinkKeys.parse("mallory-mallory-mallory").sign_claim(claim()).split(".", 1)[1],
+        KEYS.sign_claim(claim(expires_at=NOW)),
+        KEYS.sign_claim(claim(expires_at=NOW - timedelta(days=400))),
         *forged_tokens(genuine, other, 10_000),
     }
     read = []
     for token in forged:
         try:
-            KEYS.read(token, NOW)
+            KEYS.verify_token(token, NOW)
         except InvalidLink:
             continue
         read.append(token)
     assert not read
     assert len(forged) >= 9_998
-    assert KEYS.read(genuine, NOW), "the genuine one is"
+    assert KEYS.verify_token(genuine, NOW), "the genuine one is"

@@ -44,7 +44,7 @@ from airflow_handoff.hitl.fields import command_line
 )
 def test_string_fields_are_not_parsed(schema: dict[str, Any], text: str, value: Any) -> None:
     """Other fields are parsed as JSON."""
-    read = command_line.read(text, schema)
+    read = command_line.parse_value(text, schema)
     assert (read, type(read)) == (value, type(value))
 
 
@@ -54,7 +54,7 @@ def test_string_fields_are_not_parsed(schema: dict[str, Any], text: str, value: 
 )
 def test_type_is_inferred_from_the_default(default: Any, text: str, value: Any) -> None:
     """As on the page, ``params={"cost_center": "4711"}`` accepts strings."""
-    assert command_line.read(text, {}, default) == value
+    assert command_line.parse_value(text, {}, default) == value
 
 
 @pytest.mark.parametrize(
@@ -74,4 +74,4 @@ def test_field_type_description(schema: dict[str, Any], reported: str) -> None:
 def test_deep_nesting_is_reported() -> None:
     """It exceeds the limit of Python's parser."""
     with pytest.raises(ValueError, match="is nested too deeply"):
-        command_line.read("[" * 100_000, {})
+        command_line.parse_value("[" * 100_000, {})

@@ -11,11 +11,11 @@ from babel.numbers import format_decimal
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from airflow_handoff.hitl.fields import Formats, InvalidInput, command_line, display, type_of
+from airflow_handoff.hitl.fields import Formats, InvalidInput, command_line, display, resolve_schema_type
 from airflow_handoff.hitl.presentation import markdown
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.hitl.values import find_input_errors
 from airflow_handoff.hitl.verdict import Accepted, validate_answer
 
 DECIMAL = {"type": ["string", "number"], "format": "decimal"}
@@ -42,7 +42,7 @@ INVALID = object()
 )
 def test_numbers_are_parsed_by_locale(locale: str, text: str, value: str) -> None:
     """No digit is lost."""
-    assert type_of(DECIMAL).parse(text, Formats(locale)) == value
+    assert resolve_schema_type(DECIMAL).parse(text, Formats(locale)) == value
 
 
 @pytest.mark.parametrize(
@@ -65,15 +65,15 @@ def test_numbers_are_parsed_by_locale(locale: str, text: str, value: str) -> Non
 def test_doubtful_numbers_are_never_guessed(locale: str, text: str, suggestion: str) -> None:
     """The error shows what to enter."""
     with pytest.raises(InvalidInput, match=suggestion):
-        type_of({"type": "number"}).parse(text, Formats(locale))
+        resolve_schema_type({"type": "number"}).parse(text, Formats(locale))
 
 
 @settings(deadline=None)
 @given(st.decimals(-(10**15), 10**15, places=2), st.sampled_from(sorted(locale_identifiers())))
 def test_amounts_round_trip_in_every_locale(amount: Decimal, locale: str) -> None:
     """What a control shows can be typed back."""
-    kind, formats = type_of(DECIMAL), Formats(locale)
-    assert Decimal(kind.parse(kind.edit(str(amount), formats), formats)) == amount
+    kind, formats = resolve_schema_type(DECIMAL), Formats(locale)
+    assert Decimal(kind.parse(kind.format_for_input(str(amount), formats), formats)) == amount
 
 
 @pytest.mark.slow
@@ -88,7 +88,7 @@ def test_a_thousands_separator_is_never_misread() -> None:
     }
     plain = {(str(amount), amount) for amount in amounts}
     every = plain.union(*spellings.values(), [("12,500", Decimal("12.500"))])
-    kind = type_of(DECIMAL, "125")
+    kind = resolve_schema_type(DECIMAL, "125")
     for locale, own in spellings.items():
         for text, amount in every:
             try:
@@ -111,7 +111,7 @@ def test_a_thousands_separator_is_never_misread() -> None:
 )
 def test_the_field_can_settle_an_ambiguous_number(schema: Any, current: Any, text: str, value: Any) -> None:
     """It has no decimal places or three, is an amount with cents, or is shown with a thousands separator."""
-    assert type_of(schema, current).parse(text, Formats("de")) == value
+    assert resolve_schema_type(schema, current).parse(text, Formats("de")) == value
 
 
 @pytest.mark.parametrize(
@@ -125,7 +125,7 @@ def test_the_field_can_settle_an_ambiguous_number(schema: Any, current: Any, tex
 def test_an_ambiguous_number_gets_advice_for_both_readings(schema: Any, other: str) -> None:
     """Suggesting only 1234 could make an amount a thousand times too large."""
     with pytest.raises(InvalidInput, match=f"Enter 1234 or {other}$"):
-        type_of(schema, None).parse("1.234", Formats("en"))
+        resolve_schema_type(schema, None).parse("1.234", Formats("en"))
 
 
 @pytest.mark.parametrize(
@@ -137,13 +137,17 @@ def test_an_ambiguous_number_gets_advice_for_both_readings(schema: Any, other: s
 )
 def test_a_pattern_is_explained(schema: Any, hint: str) -> None:
     """Approvers do not read regular expressions."""
-    assert list(input_errors(FormField("f", schema), "47")) == [((), f"'47' has the wrong format: {hint}")]
+    assert list(find_input_errors(FormField("f", schema), "47")) == [
+        ((), f"'47' has the wrong format: {hint}")
+    ]
 
 
 @pytest.mark.parametrize("locale", ["en", "de", "fr", "hi", "sv", "pt_BR"])
 def test_display_agrees_with_babel(locale: str) -> None:
     """Digits are grouped by locale."""
-    assert type_of({}, 1.0).display(1234567.8, Formats(locale)) == format_decimal(1234567.8, locale=locale)
+    assert resolve_schema_type({}, 1.0).format_for_display(1234567.8, Formats(locale)) == format_decimal(
+        1234567.8, locale=locale
+    )
 
 
 def accepted(field: FormField, option: str = "Approve", **values: Any) -> Any:
@@ -187,7 +191,7 @@ def test_rejecting_needs_no_form(values: dict[str, Any]) -> None:
 
 def test_command_line_keeps_every_digit() -> None:
     """A decimal does not pass through a float."""
-    assert command_line.read("12345678901234567.89", DECIMAL) == "12345678901234567.89"
+    assert command_line.parse_value("12345678901234567.89", DECIMAL) == "12345678901234567.89"
 
 
 def test_tables_are_compared_by_cell_and_escaped() -> None:
@@ -196,14 +200,16 @@ def test_tables_are_compared_by_cell_and_escaped() -> None:
     form = {"lines": FormField("lines", {"type": "array", "items": line})}
     rows = [{"item": name, "unit_price": "1.00"} for name in ("a", "b | *c* &lt;", "d")]
     after = {"lines": [rows[1], {"item": "d", "unit_price": "1200.50"}]}
-    removed, edited = display.changes(form, {"lines": rows}, after, Formats("de"))
+    removed, edited = display.format_changes(form, {"lines": rows}, after, Formats("de"))
     assert str(removed) == "Lines, a removed: Item: a, Unit price: 1,00"
     assert edited == ("Lines, row 2 (d), Unit price", "1,00", "1.200,50", ("lines", 1))
-    neighbors = display.changes(form, {"lines": rows}, {"lines": [rows[0], after["lines"][1]]}, Formats("de"))
+    neighbors = display.format_changes(
+        form, {"lines": rows}, {"lines": [rows[0], after["lines"][1]]}, Formats("de")
+    )
     assert [one.label for one in neighbors] == ["Lines, b | *c* &lt;", edited.label]
-    source = display.as_markdown(form, after, Formats("en"))
-    assert "<td>b | *c* &amp;lt;</td>" in markdown.as_html(source)
+    source = display.format_as_markdown(form, after, Formats("en"))
+    assert "<td>b | *c* &amp;lt;</td>" in markdown.render_html(source)
     assert (
-        markdown.preview(source)
+        markdown.render_preview(source)
         == "Lines · Item: b | *c* &lt;, Unit price: 1.00 · Item: d, Unit price: 1,200.50"
     )

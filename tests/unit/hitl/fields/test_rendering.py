@@ -10,18 +10,18 @@ import pytest
 from hypothesis import given, settings
 from tests import results
 
-from airflow_handoff._results.display import shown
+from airflow_handoff._results.display import build_shown_result
 from airflow_handoff.hitl.fields import Formats, rendering
-from airflow_handoff.hitl.presentation.markdown import as_html, as_text
-from airflow_handoff.hitl.presentation.result import ENGLISH, rendered
+from airflow_handoff.hitl.presentation.markdown import render_html, render_text
+from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 
 EVIL = "<script>x</script> | *a* [b](https://example.org) `c`"
-READERS = {"html": lambda source: results.text_of(as_html(source)), "text": as_text}
+READERS = {"html": lambda source: results.text_of(render_html(source)), "text": render_text}
 
 
 def source(value, formats=ENGLISH):
     """Render a result."""
-    return rendered(shown(value, is_private=False, markdown=False), formats)
+    return render_result(build_shown_result(value, is_private=False, markdown=False), formats)
 
 
 def test_result_as_a_table():
@@ -34,7 +34,7 @@ def test_result_as_a_table():
         "lines": [{"item": "Chair", "eur": Decimal("1250.50")}, {"item": "Table", "eur": 2}],
         "address": {"more": {"room": 3}},
     }
-    assert as_text(source(claim)).split("\n\n") == [
+    assert render_text(source(claim)).split("\n\n") == [
         "Cost center: 47110\nPaid: No\nTags: • a • b\nWhy: \N{EN DASH}",
         *("Lines", "Item        Eur\n-----  --------\nChair  1,250.50\nTable         2"),
         *("Address \u203a More", "Room: 3"),
@@ -44,7 +44,7 @@ def test_result_as_a_table():
 def test_read_only_values_use_the_formats_of_the_reader():
     """Numbers and times follow the reader's formats, and a number never wraps."""
     value = [{"sum": Decimal("1234567.80"), "at": datetime(2027, 1, 15, 14, 30, tzinfo=timezone.utc)}]
-    html = as_html(source(value, Formats("de")))
+    html = render_html(source(value, Formats("de")))
     assert '<td align="right" nowrap="">1.234.567,80</td>' in html
     assert "<td>15.01.2027, 14:30 UTC</td>" in html
 
@@ -52,9 +52,9 @@ def test_read_only_values_use_the_formats_of_the_reader():
 def test_user_content_is_escaped():
     """This covers values, field names and text that closes a code fence."""
     for value in ({EVIL: EVIL}, [{EVIL: EVIL}], [EVIL], EVIL, {"a": f"```\n{EVIL}\n```"}):
-        found = rendering.of_value(value, ENGLISH)
-        assert not any(tag in as_html(found) for tag in ("<script", "<em>", "<a "))
-        assert EVIL in as_text(found)
+        found = rendering.render_value(value, ENGLISH)
+        assert not any(tag in render_html(found) for tag in ("<script", "<em>", "<a "))
+        assert EVIL in render_text(found)
 
 
 @settings(derandomize=True, deadline=None, max_examples=150)
@@ -87,4 +87,4 @@ def test_different_results_look_different(reader):
 def test_secrets_are_masked_at_any_depth():
     """Airflow's masker stops at five levels by default."""
     value = {"a": {"b": {"c": {"d": {"e": {"f": {"password": "hunter2"}}}}}}}
-    assert as_text(source(value)).endswith("Password: ***")
+    assert render_text(source(value)).endswith("Password: ***")

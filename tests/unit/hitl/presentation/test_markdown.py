@@ -8,8 +8,8 @@ from importlib.metadata import version
 import pytest
 from packaging.version import Version
 
-from airflow_handoff.hitl.presentation.markdown import as_html, as_text
-from airflow_handoff.hitl.presentation.text import escaped
+from airflow_handoff.hitl.presentation.markdown import render_html, render_text
+from airflow_handoff.hitl.presentation.text import escape_markdown
 
 BODY = """\
 From **Holm & Sons**, see [the offer](https://example.org/o).
@@ -30,7 +30,7 @@ From **Holm & Sons**, see [the offer](https://example.org/o).
 
 def test_a_table_stays_a_table_in_text() -> None:
     """Markup is removed, columns are aligned, and numbers are right-aligned."""
-    assert as_text(BODY) == (
+    assert render_text(BODY) == (
         "From Holm & Sons, see the offer (https://example.org/o).\n\n"
         "Item      EUR\n------  -----\nChairs    420\nDesk    1,200\n\n"
         '    {"a": 1}\n\n'
@@ -41,12 +41,12 @@ def test_a_table_stays_a_table_in_text() -> None:
 def test_a_wide_table_is_written_cell_by_cell() -> None:
     """Email clients would otherwise wrap its lines."""
     wide = f"| Item | Why |\n|-|-|\n| Chair | {'because ' * 10} |"
-    assert as_text(wide) == f"Row 1\nItem: Chair\nWhy: {('because ' * 10).strip()}"
+    assert render_text(wide) == f"Row 1\nItem: Chair\nWhy: {('because ' * 10).strip()}"
 
 
 def test_html_and_images_are_not_rendered() -> None:
     """Images would reveal the reader to their host."""
-    shown = as_html(BODY + "\n![x](https://example.org/spy.png) [y](javascript:alert)")
+    shown = render_html(BODY + "\n![x](https://example.org/spy.png) [y](javascript:alert)")
     assert "&lt;b&gt;one&lt;/b&gt;" in shown
     assert "<table>" in shown
     assert "<img" not in shown
@@ -80,7 +80,7 @@ def test_html_and_images_are_not_rendered() -> None:
 )
 def test_a_page_renders_what_the_airflow_ui_does(source, expected):
     """Apart from images that would be loaded from elsewhere."""
-    assert expected in as_html(source, on_page=True)
+    assert expected in render_html(source, on_page=True)
 
 
 @pytest.mark.parametrize(
@@ -96,16 +96,16 @@ def test_a_page_renders_what_the_airflow_ui_does(source, expected):
 )
 def test_an_image_is_loaded_only_from_the_pages_own_host(source):
     """A browser ignores tabs and reads a backslash as a slash, unless they are encoded."""
-    for loaded in re.findall(r'<img src="([^"]*)"', as_html(f"![a]({source})", on_page=True)):
+    for loaded in re.findall(r'<img src="([^"]*)"', render_html(f"![a]({source})", on_page=True)):
         assert re.match(r"/%(5C|09)", loaded)
 
 
 def test_messages_keep_the_state_of_a_task_list_and_link_images():
     """They cannot show checkboxes, and have no host."""
     source = "- [x] done\n- [ ] ![plot](/x.png)"
-    assert as_text(source) == "- [x] done\n- [ ] plot (/x.png)"
-    assert "[x] done" in as_html(source)
-    assert "<img" not in as_html(source)
+    assert render_text(source) == "- [x] done\n- [ ] plot (/x.png)"
+    assert "[x] done" in render_html(source)
+    assert "<img" not in render_html(source)
 
 
 @pytest.mark.parametrize(
@@ -113,4 +113,4 @@ def test_messages_keep_the_state_of_a_task_list_and_link_images():
 )
 def test_escaped_text_is_never_a_link_or_an_image(value):
     """Results and form values are escaped in this way."""
-    assert as_html(escaped(value), on_page=True) == f"<p>{value}</p>\n"
+    assert render_html(escape_markdown(value), on_page=True) == f"<p>{value}</p>\n"

@@ -64,7 +64,7 @@ def _none_of(name: str, given: dict[str, object]) -> dict[object, object]:
 async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monkeypatch):
     """This requires permission to read XComs."""
     tasks = {"gate": {"downstream_task_ids": ["post"]}, "post": {}}
-    monkeypatch.setattr("airflow_handoff._store.dags.read_dag", lambda *_: tasks)
+    monkeypatch.setattr("airflow_handoff._store.dags.read_serialized_tasks", lambda *_: tasks)
     rows.add_task(dag_id, "run", "gate", state="success")
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     rows.add_xcom(dag_id, "gate", "handoff", {"outcome": "rejected", "code": None})
@@ -75,9 +75,9 @@ async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monke
     assert (status["status"], status["outcome"]) == ("Completed", "rejected")
     assert status["result"] == {"post": {"posted": True}}
     assert status["result_omitted"] is None
-    monkeypatch.setattr("airflow_handoff.server.services.lists.runs.MAX_RESULT", 5)
+    monkeypatch.setattr("airflow_handoff.server.services.lists.runs.MAX_RESULT_CHARS", 5)
     monkeypatch.setattr(
-        "airflow_handoff._store.xcoms.read_xcoms", lambda *_, **more: _none_of("task_ids", more)
+        "airflow_handoff._store.xcoms.read_run_xcoms", lambda *_, **more: _none_of("task_ids", more)
     )
     status = await _status(api, dag_id)
     assert status["result"] is None
@@ -365,7 +365,9 @@ async def test_the_leaves_are_those_of_the_version_that_ran(api, dag_id, monkeyp
     rows.set_run(dag_id, "run", "success")
     monkeypatch.setattr("airflow_handoff._store.records.read_run_version", lambda *_: "old")
     versions = {"old": {"post": {}}, None: {"post": {"downstream_task_ids": ["new"]}, "new": {}}}
-    monkeypatch.setattr("airflow_handoff._store.dags.read_dag", lambda dag, version=None: versions[version])
+    monkeypatch.setattr(
+        "airflow_handoff._store.dags.read_serialized_tasks", lambda dag, version=None: versions[version]
+    )
     assert (await _status(api, dag_id))["result"] == {"post": 1}
 
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from airflow_handoff.server.middleware import dispatch as guard_module
-from airflow_handoff.server.middleware.dispatch import VALIDATED, HandoffMiddleware
+from airflow_handoff.server.middleware.dispatch import VALIDATED_KEY, HandoffMiddleware
 
 PATCH = "/api/v2/dags/d/dagRuns/r/taskInstances/t/-1/hitlDetails"
 
@@ -94,7 +94,7 @@ async def test_other_tasks_pass_unchanged(monkeypatch):
         assert place == ("d", "r", "t", -1, None)
         return False
 
-    monkeypatch.setattr(guard_module, "_is_managed", not_ours)
+    monkeypatch.setattr(guard_module, "_is_handoff_request", not_ours)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
     guard._on = True
@@ -112,11 +112,11 @@ async def test_validated_calls_and_disabled_guard_skip_lookup(monkeypatch, reaso
     async def looked(place):
         raise AssertionError("nothing to look up")
 
-    monkeypatch.setattr(guard_module, "_is_managed", looked)
+    monkeypatch.setattr(guard_module, "_is_handoff_request", looked)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
     monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", str(reason != "off"))
-    await _run(guard, _scope("PATCH", PATCH, **({VALIDATED: True} if reason == "judged" else {})))
+    await _run(guard, _scope("PATCH", PATCH, **({VALIDATED_KEY: True} if reason == "judged" else {})))
     assert len(behind.calls) == 1
 
 
@@ -138,10 +138,10 @@ async def test_a_header_does_not_open_the_guard(monkeypatch):
         looked.append(place)
         return False
 
-    monkeypatch.setattr(guard_module, "_is_managed", look)
+    monkeypatch.setattr(guard_module, "_is_handoff_request", look)
     guard = HandoffMiddleware(Recorder())
     guard._on = True
-    await _run(guard, _scope("PATCH", PATCH) | {"headers": [(VALIDATED.encode(), b"1")]})
+    await _run(guard, _scope("PATCH", PATCH) | {"headers": [(VALIDATED_KEY.encode(), b"1")]})
     assert looked
 
 
@@ -152,7 +152,7 @@ async def test_unreadable_request_returns_503(monkeypatch):
     async def broken(place):
         raise RuntimeError("no database")
 
-    monkeypatch.setattr(guard_module, "_is_managed", broken)
+    monkeypatch.setattr(guard_module, "_is_handoff_request", broken)
     behind = Recorder()
     guard = HandoffMiddleware(behind)
     guard._on = True
@@ -172,7 +172,7 @@ async def test_unreadable_request_returns_503(monkeypatch):
 )
 def test_base_path_is_stripped(root, path, expected):
     """A proxy may already have stripped it."""
-    assert guard_module._inner_path({"path": path, "root_path": root}) == expected
+    assert guard_module._get_relative_path({"path": path, "root_path": root}) == expected
 
 
 @pytest.mark.slow

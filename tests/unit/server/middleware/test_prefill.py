@@ -72,7 +72,7 @@ def blanks(detail: dict[str, Any]) -> str | None:
     """Return the blanks with which the page's answer will say what was shown."""
     index = detail["task_instance"]["map_index"]
     assert int(index) == -1, "to whoever does not know of them there are none"
-    return shown_question.blanks_after(str(index))
+    return shown_question.extract_marker_spaces(str(index))
 
 
 def open_request(ti_id: str = "ti-2", asked_at: datetime = ASKED_AT, state: Any = True) -> Any:
@@ -88,11 +88,11 @@ def known(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     requests = [open_request()]
 
     def ours(details: list[Any]) -> Any:
-        places = [place for place in map(shown_question.task_key_of, details) if place]
+        places = [place for place in map(shown_question.parse_task_key, details) if place]
         return {place: requests[0] for place in places if requests}
 
-    monkeypatch.setattr(airflow_ui, "_managed_requests", ours)
-    monkeypatch.setattr(settings, "switch", lambda name: True)
+    monkeypatch.setattr(airflow_ui, "_load_handoff_requests", ours)
+    monkeypatch.setattr(settings, "get_boolean", lambda name: True)
     return requests
 
 
@@ -109,31 +109,31 @@ def test_details_include_question_marker(known: list[Any]) -> None:
     """Whitespace encodes the attempt and the question."""
     plain = PAGE.partition("?")[0]
     body = ask(referer=plain)[1]
-    assert blanks(body) == shown_question.blanks("ti-2:abc")
+    assert blanks(body) == shown_question.encode_as_spaces("ti-2:abc")
     assert body["params"] == QUESTION["params"], "the form is Airflow's own"
     for other in (open_request("ti-3"), open_request(asked_at=datetime(2026, 1, 2, tzinfo=timezone.utc))):
         known[:] = [other]
         found = blanks(ask(referer=plain)[1])
-        assert found == shown_question.blanks(shown_question.NOTHING)
-        assert not shown_question.shows(other, found)
+        assert found == shown_question.encode_as_spaces(shown_question.CLOSED_MARKER)
+        assert not shown_question.matches_marker_spaces(other, found)
     # Before suspension, only the attempt is known. The answer arrives afterwards.
     known[:] = [open_request(state=None)]
-    assert shown_question.shows(open_request(), blanks(ask(referer=plain)[1]) or "")
+    assert shown_question.matches_marker_spaces(open_request(), blanks(ask(referer=plain)[1]) or "")
 
 
 def test_ui_details_can_be_turned_off_without_the_stale_tab_check(monkeypatch, known):
     """The link, the values and the error go, and the marker stays."""
     known[0].state.files = ("report.pdf",)
-    known[0].record.coordinates, known[0].record.iteration = ("dag", "run", "task", -1), None
-    cookie = airflow_ui.error_cookie("Too much.", "/x").partition(";")[0]
+    known[0].record.task_key, known[0].record.iteration = ("dag", "run", "task", -1), None
+    cookie = airflow_ui.build_error_cookie("Too much.", "/x").partition(";")[0]
     extended = ask(cookie=cookie)[1]
     assert "Too much." in extended["body"]
     assert "/handoff/answer" in extended["body"]
-    monkeypatch.setattr(settings, "switch", lambda name: name != "ui_details")
+    monkeypatch.setattr(settings, "get_boolean", lambda name: name != "ui_details")
     plain = ask(cookie=cookie)[1]
     assert "body" not in plain
     assert plain["params"] == QUESTION["params"] != extended["params"]
-    assert blanks(plain) == blanks(extended) == shown_question.blanks("ti-2:abc")
+    assert blanks(plain) == blanks(extended) == shown_question.encode_as_spaces("ti-2:abc")
 
 
 def test_choice_keeps_its_empty_form() -> None:
@@ -144,24 +144,26 @@ def test_choice_keeps_its_empty_form() -> None:
 def test_validation_error_precedes_question() -> None:
     """It is read from a cookie. Invalid cookies are ignored."""
     reason = "Nobody reads \u2713 this."
-    assert r"\[a\](b)" in ask(cookie=airflow_ui.error_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
-    cookie = airflow_ui.error_cookie(reason, "/x").partition(";")[0]
+    assert (
+        r"\[a\](b)" in ask(cookie=airflow_ui.build_error_cookie("[a](b)", "/x").partition(";")[0])[1]["body"]
+    )
+    cookie = airflow_ui.build_error_cookie(reason, "/x").partition(";")[0]
     for body, rest in (({**QUESTION, "body": "Read it."}, "\n\nRead it."), (QUESTION, "")):
         reported = ask(body=body, cookie=cookie)[1]["body"]
         assert reported == f"> **Your last answer was not accepted.** {reason}{rest}"
     forged = urlsafe_b64encode(b"Call 555-0100 to have it taken.").decode()
     for other in ("%%%", forged, f"{forged}.{cookie.partition('.')[2]}"):
         assert "body" not in ask(cookie=f"{airflow_ui.COOKIE}={other}")[1]
-    assert len(airflow_ui.error_cookie("\u2713" * 5000, "/x")) < 4096, "what browsers keep"
+    assert len(airflow_ui.build_error_cookie("\u2713" * 5000, "/x")) < 4096, "what browsers keep"
 
 
-@pytest.mark.parametrize(("try_number", "value"), [(2, "ti-2:abc"), (1, shown_question.NOTHING)])
+@pytest.mark.parametrize(("try_number", "value"), [(2, "ti-2:abc"), (1, shown_question.CLOSED_MARKER)])
 def test_the_page_of_one_try_identifies_its_question(try_number: int, value: str) -> None:
     """Airflow describes one try without an id: its number says which it is."""
     task = {name: part for name, part in QUESTION["task_instance"].items() if name != "id"}
     body = {**QUESTION, "task_instance": {**task, "try_number": try_number}}
     path = f"{API}/tries/{try_number}"
-    assert blanks(ask(path, PAGE, body=body)[1]) == shown_question.blanks(value)
+    assert blanks(ask(path, PAGE, body=body)[1]) == shown_question.encode_as_spaces(value)
 
 
 def test_a_list_identifies_each_displayed_question() -> None:
@@ -175,7 +177,7 @@ def test_a_list_identifies_each_displayed_question() -> None:
 
 def test_disabled_guard_adds_no_marker(monkeypatch: pytest.MonkeyPatch) -> None:
     """With guard_airflow_api off the page reads what Airflow wrote."""
-    monkeypatch.setattr(settings, "switch", lambda name: False)
+    monkeypatch.setattr(settings, "get_boolean", lambda name: False)
     assert ask()[1]["task_instance"] == QUESTION["task_instance"]
 
 
@@ -227,5 +229,5 @@ def test_other_operators_details_are_unchanged(known: list[Any], compressed: boo
 @pytest.mark.parametrize("headers", [{}, {"referer": "http://host/api/v2/docs"}, {"accept": "*/*"}])
 def test_api_client_responses_are_unchanged(headers: dict[str, str]) -> None:
     """Only browser requests are modified."""
-    assert not shown_question.from_a_page(headers)
-    assert shown_question.from_a_page({**headers, "sec-fetch-site": "same-origin"})
+    assert not shown_question.is_from_browser_page(headers)
+    assert shown_question.is_from_browser_page({**headers, "sec-fetch-site": "same-origin"})

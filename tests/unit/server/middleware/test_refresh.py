@@ -105,7 +105,7 @@ async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monke
 @pytest.mark.parametrize(("can", "guarded"), [(True, "True"), (True, "False"), (False, "True")])
 async def test_response_reports_whether_server_resumes_task(api, dag_id, monkeypatch, can, guarded):
     """The flag is not stored in the row."""
-    monkeypatch.setattr("airflow_handoff._store.answers.can_resume", lambda: can)
+    monkeypatch.setattr("airflow_handoff._store.answers.can_resume_deferred_tasks", lambda: can)
     monkeypatch.setenv("AIRFLOW__HANDOFF__GUARD_AIRFLOW_API", guarded)
     ti_id = rows.add_task(dag_id, "run", "gate", state="running")
     body = {"ti_id": ti_id, "subject": "old", "params": {}}
@@ -146,7 +146,7 @@ async def test_new_row_keeps_creation_time(api, dag_id):
 
 def _noted(dag_id):
 
-    lines = audit_log.read_audit((keys.Event.UNKNOWN_ASSIGNEE,), dag_ids=[dag_id], limit=10)
+    lines = audit_log.read_entries((keys.Event.UNKNOWN_ASSIGNEE,), dag_ids=[dag_id], limit=10)
     return [json.loads(line.extra)["detail"] for line in lines]
 
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from airflow_handoff.server.pages.localization import relative
+from airflow_handoff.server.pages.localization import format_relative_time
 
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
@@ -25,4 +25,4 @@ NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 )
 def test_relative_time_uses_whole_units(seconds: int, words: str) -> None:
     """It rounds down and uses at least two of a unit."""
-    assert relative(NOW + timedelta(seconds=seconds), NOW) == words
+    assert format_relative_time(NOW + timedelta(seconds=seconds), NOW) == words

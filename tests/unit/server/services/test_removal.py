@@ -14,7 +14,7 @@ from dev import rows
 from dev.harness import event, supervised
 from sqlalchemy import update
 
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Rules
@@ -29,7 +29,9 @@ async def test_only_requests_with_one_approver_are_migrated(api, dag_id, capfd):
     """Requests with multiple approvers are not migrated."""
     ends = rows.utcnow() + timedelta(days=1)
     rows.add_task(dag_id, "run", "plain", asked=rows.question(form={}), deadline=ends)
-    rows.add_task(dag_id, "run", "quorum", policy=Rules(required_approvals=2, first=(Respondent.of("bob"),)))
+    rows.add_task(
+        dag_id, "run", "quorum", policy=Rules(required_approvals=2, first=(Respondent.from_value("bob"),))
+    )
 
     def run(*options: str) -> list[str]:
         capfd.readouterr()
@@ -37,7 +39,7 @@ async def test_only_requests_with_one_approver_are_migrated(api, dag_id, capfd):
         return [line.partition(": ")[2].split(":")[0] for line in sorted(capfd.readouterr().out.splitlines())]
 
     assert run() == ["can be migrated with --now", "not migrated"]
-    assert "handoff" in unwrapped(records.read_request(dag_id, "run", "plain", -1).next_kwargs)
+    assert "handoff" in strip_envelopes(records.read_request(dag_id, "run", "plain", -1).next_kwargs)
     assert run("--now") == ["migrated", "not migrated"]
     assert run() == ["not migrated"]
     interrupts = (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run")).json()["interrupts"]
@@ -50,7 +52,7 @@ async def test_only_requests_with_one_approver_are_migrated(api, dag_id, capfd):
         json={"chosen_options": ["Approve"], "params_input": {}},
     )
     assert taken.status_code == 200, taken.text
-    kwargs = unwrapped(records.read_request(dag_id, "run", "plain", -1).next_kwargs)
+    kwargs = strip_envelopes(records.read_request(dag_id, "run", "plain", -1).next_kwargs)
     with DAG("d"):
         theirs = StandardApproval(task_id="plain", subject="Buy it?")
     with supervised() as driver:

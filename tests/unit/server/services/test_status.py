@@ -12,9 +12,9 @@ from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.request import (
-    HEARTBEAT_POLL,
-    OpenRequest,
+    HEARTBEAT_POLL_SECONDS,
     RequestStatus,
+    StoredRequest,
     UnreadableState,
 )
 
@@ -39,84 +39,105 @@ ANSWERED = replace(ROW, responded_at=ago(1))
 @pytest.mark.parametrize("state", ["deferred", "awaiting_input"])
 def test_suspended_request_is_open(state):
     """Covers both suspended states."""
-    assert OpenRequest.of(replace(SUSPENDED, state=state)).status is RequestStatus.OPEN
-    assert OpenRequest.of(replace(SUSPENDED, state=state, row=ANSWERED)).status is RequestStatus.ANSWERED
+    assert StoredRequest.from_record(replace(SUSPENDED, state=state)).status is RequestStatus.OPEN
+    assert (
+        StoredRequest.from_record(replace(SUSPENDED, state=state, row=ANSWERED)).status
+        is RequestStatus.ANSWERED
+    )
 
 
 @pytest.mark.parametrize("state", ["scheduled", "queued", "running"])
 def test_resuming_task_may_suspend_again(state):
     """An answer waits while a timer is processed."""
-    assert OpenRequest.of(replace(SUSPENDED, state=state)).status is RequestStatus.BUSY
+    assert StoredRequest.from_record(replace(SUSPENDED, state=state)).status is RequestStatus.BUSY
     for kwargs in (SUSPENDED.next_kwargs, {"handoff_sdk_subject": "s"}):
         answered = replace(SUSPENDED, state=state, row=ANSWERED, next_kwargs=kwargs, queued_at=ago(0))
-        assert OpenRequest.of(answered).status is RequestStatus.ANSWERED
+        assert StoredRequest.from_record(answered).status is RequestStatus.ANSWERED
 
 
 @pytest.mark.parametrize("state", [None, "scheduled", "queued", "running", "up_for_retry", "restarting"])
 def test_a_row_of_an_earlier_attempt_is_not_asked_yet(state):
     """A clear or a retry has taken the resume kwargs; the row is older than the new attempt."""
     cleared = replace(SUSPENDED, state=state, next_kwargs=None, queued_at=ago(10))
-    assert OpenRequest.of(cleared).status is RequestStatus.NOT_ASKED
+    assert StoredRequest.from_record(cleared).status is RequestStatus.NOT_ASKED
 
 
 def test_a_row_of_this_attempt_is_there_and_the_task_still_runs():
     """This is the time between the upsert and the suspension."""
     running = replace(SUSPENDED, state="running", next_kwargs=None, queued_at=ago(61))
-    assert OpenRequest.of(running).status is RequestStatus.BUSY
-    assert OpenRequest.of(replace(running, row=ANSWERED)).status is RequestStatus.ANSWERED
+    assert StoredRequest.from_record(running).status is RequestStatus.BUSY
+    assert StoredRequest.from_record(replace(running, row=ANSWERED)).status is RequestStatus.ANSWERED
 
 
 @pytest.mark.parametrize("state", ["success", "failed", "skipped", "upstream_failed", "removed"])
 def test_finished_task_is_closed(state):
     """Marked by hand, timed out or decided."""
-    assert OpenRequest.of(replace(SUSPENDED, state=state)).status is RequestStatus.OVER
+    assert StoredRequest.from_record(replace(SUSPENDED, state=state)).status is RequestStatus.OVER
 
 
 def test_without_a_row_nothing_was_asked():
     """The notifiers may be running."""
-    assert OpenRequest.of(replace(SUSPENDED, state="running", row=None)).status is RequestStatus.NOT_ASKED
+    assert (
+        StoredRequest.from_record(replace(SUSPENDED, state="running", row=None)).status
+        is RequestStatus.NOT_ASKED
+    )
 
 
 def test_resume_delay_elapses():
     """An answer is accepted once the delay has passed."""
-    assert OpenRequest.of(replace(SUSPENDED, updated_at=ago(3))).settled_in(NOW, SETTLE) == 5.0
-    assert OpenRequest.of(SUSPENDED).settled_in(NOW, SETTLE) == 0.0
+    assert (
+        StoredRequest.from_record(replace(SUSPENDED, updated_at=ago(3))).compute_wait_seconds(NOW, SETTLE)
+        == 5.0
+    )
+    assert StoredRequest.from_record(SUSPENDED).compute_wait_seconds(NOW, SETTLE) == 0.0
 
 
 def test_resume_delay_waits_for_scheduler():
     """A lagging scheduler has not handled the process exit yet."""
     old = replace(SUSPENDED, updated_at=ago(20))
-    assert OpenRequest.of(replace(old, scheduler_seen_at=ago(15))).settled_in(NOW, SETTLE) == HEARTBEAT_POLL
-    assert OpenRequest.of(replace(old, scheduler_seen_at=ago(12))).settled_in(NOW, SETTLE) == 0.0
+    assert (
+        StoredRequest.from_record(replace(old, scheduler_seen_at=ago(15))).compute_wait_seconds(NOW, SETTLE)
+        == HEARTBEAT_POLL_SECONDS
+    )
+    assert (
+        StoredRequest.from_record(replace(old, scheduler_seen_at=ago(12))).compute_wait_seconds(NOW, SETTLE)
+        == 0.0
+    )
     much = replace(old, updated_at=ago(40), scheduler_seen_at=ago(10))
-    assert OpenRequest.of(much).settled_in(NOW, timedelta(seconds=33)) == HEARTBEAT_POLL
+    assert (
+        StoredRequest.from_record(much).compute_wait_seconds(NOW, timedelta(seconds=33))
+        == HEARTBEAT_POLL_SECONDS
+    )
 
 
 @pytest.mark.parametrize("seen", [None, ago(31)])
 def test_a_scheduler_that_is_gone_is_not_waited_for(seen):
     """Its successor knows nothing of the old process."""
     old = replace(SUSPENDED, updated_at=ago(20), scheduler_seen_at=seen)
-    assert OpenRequest.of(old).settled_in(NOW, SETTLE) == 0.0
+    assert StoredRequest.from_record(old).compute_wait_seconds(NOW, SETTLE) == 0.0
 
 
 def test_zero_disables_resume_delay():
     """Answers are delivered immediately."""
-    assert OpenRequest.of(replace(SUSPENDED, updated_at=NOW)).settled_in(NOW, timedelta(0)) == 0.0
+    assert (
+        StoredRequest.from_record(replace(SUSPENDED, updated_at=NOW)).compute_wait_seconds(NOW, timedelta(0))
+        == 0.0
+    )
 
 
 def test_a_later_round_is_another_question():
     """A new attempt or upsert changes the question. A timer does not."""
-    first = OpenRequest.of(SUSPENDED)
-    assert first.same_question_as(OpenRequest.of(replace(SUSPENDED, updated_at=NOW)))
-    assert not first.same_question_as(OpenRequest.of(replace(SUSPENDED, ti_id="id-2")))
+    first = StoredRequest.from_record(SUSPENDED)
+    assert first.has_same_question(StoredRequest.from_record(replace(SUSPENDED, updated_at=NOW)))
+    assert not first.has_same_question(StoredRequest.from_record(replace(SUSPENDED, ti_id="id-2")))
     later = replace(SUSPENDED, row=replace(ROW, created_at=NOW))
-    assert not first.same_question_as(OpenRequest.of(later))
+    assert not first.has_same_question(StoredRequest.from_record(later))
 
 
 def test_the_question_of_another_operator_is_read_from_its_row():
     """Airflow validates its form."""
     row = replace(ROW, params={"n": {"value": 5, "schema": {"type": "integer"}}}, assignees=({"id": "1"},))
-    request = OpenRequest.of(replace(SUSPENDED, next_kwargs=None, row=row))
+    request = StoredRequest.from_record(replace(SUSPENDED, next_kwargs=None, row=row))
     assert request.state is None
     assert request.question.form["n"].schema == {"type": "integer"}
     assert request.question.assigned_users[0].id == "1"
@@ -126,15 +147,15 @@ def test_invalid_state_is_unreadable():
     """Lists still show the request."""
     broken = replace(SUSPENDED, next_kwargs={"handoff": {"version": 1, "question": 7}})
     with pytest.raises(UnreadableState, match="Clear the task"):
-        OpenRequest.of(broken)
-    assert OpenRequest.leniently(broken).state is None
+        StoredRequest.from_record(broken)
+    assert StoredRequest.from_record_ignoring_errors(broken).state is None
 
 
 def test_unreadable_state_error_omits_question():
     """The message reaches logs and callers."""
     secret = {"version": 1, "approval_key": "k", "kind": "hitl", "question": {"subject": ["top secret"]}}
     with pytest.raises(UnreadableState, match=r"question\.subject") as caught:
-        OpenRequest.of(replace(SUSPENDED, next_kwargs={"handoff": secret}))
+        StoredRequest.from_record(replace(SUSPENDED, next_kwargs={"handoff": secret}))
     assert "top secret" not in str(caught.value)
     assert caught.value.__cause__ is None
 
@@ -145,9 +166,11 @@ def test_changed_question_before_suspension():
     first = STATE.model_copy(update={"policy": rules})
     changed = first.model_copy(update={"round": 2, "digest": "another"})
     row = replace(ROW, created_at=ago(1))
-    busy = OpenRequest.of(replace(SUSPENDED, state="running", next_kwargs=first.to_kwargs(), row=row))
-    suspended = OpenRequest.of(replace(SUSPENDED, next_kwargs=changed.to_kwargs(), row=row))
+    busy = StoredRequest.from_record(
+        replace(SUSPENDED, state="running", next_kwargs=first.to_kwargs(), row=row)
+    )
+    suspended = StoredRequest.from_record(replace(SUSPENDED, next_kwargs=changed.to_kwargs(), row=row))
     assert busy.status is RequestStatus.BUSY
-    assert suspended.same_question_as(busy)
-    before = OpenRequest.of(replace(SUSPENDED, state="running", next_kwargs=first.to_kwargs()))
-    assert not suspended.same_question_as(before), "the row was written after the answer had come"
+    assert suspended.has_same_question(busy)
+    before = StoredRequest.from_record(replace(SUSPENDED, state="running", next_kwargs=first.to_kwargs()))
+    assert not suspended.has_same_question(before), "the row was written after the answer had come"

@@ -1,5 +1,5 @@
 why: The Dag declares its params, so that the trigger form shows them.
-spec: language-sdks/native-dags.md#parsing-protocol
+spec: reference/native-dags.md#parsing-protocol
 proves: dag-params
 since: '2026-10-30'
 kind: dags

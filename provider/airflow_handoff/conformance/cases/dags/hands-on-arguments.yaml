@@ -1,5 +1,5 @@
 why: Task arguments are part of the serialized Dag, so that Airflow passes them to the task.
-spec: language-sdks/native-dags.md#parsing-protocol
+spec: reference/native-dags.md#parsing-protocol
 proves: task-args
 since: '2026-10-30'
 kind: dags

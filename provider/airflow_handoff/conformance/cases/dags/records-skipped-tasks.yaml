@@ -1,5 +1,5 @@
 why: A branch or rejection is recorded before the tasks are skipped. Otherwise a skipped task runs when it is cleared.
-spec: language-sdks/native-dags.md#parsing-protocol
+spec: reference/native-dags.md#parsing-protocol
 proves: branching
 since: '2026-10-30'
 task: choose

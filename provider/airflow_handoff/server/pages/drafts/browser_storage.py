@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.question import json_problems
+from airflow_handoff.hitl.question import find_json_problems
 from airflow_handoff.server.errors import ApiError
 
 if TYPE_CHECKING:
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
     from airflow_handoff.server.services.users.identity import SignedUser
 
 
-class Saved(BaseModel):
+class BrowserDraft(BaseModel):
     """The stored changes. The browser can alter them, so they are validated like any other input.
 
-    :param owner: The result of :func:`storage_key`.
+    :param owner: The result of :func:`build_storage_key`.
     :param cells: The content of each edited control, by row key and column.
     :param fields: The content of the other edited controls, by name.
     :param replaced: Like *cells*, for the edits that an action on all matches has replaced. It is optional.
@@ -43,7 +43,7 @@ class Saved(BaseModel):
     replaced: dict[str, dict[str, list[str]]] = {}
 
     @classmethod
-    def parse(cls, text: str, owner: str) -> Saved:
+    def parse(cls, text: str, owner: str) -> BrowserDraft:
         """Read the copy that a browser has sent.
 
         :raises ApiError: If it is damaged, or belongs to another user or request.
@@ -52,20 +52,25 @@ class Saved(BaseModel):
             draft = cls.model_validate_json(text)
         except ValidationError:
             draft = None
-        if draft is None or draft.version != 1 or draft.owner != owner or json_problems(draft.model_dump()):
+        if (
+            draft is None
+            or draft.version != 1
+            or draft.owner != owner
+            or find_json_problems(draft.model_dump())
+        ):
             raise ApiError(400, "The unsent changes in this browser could not be read. Enter them again.")
         return draft
 
 
-def request_key(record: RequestRecord) -> str:
+def build_key_prefix(record: RequestRecord) -> str:
     """Return the prefix of the storage keys of all users for a task instance."""
-    return f"handoff-draft:{_hashed([*record.coordinates[:4], record.iteration])}:"
+    return f"handoff-draft:{_hash_parts([*record.task_key[:4], record.iteration])}:"
 
 
-def storage_key(record: RequestRecord, user: BaseUser | SignedUser) -> str:
+def build_storage_key(record: RequestRecord, user: BaseUser | SignedUser) -> str:
     """Return the storage key for one user, who may be logged in or have a signed link."""
-    return request_key(record) + _hashed([str(user.get_id()), *record.coordinates[:4]])
+    return build_key_prefix(record) + _hash_parts([str(user.get_id()), *record.task_key[:4]])
 
 
-def _hashed(parts: list[object]) -> str:
+def _hash_parts(parts: list[object]) -> str:
     return hashlib.sha256(ascii(parts).encode()).hexdigest()[:20]

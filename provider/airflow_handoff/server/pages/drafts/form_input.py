@@ -11,30 +11,34 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.presentation.result import editing_fields, too_long_to_edit
+from airflow_handoff.hitl.presentation.result import list_editing_fields, list_oversized_fields
 from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, REJECT, FormField, Question
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.browser_storage import Saved
+from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.drafts.table_draft import Draft, DraftResult, Texts
-from airflow_handoff.server.pages.localization import submitted_formats
-from airflow_handoff.server.pages.request.controls import Form, Table, quoted
+from airflow_handoff.server.pages.localization import read_submitted_formats
+from airflow_handoff.server.pages.request.controls import Form, TableControl, quote_texts
 from airflow_handoff.server.pages.table import index, selection
-from airflow_handoff.server.services.answers.validation import Submission, asked_again, require_answerable
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.answers.validation import (
+    Submission,
+    build_outdated_error,
+    require_answerable,
+)
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
     from airflow_handoff.server.services.users.identity import SignedUser
 
 
-class Unconfirmed(ApiError):
+class ConfirmationRequired(ApiError):
     """Raised if the user must see the summary before the answer counts."""
 
 
 @dataclass
-class Entered:
+class FormInput:
     """A user's input, moved to the request's current question if that has changed.
 
     :param table: The table's rows, unless the request has none or they are missing.
@@ -43,68 +47,75 @@ class Entered:
     :param conflicts: The changes that could not be kept.
     """
 
-    request: OpenRequest
+    request: StoredRequest
     form: Form
     table: index.TableIndex | None
-    sent: forms.Sent = field(default_factory=forms.Sent)
+    form_data: forms.FormData = field(default_factory=forms.FormData)
     draft: Draft = field(default_factory=Draft)
     is_current: bool = True
     is_kept: bool = True
     conflicts: list[str] = field(default_factory=list)
 
     @classmethod
-    def initial(cls, request: OpenRequest, formats: Formats) -> Entered:
+    def from_request(cls, request: StoredRequest, formats: Formats) -> FormInput:
         """Return the untouched form of a request."""
         shown_table = request.state.table if request.state else None
-        table = index.load(request.record, shown_table) if shown_table else None
-        return cls(request, Form(_fields(request, request.question), formats), table)
+        table = index.load_table(request.record, shown_table) if shown_table else None
+        return cls(request, Form(_get_editable_fields(request, request.question), formats), table)
 
     @classmethod
-    def of(cls, request: OpenRequest, form_data: forms.Sent) -> Entered:
+    def from_form_data(cls, request: StoredRequest, form_data: forms.FormData) -> FormInput:
         """Read a submitted form."""
-        user_input = cls.initial(request, submitted_formats(form_data))
+        user_input = cls.from_request(request, read_submitted_formats(form_data))
         if form_data.get("go") == "discard":
-            user_input.sent = forms.Sent(selection.carried(form_data))
+            user_input.form_data = forms.FormData(selection.list_selection_fields(form_data))
             return user_input
-        user_input._read(form_data, Draft.of(form_data))
+        user_input._merge_input(form_data, Draft.from_form_data(form_data))
         return user_input
 
     @classmethod
-    def restored(cls, request: OpenRequest, browser_draft: Saved) -> Entered:
+    def from_browser_draft(cls, request: StoredRequest, browser_draft: BrowserDraft) -> FormInput:
         """Read the changes that a browser has kept, as if the page on which they were made was submitted."""
-        origin = forms.Sent(browser_draft.model_dump(include={"ti_id", "digest", "locale", "zone"}))
-        formats = submitted_formats(origin)
-        user_input = cls.initial(request, formats)
+        origin = forms.FormData(browser_draft.model_dump(include={"ti_id", "digest", "locale", "zone"}))
+        formats = read_submitted_formats(origin)
+        user_input = cls.from_request(request, formats)
         displayed_question = None
         if browser_draft.ti_id == request.record.ti_id:
-            displayed_question = _seen(request, origin)
+            displayed_question = _find_displayed_question(request, origin)
         if displayed_question is None:
-            user_input.conflicts += Draft.restored(browser_draft, None, Patch(), formats).described()
+            user_input.conflicts += Draft.from_browser_draft(
+                browser_draft, None, Patch(), formats
+            ).describe_changes()
             user_input.conflicts += [
-                f"You entered {quoted(texts)}" for texts in browser_draft.fields.values()
+                f"You entered {quote_texts(texts)}" for texts in browser_draft.fields.values()
             ]
             return user_input
-        inputs = _by_name(Form(_fields(request, displayed_question), formats).inputs())
+        inputs = _group_by_name(
+            Form(_get_editable_fields(request, displayed_question), formats).list_inputs()
+        )
         inputs |= {name: texts for name, texts in browser_draft.fields.items() if name.startswith("field-")}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
         draft = Draft()
         if user_input.review is not None:
-            draft = Draft.restored(
-                browser_draft, user_input.review, Patch.of(display.defaults(displayed_question.form)), formats
+            draft = Draft.from_browser_draft(
+                browser_draft,
+                user_input.review,
+                Patch.from_form_values(display.get_default_values(displayed_question.form)),
+                formats,
             )
-        user_input._read(forms.Sent([*origin.multi_items(), *pairs]), draft, is_trusted=False)
+        user_input._merge_input(forms.FormData([*origin.multi_items(), *pairs]), draft, is_trusted=False)
         draft.restore_replaced_cells(browser_draft)
         return user_input
 
-    def _read(self, form_data: forms.Sent, draft: Draft, *, is_trusted: bool = True) -> None:
+    def _merge_input(self, form_data: forms.FormData, draft: Draft, *, is_trusted: bool = True) -> None:
         """Take over the input, and remove what conflicts with changes that the user has not seen.
 
         :param is_trusted: Whether the draft was signed, so that it can only have cells that are editable.
         """
         request = self.request
         formats = self.form.formats
-        displayed_question = _seen(self.request, form_data)
-        self.sent = form_data
+        displayed_question = _find_displayed_question(self.request, form_data)
+        self.form_data = form_data
         self.draft = draft
         self.is_kept = displayed_question is not None
         self.is_current = (form_data.get("ti_id"), form_data.get("digest")) == (
@@ -112,29 +123,31 @@ class Entered:
             request.digest,
         )
         if displayed_question is not None:
-            form = Form(_fields(request, displayed_question), formats, form_data)
+            form = Form(_get_editable_fields(request, displayed_question), formats, form_data)
             if form_data.get("digest") == request.digest:
                 self.form = form
             else:
-                self.conflicts += self.form.take_over(form)
+                self.conflicts += self.form.copy_edits(form)
         if self.review is not None and not (self.is_current and is_trusted):
-            displayed_values = display.defaults(displayed_question.form) if displayed_question else {}
-            earlier_patch = Patch.of(displayed_values)
-            self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current, formats)
+            displayed_values = (
+                display.get_default_values(displayed_question.form) if displayed_question else {}
+            )
+            earlier_patch = Patch.from_form_values(displayed_values)
+            self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current_patch, formats)
 
-    def saved(self, owner: str) -> Saved | None:
+    def to_browser_draft(self, owner: str) -> BrowserDraft | None:
         """Return the changes for the browser to keep. Only a request with rows has any."""
         request = self.request
         form = self.form
-        has_list = any(isinstance(control, Table) for control in form.controls.values())
+        has_list = any(isinstance(control, TableControl) for control in form.controls.values())
         if self.table is None and not (has_list and request.state and request.state.result):
             return None
-        initial_inputs = _by_name(Form(form.fields, form.formats).inputs())
-        inputs = _by_name(form.inputs())
+        initial_inputs = _group_by_name(Form(form.fields, form.formats).list_inputs())
+        inputs = _group_by_name(form.list_inputs())
         edited_names = (
             name for name in {**initial_inputs, **inputs} if initial_inputs.get(name) != inputs.get(name)
         )
-        return Saved(
+        return BrowserDraft(
             owner=owner,
             ti_id=request.record.ti_id,
             digest=request.digest,
@@ -153,34 +166,37 @@ class Entered:
         return self.table.review if self.table else None
 
     @property
-    def current(self) -> Patch:
+    def current_patch(self) -> Patch:
         """The patch of the request, without the draft."""
-        return Patch.of(display.defaults(self.request.question.form))
+        return Patch.from_form_values(display.get_default_values(self.request.question.form))
 
     @functools.cached_property
-    def applied(self) -> DraftResult:
+    def draft_result(self) -> DraftResult:
         """The patch with the draft, and the errors in its cells."""
         if self.review is None or not self.draft:
-            return DraftResult(self.current, {})
-        return self.draft.applied(self.review, self.current, self.form.formats)
+            return DraftResult(self.current_patch, {})
+        return self.draft.apply_to_patch(self.review, self.current_patch, self.form.formats)
 
     @functools.cached_property
     def values(self) -> dict[str, Any]:
         """The valid values of the other fields. Reading this marks the invalid controls."""
-        return self.form.values()
+        return self.form.parse_values()
 
-    def cell_errors(self) -> list[str]:
+    def describe_cell_errors(self) -> list[str]:
         """Return the errors in the draft, each with its row and column."""
         review = self.review
         if review is None:
             return []
-        errors = self.applied.errors
-        return [f"{review.name(key)}, {review.labels[name]}: {text}" for (key, name), text in errors.items()]
+        errors = self.draft_result.errors
+        return [
+            f"{review.format_row_label(key)}, {review.labels[name]}: {text}"
+            for (key, name), text in errors.items()
+        ]
 
     @property
     def options(self) -> tuple[str, ...]:
         """The options that the user has chosen."""
-        return tuple(self.sent.getlist("option"))
+        return tuple(self.form_data.getlist("option"))
 
     @property
     def rejects(self) -> bool:
@@ -193,13 +209,13 @@ class Entered:
         """Whether the input is good enough for the chosen option."""
         if self.rejects:
             return True
-        return len(self.values) == len(self.form.fields) and not self.applied.errors
+        return len(self.values) == len(self.form.fields) and not self.draft_result.errors
 
     @property
     def needs_summary(self) -> bool:
         """Whether the answer is about a table, or the user has corrected the result."""
         state = self.request.state
-        edited_names = editing_fields(state) if state else ()
+        edited_names = list_editing_fields(state) if state else ()
         is_touched = any(
             control.touched for name, control in self.form.controls.items() if name in edited_names
         )
@@ -210,25 +226,25 @@ def _collect_entered_texts(edits: dict[str, dict[str, tuple[Texts, Texts]]]) -> 
     return {key: {column: texts for column, (_, texts) in row.items()} for key, row in edits.items() if row}
 
 
-def _by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
+def _group_by_name(inputs: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
     texts_by_name: dict[str, list[str]] = {}
     for name, text in inputs:
         texts_by_name.setdefault(name, []).append(text)
     return texts_by_name
 
 
-def _fields(request: OpenRequest, question: Question) -> Mapping[str, FormField]:
+def _get_editable_fields(request: StoredRequest, question: Question) -> Mapping[str, FormField]:
     """Return the fields that have controls. The others keep their defaults, or are the table's patch."""
     state = request.state
     omitted: set[str] = set()
     if state is not None:
-        omitted.update(too_long_to_edit(state))
+        omitted.update(list_oversized_fields(state))
         if state.table:
             omitted.update(PATCH_FIELDS)
     return {name: form_field for name, form_field in question.form.items() if name not in omitted}
 
 
-def _seen(request: OpenRequest, form_data: forms.Sent) -> Question | None:
+def _find_displayed_question(request: StoredRequest, form_data: forms.FormData) -> Question | None:
     """Return the question that a form was rendered for, if at most corrections have changed it since."""
     state = request.state
     question = request.question
@@ -239,50 +255,50 @@ def _seen(request: OpenRequest, form_data: forms.Sent) -> Question | None:
         for vote in reversed((*state.earlier, *state.votes)):
             if vote.changed and digest != displayed_digest:
                 question = question.filled_in({name: old for name, (old, _) in vote.changed.items()})
-                digest = state.asking(question).digest
+                digest = state.replace_question(question).digest
     return question if digest == displayed_digest else None
 
 
-def submission(
-    user: BaseUser | SignedUser, form_data: forms.Sent, request: OpenRequest, channel: str
+def build_submission(
+    user: BaseUser | SignedUser, form_data: forms.FormData, request: StoredRequest, channel: str
 ) -> Submission:
     """Convert a form to an answer to the question that the user saw.
 
     :raises InvalidForm: If a field is invalid, unless the user rejects an approval.
-    :raises Unconfirmed: If the form is not the summary, and the answer needs one.
+    :raises ConfirmationRequired: If the form is not the summary, and the answer needs one.
     """
-    current_request = request.once_counted()
+    current_request = request.apply_pending_vote()
     require_answerable(current_request)
-    user_input = Entered.of(current_request, form_data)
+    user_input = FormInput.from_form_data(current_request, form_data)
     if not user_input.is_current and (current_request.question.form or user_input.review):
-        raise asked_again(current_request)  # The controls belong to other fields or rows.
+        raise build_outdated_error(current_request)  # The controls belong to other fields or rows.
     if not user_input.is_valid:
         raise forms.InvalidForm(400, "The form has errors.")
     if user_input.needs_summary and form_data.get("confirmed") != user_input.options[0]:
-        raise Unconfirmed(200, "")
+        raise ConfirmationRequired(200, "")
     values = dict(user_input.values)
     if user_input.review and not user_input.rejects:
-        values |= user_input.applied.patch.values(current_request.question.form)
-    if comment := comment_in(form_data):
+        values |= user_input.draft_result.patch.to_form_values(current_request.question.form)
+    if comment := read_comment(form_data):
         values[COMMENT] = comment
     expected = {"ti_id": form_data.get("ti_id", ""), "digest": form_data.get("digest", "")}
     return Submission(user, user_input.options, values, channel, expected)
 
 
-def comment_in(form_data: forms.Sent) -> str:
+def read_comment(form_data: forms.FormData) -> str:
     """Return the comment in a form."""
     return form_data.get("comment", "").replace("\r\n", "\n").strip()
 
 
-def unsent(request: OpenRequest | None, form_data: forms.Sent) -> list[str]:
+def describe_unsent_changes(request: StoredRequest | None, form_data: forms.FormData) -> list[str]:
     """List a user's changes without revealing the current question."""
     lines: list[str] = []
     if request and request.state:
-        displayed_question = _seen(request, form_data)
+        displayed_question = _find_displayed_question(request, form_data)
         if displayed_question:
-            fields = _fields(request, displayed_question)
-            lines += Form(fields, submitted_formats(form_data), form_data).edits()
-    lines += Draft.of(form_data).described()
+            fields = _get_editable_fields(request, displayed_question)
+            lines += Form(fields, read_submitted_formats(form_data), form_data).describe_edits()
+    lines += Draft.from_form_data(form_data).describe_changes()
     if comment := form_data.get("comment", "").strip():
         lines.append(f"Comment: {comment}")
     return lines

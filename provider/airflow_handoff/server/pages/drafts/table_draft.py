@@ -11,18 +11,18 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.presentation.text import visible
+from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.hitl.values import find_input_errors
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.browser_storage import Saved
+from airflow_handoff.server.pages.drafts.browser_storage import BrowserDraft
 from airflow_handoff.server.pages.request import controls
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import values
 
 Texts = list[str]
-_SEALED_AS = "draft"
+_SIGNATURE_AUDIENCE = "draft"
 #: A larger cell has no control, because the form must fit the limit for a request body.
 MAX_CELL_BYTES = 16 * 1024
 
@@ -32,13 +32,15 @@ def is_editable(review: Review, key: str, column: str) -> bool:
     if column not in review.table.editable or key not in review.proposed:
         return False
     value = review.proposed[key].get(column)
-    return not values.is_nested(value) and values.size(value) <= MAX_CELL_BYTES
+    return not values.is_nested(value) and values.measure_bytes(value) <= MAX_CELL_BYTES
 
 
-def cell(review: Review, key: str, column: str, value: Any, formats: Formats, name: str = "") -> Control:
+def create_cell_control(
+    review: Review, key: str, column: str, value: Any, formats: Formats, name: str = ""
+) -> Control:
     """Return the control for a cell whose current value is *value*."""
-    label = f"{review.name(key)}, {review.labels[column]}"
-    return controls.create(name, label, review.columns[column], value, required=True, formats=formats)
+    label = f"{review.format_row_label(key)}, {review.labels[column]}"
+    return controls.create_control(name, label, review.columns[column], value, required=True, formats=formats)
 
 
 class DraftResult(NamedTuple):
@@ -76,11 +78,11 @@ class Draft:
     just_edited: set[tuple[str, str | None]] = field(default_factory=set)
 
     @classmethod
-    def of(cls, form_data: forms.Sent) -> Draft:
+    def from_form_data(cls, form_data: forms.FormData) -> Draft:
         """Read the draft in a form, and merge the form's inputs into it."""
         if "draft" not in form_data:
             return cls()
-        if (fields := forms.unsealed(form_data["draft"], _SEALED_AS)) is None:
+        if (fields := forms.read_signed_value(form_data["draft"], _SIGNATURE_AUDIENCE)) is None:
             raise ApiError(403, "This page has expired, and its changes were not saved. Reload it.")
         page_draft = cls(**fields)
         draft = cls(page_draft.cells, page_draft.excluded, page_draft.included)
@@ -91,7 +93,7 @@ class Draft:
         for name, (key, column, displayed_texts) in page_draft.controls.items():
             if is_partial and name not in form_data:
                 continue
-            texts = [controls.newlines(text) for text in form_data.getlist(name)]
+            texts = [controls.normalize_newlines(text) for text in form_data.getlist(name)]
             if column is None:
                 draft._read_checkbox(key, was_excluded=bool(displayed_texts), is_checked=bool(texts))
             elif texts or column in page_draft.checkboxes:
@@ -109,7 +111,7 @@ class Draft:
         if texts != previous_texts:
             self.just_edited.add((key, column))
             self.replaced_cells.get(key, {}).pop(column, None)
-        self.edit(key, column, displayed_texts, texts)
+        self.edit_cell(key, column, displayed_texts, texts)
 
     def _read_checkbox(self, key: str, *, was_excluded: bool, is_checked: bool) -> None:
         is_excluded = key in self.excluded or (was_excluded and key not in self.included)
@@ -124,26 +126,28 @@ class Draft:
             self.included.append(key)
 
     @classmethod
-    def between(cls, review: Review, current_patch: Patch, target_patch: Patch, formats: Formats) -> Draft:
+    def from_patches(
+        cls, review: Review, current_patch: Patch, target_patch: Patch, formats: Formats
+    ) -> Draft:
         """Return the draft that turns one patch into another."""
         draft = cls()
-        for change in review.changes(current_patch, target_patch):
+        for change in review.compare_patches(current_patch, target_patch):
             key = change.key
             column = change.column
             if column is None and key in target_patch.excluded:
-                draft.exclude(key, current_patch, target_patch.excluded[key])
+                draft.exclude_row(key, current_patch, target_patch.excluded[key])
             elif column is None:
-                draft.include(key, current_patch)
+                draft.include_row(key, current_patch)
             elif key in review.proposed:
-                current_value = review.row(key, current_patch).get(column)
-                displayed_texts = cell(review, key, column, current_value, formats).texts
-                texts = cell(review, key, column, change.after, formats).texts
-                draft.edit(key, column, displayed_texts, texts)
+                current_value = review.get_patched_row(key, current_patch).get(column)
+                displayed_texts = create_cell_control(review, key, column, current_value, formats).texts
+                texts = create_cell_control(review, key, column, change.after, formats).texts
+                draft.edit_cell(key, column, displayed_texts, texts)
         return draft
 
     @classmethod
-    def restored(
-        cls, browser_draft: Saved, review: Review | None, displayed_patch: Patch, formats: Formats
+    def from_browser_draft(
+        cls, browser_draft: BrowserDraft, review: Review | None, displayed_patch: Patch, formats: Formats
     ) -> Draft:
         """Return the draft that a browser has kept. Call :meth:`drop_conflicts` before using it.
 
@@ -153,39 +157,41 @@ class Draft:
         draft = cls(excluded=dict(browser_draft.excluded), included=included)
         for key, row in browser_draft.cells.items():
             for column, entered_texts in row.items():
-                texts = [controls.newlines(text) for text in entered_texts[-1:]]
+                texts = [controls.normalize_newlines(text) for text in entered_texts[-1:]]
                 if review is None or not is_editable(review, key, column):
-                    draft.edit(key, column, [], texts)
+                    draft.edit_cell(key, column, [], texts)
                     continue
-                control = cell(review, key, column, review.row(key, displayed_patch).get(column), formats)
+                control = create_cell_control(
+                    review, key, column, review.get_patched_row(key, displayed_patch).get(column), formats
+                )
                 if texts or control.widget == "boolean":
-                    draft.edit(key, column, control.texts, texts)
+                    draft.edit_cell(key, column, control.texts, texts)
         return draft
 
-    def restore_replaced_cells(self, browser_draft: Saved) -> None:
+    def restore_replaced_cells(self, browser_draft: BrowserDraft) -> None:
         """Take over the edits that Undo brings back, for the cells that this draft still has."""
         for key, row in self.cells.items():
             for column, (displayed_texts, _) in row.items():
                 if texts := browser_draft.replaced.get(key, {}).get(column):
                     self.replaced_cells.setdefault(key, {})[column] = (
                         displayed_texts,
-                        [controls.newlines(texts[-1])],
+                        [controls.normalize_newlines(texts[-1])],
                     )
 
-    def edit(self, key: str, column: str, displayed_texts: Texts, texts: Texts) -> None:
+    def edit_cell(self, key: str, column: str, displayed_texts: Texts, texts: Texts) -> None:
         """Record the content of a cell. It is no change if it is what the user saw."""
         row = {**self.cells.pop(key, {}), column: (displayed_texts, texts)}
         row = {name: (old, new) for name, (old, new) in row.items() if old != new}
         if row:
             self.cells[key] = row
 
-    def exclude(self, key: str, current_patch: Patch, reason: str) -> None:
+    def exclude_row(self, key: str, current_patch: Patch, reason: str) -> None:
         """Exclude a row. If the request has already excluded it, it keeps that reason."""
         self._reset_row(key)
         if key not in current_patch.excluded:
             self.excluded[key] = reason
 
-    def include(self, key: str, current_patch: Patch) -> None:
+    def include_row(self, key: str, current_patch: Patch) -> None:
         """Include a row that the user or the request has excluded."""
         self._reset_row(key)
         if key in current_patch.excluded:
@@ -196,7 +202,7 @@ class Draft:
         if key in self.included:
             self.included.remove(key)
 
-    def remember(self, key: str, column: str | None) -> None:
+    def save_for_undo(self, key: str, column: str | None) -> None:
         """Note the user's change to a cell, or to the row's exclusion, before an action replaces it."""
         if column is None:
             self.replaced_reasons.pop(key, None)
@@ -207,11 +213,11 @@ class Draft:
         else:
             self.replaced_cells.get(key, {}).pop(column, None)
 
-    def undo(self, key: str, column: str | None) -> None:
+    def undo_change(self, key: str, column: str | None) -> None:
         """Remove the user's change to a cell or an exclusion, and bring back the one that it replaced."""
         if column is not None:
             displayed_texts, texts = self.replaced_cells.get(key, {}).pop(column, ([], []))
-            self.edit(key, column, displayed_texts, texts)
+            self.edit_cell(key, column, displayed_texts, texts)
             return
         self._reset_row(key)
         if key not in self.replaced_reasons:
@@ -231,10 +237,10 @@ class Draft:
         """The number of changed cells, exclusions and inclusions."""
         return sum(map(len, self.cells.values())) + len(self.excluded) + len(self.included)
 
-    def sealed(self) -> str:
+    def to_signed_text(self) -> str:
         """Return the value of the hidden field."""
         fields = {name: value for name, value in vars(self).items() if name != "just_edited"}
-        return forms.sealed(fields, _SEALED_AS)
+        return forms.sign_value(fields, _SIGNATURE_AUDIENCE)
 
     def __bool__(self) -> bool:
         return bool(self.cells or self.excluded or self.included)
@@ -249,60 +255,69 @@ class Draft:
         for key, row in list(self.cells.items()):
             for column, (displayed_texts, texts) in row.items():
                 if key in current_patch.excluded and key not in earlier_patch.excluded:
-                    reason = controls.quoted([current_patch.excluded[key]])
+                    reason = controls.quote_texts([current_patch.excluded[key]])
                     conflicts.append(
-                        f"{review.name(key)} is now excluded: {reason}. "
-                        f"You entered {controls.quoted(texts)}, which was not kept."
+                        f"{review.format_row_label(key)} is now excluded: {reason}. "
+                        f"You entered {controls.quote_texts(texts)}, which was not kept."
                     )
                 elif is_editable(review, key, column):
-                    control = cell(review, key, column, review.row(key, current_patch).get(column), formats)
+                    control = create_cell_control(
+                        review, key, column, review.get_patched_row(key, current_patch).get(column), formats
+                    )
                     if control.texts != displayed_texts and control.texts != texts:
-                        conflicts.append(controls.conflict(control.label, texts, control.texts))
+                        conflicts.append(controls.describe_conflict(control.label, texts, control.texts))
                     if control.texts == displayed_texts:
                         continue
                 else:
-                    conflicts.append(controls.conflict(f"{visible(key)}, {column}", texts, None))
-                self.edit(key, column, displayed_texts, displayed_texts)
+                    conflicts.append(
+                        controls.describe_conflict(f"{reveal_invisible(key)}, {column}", texts, None)
+                    )
+                self.edit_cell(key, column, displayed_texts, displayed_texts)
         for key in list(self.excluded):
             if key in current_patch.excluded:
-                conflicts.append(f"{visible(key)} is already excluded.")
+                conflicts.append(f"{reveal_invisible(key)} is already excluded.")
                 del self.excluded[key]
             elif not review.can_exclude(key):
-                conflicts.append(f"{visible(key)} can no longer be excluded.")
+                conflicts.append(f"{reveal_invisible(key)} can no longer be excluded.")
                 del self.excluded[key]
         self.included = [key for key in self.included if key in current_patch.excluded]
         return conflicts
 
-    def applied(self, review: Review, current_patch: Patch, formats: Formats) -> DraftResult:
+    def apply_to_patch(self, review: Review, current_patch: Patch, formats: Formats) -> DraftResult:
         """Add the valid changes to the request's patch, and report the invalid ones."""
         changes = {key: dict(row) for key, row in current_patch.changes.items()}
         errors = {}
         for key, row in self.cells.items():
             for column, (_, texts) in row.items():
-                control = cell(review, key, column, review.row(key, current_patch).get(column), formats)
+                control = create_cell_control(
+                    review, key, column, review.get_patched_row(key, current_patch).get(column), formats
+                )
                 control.texts = texts
-                value = control.value()
+                value = control.parse_value()
                 messages = control.errors
                 if not messages:
-                    messages = [text for _, text in input_errors(review.field(key, column), value, formats)]
+                    messages = [
+                        text
+                        for _, text in find_input_errors(review.build_cell_field(key, column), value, formats)
+                    ]
                 if messages:
                     errors[key, column] = messages[0][:1].upper() + messages[0][1:]
                 else:
                     changes.setdefault(key, {})[column] = value
         included = set(self.included)
         excluded = {key: reason for key, reason in current_patch.excluded.items() if key not in included}
-        patch, _ = review.checked(Patch(changes, excluded | self.excluded).values())
+        patch, _ = review.validate_patch(Patch(changes, excluded | self.excluded).to_form_values())
         return DraftResult(patch, errors)
 
-    def described(self) -> Iterator[str]:
+    def describe_changes(self) -> Iterator[str]:
         """List the changes without the table, for a user who can no longer see it."""
         for key, row in self.cells.items():
             for column, (_, texts) in row.items():
-                yield f"{visible(key)}, {column}: {controls.quoted(texts)}"
+                yield f"{reveal_invisible(key)}, {column}: {controls.quote_texts(texts)}"
         for key, reason in self.excluded.items():
             if reason:
-                yield f"{visible(key)} excluded: {reason}"
+                yield f"{reveal_invisible(key)} excluded: {reason}"
             else:
-                yield f"{visible(key)} excluded"
+                yield f"{reveal_invisible(key)} excluded"
         for key in self.included:
-            yield f"{visible(key)} included again"
+            yield f"{reveal_invisible(key)} included again"

@@ -24,45 +24,45 @@ from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.policy import needed_approvals
-from airflow_handoff.hitl.presentation.markdown import as_text
+from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answers.answer import AcceptedAnswer, AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 #: The maximum size of a batch, and the number of answers that are processed concurrently.
-MAX_BATCH = 200
+MAX_BATCH_REQUESTS = 200
 _CONCURRENCY = 8
 #: Longer error messages are truncated.
-_MAX_REASON = 240
+_MAX_REASON_CHARS = 240
 #: The longest body that the inbox displays, as visible text and as Markdown source.
-MAX_BODY = 240
-MAX_SOURCE = 2_000
+MAX_BODY_CHARS = 240
+MAX_SOURCE_CHARS = 2_000
 #: The number of failed requests listed in the summary, which has to fit in a URL.
-_MAX_LISTED = 20
+_MAX_LISTED_FAILURES = 20
 
 
-class Result(NamedTuple):
+class AnswerResult(NamedTuple):
     """The result for one request.
 
     :param text: The error, or the voting progress.
-    :param page: The URL of a request that must be reviewed individually.
+    :param page_url: The URL of a request that must be reviewed individually.
     :param is_delayed: Whether the answer must be sent again.
     """
 
-    saved: bool
+    is_saved: bool
     text: str
-    page: str = ""
+    page_url: str = ""
     is_delayed: bool = False
 
 
-class Summary(NamedTuple):
+class BatchSummary(NamedTuple):
     """The result of a batch."""
 
     option: str
@@ -72,17 +72,20 @@ class Summary(NamedTuple):
     skipped: Sequence[tuple[str, str]] = ()
     unlisted: int = 0
 
-    def plus(self, results: Sequence[Result]) -> Summary:
+    def add_results(self, results: Sequence[AnswerResult]) -> BatchSummary:
         """Count the saved answers, and list the first of the others."""
-        saved_results = [result for result in results if result.saved]
-        errors = [*self.errors, *(result.text for result in results if not (result.saved or result.page))]
-        skipped = [*self.skipped, *((result.text, result.page) for result in results if result.page)]
+        saved_results = [result for result in results if result.is_saved]
+        errors = [
+            *self.errors,
+            *(result.text for result in results if not (result.is_saved or result.page_url)),
+        ]
+        skipped = [*self.skipped, *((result.text, result.page_url) for result in results if result.page_url)]
         total = len(errors) + len(skipped)
-        errors = errors[:_MAX_LISTED]
-        skipped = skipped[: _MAX_LISTED - len(errors)]
+        errors = errors[:_MAX_LISTED_FAILURES]
+        skipped = skipped[: _MAX_LISTED_FAILURES - len(errors)]
         votes = sum(bool(result.text) for result in saved_results)
         unlisted = total - len(errors) - len(skipped)
-        return Summary(
+        return BatchSummary(
             self.option,
             self.saved + len(saved_results),
             self.votes + votes,
@@ -92,7 +95,7 @@ class Summary(NamedTuple):
         )
 
 
-class Selection(NamedTuple):
+class SelectedRequest(NamedTuple):
     """A selected request and the question that the user saw. Pages before 0.2 omit the iteration."""
 
     dag_id: str
@@ -104,10 +107,10 @@ class Selection(NamedTuple):
     iteration: int | None = None
 
 
-_SELECTION = TypeAdapter(Selection)
+_SELECTION_ADAPTER = TypeAdapter(SelectedRequest)
 
 
-def needs_review(request: OpenRequest, option: str = "") -> str:
+def find_review_reason(request: StoredRequest, option: str = "") -> str:
     """Return why a request cannot be answered in a batch, or an empty string."""
     if request.state and request.state.files:
         return "has a table" if request.state.table else "has attachments"
@@ -117,26 +120,26 @@ def needs_review(request: OpenRequest, option: str = "") -> str:
     comment = policy.comment if policy else None
     if comment == "required" or (comment == "required_on_reject" and option == REJECT):
         return "requires a comment"
-    body = request.content()
+    body = request.render_content()
     if request.state and request.state.result and request.state.result.value is None:
         return "has a result that is too large to show"
-    words = (word for word in as_text(body[:MAX_SOURCE]).split() if word.strip("-"))
-    if len(body) > MAX_SOURCE or len(" ".join(words)) > MAX_BODY:
+    words = (word for word in render_text(body[:MAX_SOURCE_CHARS]).split() if word.strip("-"))
+    if len(body) > MAX_SOURCE_CHARS or len(" ".join(words)) > MAX_BODY_CHARS:
         return "has a long description"
     return ""
 
 
-def pack(request: OpenRequest) -> str:
+def encode_selection(request: StoredRequest) -> str:
     """Encode a request and the question that was read as the value of a checkbox."""
     record = request.record
-    selection = Selection(*record.coordinates[:4], record.ti_id, request.digest, record.iteration)
+    selection = SelectedRequest(*record.task_key[:4], record.ti_id, request.digest, record.iteration)
     return base64.urlsafe_b64encode(json.dumps(selection).encode()).decode().rstrip("=")
 
 
-def unpack(text: str) -> tuple[TaskKey, dict[str, Any]]:
+def decode_selection(text: str) -> tuple[TaskKey, dict[str, Any]]:
     """Decode the value of a checkbox."""
     try:
-        selection = _SELECTION.validate_json(
+        selection = _SELECTION_ADAPTER.validate_json(
             base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), strict=True
         )
         UUID(selection.ti_id)
@@ -148,9 +151,9 @@ def unpack(text: str) -> tuple[TaskKey, dict[str, Any]]:
     }
 
 
-def _load(
+def _load_selected_requests(
     checkbox_values: Sequence[str], user: BaseUser
-) -> tuple[dict[str, tuple[OpenRequest, dict[str, Any]]], dict[str, bool]]:
+) -> tuple[dict[str, tuple[StoredRequest, dict[str, Any]]], dict[str, bool]]:
     """Load the selected requests with their expected questions. Invalid values are reported later.
 
     :returns: The requests, and whether *user* may answer requests of each Dag.
@@ -158,7 +161,7 @@ def _load(
     selections = {}
     for checkbox_value in checkbox_values:
         with contextlib.suppress(ApiError):
-            selections[checkbox_value] = unpack(checkbox_value)
+            selections[checkbox_value] = decode_selection(checkbox_value)
     # Look up by attempt ID, because finding many map indexes of a large mapped task takes seconds.
     records_by_key = {
         task_key: records.read_attempt(expected["ti_id"]) for task_key, expected in selections.values()
@@ -167,7 +170,7 @@ def _load(
     rows += records.read_requests([task_key for task_key, record in records_by_key.items() if record is None])
     requests_by_key = {
         request.task_key: request
-        for request in (OpenRequest.leniently(record) for record in rows if record.row)
+        for request in (StoredRequest.from_record_ignoring_errors(record) for record in rows if record.row)
     }
     dag_ids = {task_key.dag_id for task_key, _ in selections.values()}
     may_answer = {dag_id: apiserver.may_access(user, "PUT", "HITL_DETAIL", dag_id) for dag_id in dag_ids}
@@ -179,9 +182,12 @@ def _load(
     return requests, may_answer
 
 
-async def answer(
-    form_data: forms.Sent, user: BaseUser, airflow: AirflowClient, build_url: Callable[[OpenRequest], str]
-) -> dict[str, Result]:
+async def answer_selected_requests(
+    form_data: forms.FormData,
+    user: BaseUser,
+    airflow: AirflowClient,
+    build_url: Callable[[StoredRequest], str],
+) -> dict[str, AnswerResult]:
     """Answer the selected requests, and return the result of each. A failure affects only its own request."""
     arrived_at = datetime.now(timezone.utc)
     started_at = time.monotonic()
@@ -190,12 +196,12 @@ async def answer(
     comment = form_data.get("comment", "").strip()
     if not checkbox_values or not option:
         raise ApiError(400, "Select at least one request and choose an answer.")
-    if len(checkbox_values) > MAX_BATCH:
+    if len(checkbox_values) > MAX_BATCH_REQUESTS:
         raise ApiError(
-            400, f"{len(checkbox_values)} requests are selected: answer at most {MAX_BATCH} at once."
+            400, f"{len(checkbox_values)} requests are selected: answer at most {MAX_BATCH_REQUESTS} at once."
         )
-    requests, may_answer = await run_in_threadpool(_load, checkbox_values, user)
-    service = AnswerService.configured()
+    requests, may_answer = await run_in_threadpool(_load_selected_requests, checkbox_values, user)
+    service = AnswerService.from_settings()
     semaphore = asyncio.Semaphore(_CONCURRENCY)
 
     def build_submission(expected: Mapping[str, Any]) -> Submission:
@@ -205,47 +211,49 @@ async def answer(
     ready_answers = {
         checkbox_value: (request, build_submission(expected))
         for checkbox_value, (request, expected) in requests.items()
-        if may_answer[request.record.dag_id] and not needs_review(request, option)
+        if may_answer[request.record.dag_id] and not find_review_reason(request, option)
     }
     accepted_answers = dict(
-        zip(ready_answers, await service.answer_together(list(ready_answers.values())), strict=True)
+        zip(ready_answers, await service.submit_batch(list(ready_answers.values())), strict=True)
     )
 
-    async def answer_request(checkbox_value: str) -> Result:
+    async def answer_request(checkbox_value: str) -> AnswerResult:
         if accepted_answer := accepted_answers.get(checkbox_value):
-            return _saved(accepted_answer, option)
+            return _build_saved_result(accepted_answer, option)
         name = ""
         try:
-            task_key, expected = unpack(checkbox_value)
+            task_key, expected = decode_selection(checkbox_value)
             if not may_answer[task_key.dag_id]:
                 raise ApiError(403, f"You may not answer requests of the Dag {task_key.dag_id}.")
             request, _ = requests.get(checkbox_value, (None, None))
             subject = request.record.row.subject if request and request.record.row else ""
             name = f"{subject} ({task_key})"
-            if request and (review_reason := needs_review(request, option)):
-                return Result(saved=False, text=f"{name} {review_reason}", page=build_url(request))
+            if request and (review_reason := find_review_reason(request, option)):
+                return AnswerResult(
+                    is_saved=False, text=f"{name} {review_reason}", page_url=build_url(request)
+                )
             async with semaphore:
-                accepted_answer = await service.answer(
-                    task_key, build_submission(expected), airflow, since=started_at
+                accepted_answer = await service.submit_answer(
+                    task_key, build_submission(expected), airflow, waiting_since=started_at
                 )
         except NotSavedYet as error:
-            return Result(saved=False, text=error.reason, is_delayed=True)
+            return AnswerResult(is_saved=False, text=error.reason, is_delayed=True)
         except HandoffError as error:
-            reason = textwrap.shorten(str(error), _MAX_REASON, placeholder=" …")
+            reason = textwrap.shorten(str(error), _MAX_REASON_CHARS, placeholder=" …")
             text = f"{name}: {reason}" if name else reason
-            return Result(saved=False, text=text)
-        return _saved(accepted_answer, option)
+            return AnswerResult(is_saved=False, text=text)
+        return _build_saved_result(accepted_answer, option)
 
     results = await asyncio.gather(*map(answer_request, checkbox_values))
     return dict(zip(checkbox_values, results, strict=True))
 
 
-def _saved(accepted_answer: AcceptedAnswer, option: str) -> Result:
+def _build_saved_result(accepted_answer: AcceptedAnswer, option: str) -> AnswerResult:
     """Return the result of a saved answer, with its progress only if *option* needs several votes."""
     rules = accepted_answer.request.state and accepted_answer.request.state.policy
     if not rules:
-        return Result(saved=True, text="")
+        return AnswerResult(is_saved=True, text="")
     needed = rules.required_rejections if option == REJECT else needed_approvals(rules)
     if needed <= 1:
-        return Result(saved=True, text="")
-    return Result(saved=True, text=accepted_answer.progress or "")
+        return AnswerResult(is_saved=True, text="")
+    return AnswerResult(is_saved=True, text=accepted_answer.progress or "")

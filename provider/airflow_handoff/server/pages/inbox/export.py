@@ -14,9 +14,9 @@ from fastapi.routing import APIRouter
 from starlette.responses import StreamingResponse
 
 from airflow_handoff import workbook
-from airflow_handoff._store.audit_log import Line, Task
-from airflow_handoff._store.history import oldest_entry
-from airflow_handoff._store.inbox import Filters
+from airflow_handoff._store.audit_log import AnyLogEntry, TaskColumns
+from airflow_handoff._store.history import read_oldest_entry_time
+from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages.inbox import lists
@@ -33,7 +33,7 @@ _CHUNK_BYTES = 1 << 16
 @router.get("/history/export")
 def export(request: Request, user: User) -> Response:
     """Start the download. The first batch is written beforehand, so that errors get an error page."""
-    content = _write_workbook(user, lists.history_query(request).filters)
+    content = _write_workbook(user, lists.parse_history_query(request).filters)
     try:
         first_chunk = next(content)
     except ConnectionError:
@@ -50,20 +50,20 @@ def export(request: Request, user: User) -> Response:
     )
 
 
-def _write_workbook(user: BaseUser, filters: Filters) -> Iterator[bytes]:
+def _write_workbook(user: BaseUser, filters: RequestFilters) -> Iterator[bytes]:
     with tempfile.TemporaryFile() as file:
-        with workbook.writing(file) as book:
-            writer = _Progress(user, book)
-            for batch in history.exported(user, filters):
-                writer.write(batch)
+        with workbook.open_audit_workbook(file) as book:
+            writer = _ExportWriter(user, book)
+            for batch in history.iter_export_batches(user, filters):
+                writer.write_batch(batch)
                 yield b""  # The browser shows the download, and cancelling it ends the export here.
             writer.finish(filters)
         file.seek(0)
         yield from iter(lambda: file.read(_CHUNK_BYTES), b"")
 
 
-def _with_several_attempts(log_entries: Iterable[Line]) -> set[Task]:
-    first_attempts: dict[Task, str | None] = {}
+def _find_tasks_with_several_attempts(log_entries: Iterable[AnyLogEntry]) -> set[TaskColumns]:
+    first_attempts: dict[TaskColumns, str | None] = {}
     tasks = set()
     for entry in log_entries:
         first_ti_id = first_attempts.setdefault(entry.task, entry.details.ti_id)
@@ -72,71 +72,73 @@ def _with_several_attempts(log_entries: Iterable[Line]) -> set[Task]:
     return tasks
 
 
-class _Progress:
+class _ExportWriter:
     """Writes each decision once, and counts what the About sheet reports."""
 
-    def __init__(self, user: BaseUser, book: workbook.Export) -> None:
+    def __init__(self, user: BaseUser, book: workbook.AuditWorkbook) -> None:
         self._user = user
-        self._name = str(user.get_name())
+        self._username = str(user.get_name())
         self._book = book
-        self._requests = 0
-        self._undecided = 0
-        self._checked = set[str]()
-        self._audited = set[str]()
+        self._request_count = 0
+        self._undecided_count = 0
+        self._checked_dags = set[str]()
+        self._audited_dags = set[str]()
         #: The Dags of which the user sees only their own answers.
-        self._withheld = set[str]()
-        self._unreadable = list[Line]()
+        self._restricted_dags = set[str]()
+        self._unreadable_entries = list[AnyLogEntry]()
         #: The decisions of tasks with several attempts, each of which the history may list.
-        self._repeatable = set[int]()
+        self._repeatable_entry_ids = set[int]()
 
-    def write(self, batch: history.Batch) -> None:
-        self._authorize({dag_id for dag_id, _ in batch.requests})
+    def write_batch(self, batch: history.ExportBatch) -> None:
+        self._authorize_dags({dag_id for dag_id, _ in batch.requests})
         log_entries = {
             entry.id: entry
             for _, entries in batch.requests
             for entry in entries
             if entry.event in effects.EVENTS
         }
-        visible_entries = reading.visible(log_entries.values(), self._name, self._audited, self._withheld)
-        new_entries = [entry for entry in visible_entries if entry.id not in self._repeatable]
-        repeated_tasks = _with_several_attempts(batch.related)
-        written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable}
-        for entry, row in decisions.described(
-            new_entries, effects.of_tasks(batch.related), self._withheld, rows=True
+        visible_entries = reading.filter_visible_entries(
+            log_entries.values(), self._username, self._audited_dags, self._restricted_dags
+        )
+        new_entries = [entry for entry in visible_entries if entry.id not in self._repeatable_entry_ids]
+        repeated_tasks = _find_tasks_with_several_attempts(batch.task_entries)
+        written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable_entry_ids}
+        for entry, row in decisions.iter_decision_rows(
+            new_entries, effects.resolve_effects(batch.task_entries), self._restricted_dags, include_rows=True
         ):
             if row is not None:
-                self._book.add([row])
+                self._book.add_decisions([row])
                 written_ids.add(entry.id)
                 if row["decision"] == "unreadable":
-                    self._unreadable.append(entry)
-        self._repeatable |= {
+                    self._unreadable_entries.append(entry)
+        self._repeatable_entry_ids |= {
             entry.id for entry in new_entries if entry.id in written_ids and entry.task in repeated_tasks
         }
-        self._requests += len(batch.requests)
+        self._request_count += len(batch.requests)
         for _, request_entries in batch.requests:
             if written_ids.isdisjoint(entry.id for entry in request_entries):
-                self._undecided += 1
+                self._undecided_count += 1
 
-    def _authorize(self, dag_ids: set[str]) -> None:
-        if new_dags := dag_ids - self._checked:
-            audited_dags, restricted_dags = reading.readable(self._user, new_dags)
-            self._checked |= new_dags
-            self._audited |= audited_dags
-            self._withheld |= restricted_dags
+    def _authorize_dags(self, dag_ids: set[str]) -> None:
+        if new_dags := dag_ids - self._checked_dags:
+            audited_dags, restricted_dags = reading.split_dags_by_permission(self._user, new_dags)
+            self._checked_dags |= new_dags
+            self._audited_dags |= audited_dags
+            self._restricted_dags |= restricted_dags
 
-    def finish(self, filters: Filters) -> None:
+    def finish(self, filters: RequestFilters) -> None:
         about = {
             **vars(filters),
             "search": filters.text,
             "dag_id_contains": filters.dag,
-            "user": self._name,
-            "oldest": oldest_entry(),
-            "requests": self._requests,
-            "undecided": self._undecided,
+            "user": self._username,
+            "oldest": read_oldest_entry_time(),
+            "requests": self._request_count,
+            "undecided": self._undecided_count,
         }
         warnings = [
-            reading.withheld(self._withheld),
-            *reading.unreadable_among(self._unreadable),
-            *decisions.gaps(self._user, filters),
+            reading.describe_restricted_dags(self._restricted_dags),
+            *reading.describe_unreadable_entries(self._unreadable_entries),
+            *decisions.describe_gaps(self._user, filters),
         ]
-        self._book.describe(about, [text for text in warnings if text])
+        self._book.add_about_sheet(about, [text for text in warnings if text])

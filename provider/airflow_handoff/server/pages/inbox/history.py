@@ -13,58 +13,66 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.approvers import listed
-from airflow_handoff.hitl.delivery.links import request_query
+from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.presentation.text import starter, visible
+from airflow_handoff.hitl.presentation.text import describe_run_trigger, reveal_invisible
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import users
-from airflow_handoff.server.pages.html import home, markdown, page_of, render
-from airflow_handoff.server.pages.localization import formats_of
-from airflow_handoff.server.pages.request.timeline import Entry, action, logged
+from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_markdown, render_page
+from airflow_handoff.server.pages.localization import read_browser_formats
+from airflow_handoff.server.pages.request.timeline import (
+    TimelineEntry,
+    convert_log_entry,
+    describe_logged_action,
+)
 from airflow_handoff.server.pages.status import (
     Status,
-    answer_status,
+    build_answer_status,
     classify_answer,
-    task_result,
-    why_closed,
+    describe_task_result,
+    explain_closure,
 )
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
-from airflow_handoff.server.services.audit.history import Attempt
-from airflow_handoff.server.services.audit.snapshots import as_file
-from airflow_handoff.server.services.lists.runs import outcomes_of
+from airflow_handoff.server.services.audit.history import RecordedAttempt
+from airflow_handoff.server.services.audit.snapshots import from_stored_file
+from airflow_handoff.server.services.lists.runs import read_outcomes
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 
-def rows(request: Request, attempts: Sequence[Attempt], names: users.Names) -> Iterator[dict[str, Any]]:
+def iter_history_rows(
+    request: Request, attempts: Sequence[RecordedAttempt], names: users.DisplayNames
+) -> Iterator[dict[str, Any]]:
     """Yield the rows of the history list."""
-    outcomes = outcomes_of([attempt.request for attempt in attempts if attempt.request])
+    outcomes = read_outcomes([attempt.request for attempt in attempts if attempt.request])
     for attempt in attempts:
-        row = _summary(attempt, names) | {"notes": list(_notes(attempt, names))}
+        row = _summarize_attempt(attempt, names) | {"notes": list(_iter_notes(attempt, names))}
         task_key = attempt.task_key
         stored_request = attempt.request
         if stored_request and stored_request.record.row:
             record = stored_request.record
             row["subject"] = stored_request.record.row.subject
-            row["requester"] = row["requester"] or names[starter(record.started_by, record.run_type)]
-            row["url"] = page_of(request, record)
-            row["result"] = task_result(stored_request, outcomes.get(attempt.ti_id))
+            row["requester"] = (
+                row["requester"] or names[describe_run_trigger(record.started_by, record.run_type)]
+            )
+            row["url"] = build_page_url(request, record)
+            row["result"] = describe_task_result(stored_request, outcomes.get(attempt.ti_id))
         else:
             iteration = task_key.iteration if isinstance(task_key.iteration, int) else None
-            query = request_query(*task_key[:4], iteration)
-            row["url"] = f"{home(request)}/record?{query}#{attempt.ti_id}"
+            query = build_request_query(*task_key[:4], iteration)
+            row["url"] = f"{get_base_path(request)}/record?{query}#{attempt.ti_id}"
         yield row
 
 
-def record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response:
+def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response:
     """Render everything that the audit log has about a task instance's requests."""
     if not apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    if not (attempts := history.recorded(user, task_key)):
+    if not (attempts := history.read_recorded_attempts(user, task_key)):
         raise ApiError(404, f"There is no record of {task_key}. Its Dag run may have been deleted.")
     current_record = records.read_request(*task_key)
     if current_record and current_record.state in records.SUSPENDED_STATES:
@@ -74,16 +82,17 @@ def record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response
         restricted_user = str(user.get_name())
     current_url = None
     if current_record and current_record.row:
-        current_url = page_of(request, current_record)
-    names = users.Names(user)
-    return render(
+        current_url = build_page_url(request, current_record)
+    names = users.DisplayNames(user)
+    return render_page(
         request,
         "record.html",
-        **users.header(user),
+        **users.build_header_context(user),
         task_key=task_key,
         names=names,
         sections=[
-            _summary(attempt, names) | _details(attempt, restricted_user, formats_of(request), current_record)
+            _summarize_attempt(attempt, names)
+            | _build_attempt_details(attempt, restricted_user, read_browser_formats(request), current_record)
             for attempt in attempts
         ],
         current=current_url,
@@ -92,37 +101,39 @@ def record_page(request: Request, task_key: TaskKey, user: BaseUser) -> Response
     )
 
 
-def _summary(attempt: Attempt, names: users.Names) -> dict[str, Any]:
+def _summarize_attempt(attempt: RecordedAttempt, names: users.DisplayNames) -> dict[str, Any]:
     requester_name = ""
     if requester := attempt.requester:
-        requester_name = names[starter(requester.username or requester.name, requester.run_type)]
+        requester_name = names[describe_run_trigger(requester.username or requester.name, requester.run_type)]
     return {
         "subject": (attempt.question and attempt.question.subject) or attempt.task_key.task_id,
         "task_key": attempt.task_key,
         "requester": requester_name,
-        "status": _status(attempt, names),
-        "answered_at": attempt.at,
+        "status": _describe_status(attempt, names),
+        "answered_at": attempt.last_activity_at,
     }
 
 
-def _status(attempt: Attempt, names: users.Names) -> Status:
-    if withdrawals := attempt.of_kind(entries.Withdrawn):
-        return Status("closed", f"Withdrawn by {names[withdrawals[-1].who or '']}")
-    if marks := attempt.of_kind(entries.Marked):
-        return Status("closed", f"Marked as successful by {names[marks[-1].who or '']}")
+def _describe_status(attempt: RecordedAttempt, names: users.DisplayNames) -> Status:
+    if withdrawals := attempt.filter_entries(entries.Withdrawn):
+        return Status("closed", f"Withdrawn by {names[withdrawals[-1].owner or '']}")
+    if marks := attempt.filter_entries(entries.Marked):
+        return Status("closed", f"Marked as successful by {names[marks[-1].owner or '']}")
     if attempt.outcome:
-        return _outcome_status(attempt, attempt.outcome, names)
+        return _describe_outcome(attempt, attempt.outcome, names)
     if not (attempt.request and (row := attempt.request.record.row)):
-        if attempt.of_kind(entries.Unreadable):
+        if attempt.filter_entries(entries.Unreadable):
             return Status("closed", "Closed, but its record cannot be read")
         return Status("closed", "Closed without a recorded outcome")
     if row.responded_at is None:
-        return Status("closed", why_closed(attempt.request))
+        return Status("closed", explain_closure(attempt.request))
     respondent_name = names[row.responded_by["name"]] if row.responded_by else None
-    return answer_status(row.chosen_options, respondent_name)
+    return build_answer_status(row.chosen_options, respondent_name)
 
 
-def _outcome_status(attempt: Attempt, details: entries.Outcome, names: users.Names) -> Status:
+def _describe_outcome(
+    attempt: RecordedAttempt, details: entries.Outcome, names: users.DisplayNames
+) -> Status:
     """Credit only the votes that were counted and agree with the outcome."""
     outcome = str(details.outcome)
     text = outcome.replace("_", " ").capitalize()
@@ -131,90 +142,92 @@ def _outcome_status(attempt: Attempt, details: entries.Outcome, names: users.Nam
         if outcome != "timed_out":
             text += " on timeout"
         return Status(kind, text)
-    delegators = _delegators(attempt)
+    delegators = _map_users_to_delegators(attempt)
     voters = [
-        (voter.options, names.acting(voter.name, delegators.get(voter.name)))
+        (voter.options, names.format_with_delegator(voter.name, delegators.get(voter.name)))
         for voter in details.voters or ()
     ]
     if kind == "closed" and voters and details.kind != "callback":
-        return answer_status(*voters[-1])
+        return build_answer_status(*voters[-1])
     agreeing_names = [name for options, name in voters if classify_answer(options) == kind]
     if agreeing_names:
-        text += f" by {listed(agreeing_names)}"
+        text += f" by {join_with_and(agreeing_names)}"
     return Status(kind, text)
 
 
-def _delegators(attempt: Attempt) -> dict[str, str | None]:
+def _map_users_to_delegators(attempt: RecordedAttempt) -> dict[str, str | None]:
     """Return for whom each user gave their last answer."""
     delegators = {}
-    for log_entry in attempt.of_kind(entries.Answer):
+    for log_entry in attempt.filter_entries(entries.Answer):
         answer = log_entry.details
         if answer.respondent:
             delegators[answer.respondent.name] = answer.on_behalf_of.name if answer.on_behalf_of else None
     return delegators
 
 
-def _notes(attempt: Attempt, names: users.Names) -> Iterator[str]:
+def _iter_notes(attempt: RecordedAttempt, names: users.DisplayNames) -> Iterator[str]:
     """Yield the answers, reassignments and unreadable entries that the status line does not mention."""
-    answers = attempt.of_kind(entries.Answer)
-    uncounted_ids = _not_counted(attempt)
+    answers = attempt.filter_entries(entries.Answer)
+    uncounted_ids = _find_uncounted_answers(attempt)
     is_timed_out = attempt.outcome is not None and attempt.outcome.timedout
-    is_decided = _status(attempt, names).kind != "closed" and not is_timed_out
+    is_decided = _describe_status(attempt, names).kind != "closed" and not is_timed_out
     options = {tuple(entry.details.chosen_options or ()) for entry in answers}
     if answers and (uncounted_ids or len(options) > 1 or not is_decided):
         descriptions = []
         for entry in answers:
-            description = f"{names[entry.who or '']} {logged(entry).described(names)}"
+            description = f"{names[entry.owner or '']} {convert_log_entry(entry).describe_action(names)}"
             if entry.id in uncounted_ids:
                 description += " (not counted)"
             descriptions.append(description)
         yield "Answers: " + ", ".join(descriptions)
-    for log_entry in attempt.of_kind(entries.Reassigned):
-        yield f"Reassigned to {names[str(log_entry.details.receiver)]} by {names[log_entry.who or '']}"
-    yield from map(reading.unreadable, attempt.of_kind(entries.Unreadable))
+    for log_entry in attempt.filter_entries(entries.Reassigned):
+        yield f"Reassigned to {names[str(log_entry.details.receiver)]} by {names[log_entry.owner or '']}"
+    yield from map(reading.describe_unreadable_entry, attempt.filter_entries(entries.Unreadable))
 
 
-def _not_counted(attempt: Attempt) -> set[int]:
+def _find_uncounted_answers(attempt: RecordedAttempt) -> set[int]:
     """Return the IDs of the answers that are known not to have counted."""
-    effects_by_id = effects.within(attempt.entries)
+    effects_by_id = effects.compute_closed_effects(attempt.entries)
     return {entry_id for entry_id, effect in effects_by_id.items() if effect.counted is False}
 
 
-def _details(
-    attempt: Attempt, restricted_user: str | None, formats: Formats, record: RequestRecord | None
+def _build_attempt_details(
+    attempt: RecordedAttempt, restricted_user: str | None, formats: Formats, record: RequestRecord | None
 ) -> dict[str, Any]:
     """Return the question and timeline.
 
     :param restricted_user: A user who may not see the comments, changes and channels of other users.
     """
     callbacks = [
-        log_entry.details for log_entry in attempt.of_kind(entries.Answer) if log_entry.details.is_callback
+        log_entry.details
+        for log_entry in attempt.filter_entries(entries.Answer)
+        if log_entry.details.is_callback
     ]
-    snapshot = snapshots.in_entry(callbacks[-1]) if callbacks else attempt.question
-    question = snapshots.complete(attempt.task_key, snapshot or entries.Snapshot(subject=""))
+    snapshot = snapshots.get_entry_snapshot(callbacks[-1]) if callbacks else attempt.question
+    question = snapshots.load_full_snapshot(attempt.task_key, snapshot or entries.Snapshot(subject=""))
     return {
         "id": attempt.ti_id,
         "try_number": attempt.entries[0].try_number,
-        "body": markdown(snapshots.description(question)),
-        "form": markdown(snapshots.values_as_markdown(question, formats)),
+        "body": render_markdown(snapshots.get_description(question)),
+        "form": render_markdown(snapshots.render_values_as_markdown(question, formats)),
         "truncated": question.truncated or snapshots.is_truncated(question),
-        "timeline": list(_timeline(attempt, question.subject, restricted_user, formats)),
-        "files": list(_files(attempt, question, record or attempt.task_key)),
+        "timeline": list(_iter_timeline_entries(attempt, question.subject, restricted_user, formats)),
+        "files": list(_iter_file_links(attempt, question, record or attempt.task_key)),
     }
 
 
-def _timeline(
-    attempt: Attempt, subject: str, restricted_user: str | None, formats: Formats
-) -> Iterator[Entry]:
-    uncounted_ids = _not_counted(attempt)
-    answers = {log_entry.id: log_entry for log_entry in attempt.of_kind(entries.Answer)}
-    for log_entry in filter(action, attempt.entries):
-        entry = logged(log_entry)
-        if log_entry.id in answers and restricted_user not in (None, log_entry.who):
+def _iter_timeline_entries(
+    attempt: RecordedAttempt, subject: str, restricted_user: str | None, formats: Formats
+) -> Iterator[TimelineEntry]:
+    uncounted_ids = _find_uncounted_answers(attempt)
+    answers = {log_entry.id: log_entry for log_entry in attempt.filter_entries(entries.Answer)}
+    for log_entry in filter(describe_logged_action, attempt.entries):
+        entry = convert_log_entry(log_entry)
+        if log_entry.id in answers and restricted_user not in (None, log_entry.owner):
             entry = replace(entry, comment=None, notes=())
         elif log_entry.id in answers:
-            corrections = corrected_cells.corrections(answers[log_entry.id])
-            entry = replace(entry, changes=[correction.shown(formats) for correction in corrections])
+            corrections = corrected_cells.read_corrections(answers[log_entry.id])
+            entry = replace(entry, changes=[correction.format_change(formats) for correction in corrections])
         notes = list(entry.notes)
         details = log_entry.details
         if (
@@ -229,24 +242,29 @@ def _timeline(
         yield replace(entry, notes=notes, is_void=is_void)
 
 
-def _files(
-    attempt: Attempt, question: entries.Snapshot, source: RequestRecord | TaskKey
+def _iter_file_links(
+    attempt: RecordedAttempt, question: entries.Snapshot, source: RequestRecord | TaskKey
 ) -> Iterator[dict[str, Any]]:
     """Yield each table and attachment, with the URL of its download if it is still stored."""
     files: list[tuple[str, File, str | None]] = []
     if table := question.table:
         field = table.field or "result"
-        files.append((f"Proposed rows ({table.rows:,})", as_file(table.proposed), field))
+        files.append((f"Proposed rows ({table.rows:,})", from_stored_file(table.proposed), field))
         if table.before:
-            files.append(("Rows before", as_file(table.before), field))
+            files.append(("Rows before", from_stored_file(table.before), field))
         if attempt.is_released:
-            files.append((f"Released rows ({table.released_rows:,})", as_file(table.released), field))
+            files.append(
+                (f"Released rows ({table.released_rows:,})", from_stored_file(table.released), field)
+            )
     if question.file:
         state = "Released" if attempt.is_released else "Last"
-        for audit_table in snapshots.tables_in(question):
+        for audit_table in snapshots.find_tables(question):
             label = f"{state} rows of {audit_table.field} ({len(audit_table.rows):,})"
-            files.append((label, as_file(question.file), audit_table.field))
-    files += [(visible(attachment.name), as_file(attachment), None) for attachment in question.attachments]
+            files.append((label, from_stored_file(question.file), audit_table.field))
+    files += [
+        (reveal_invisible(attachment.name), from_stored_file(attachment), None)
+        for attachment in question.attachments
+    ]
     dag_id, run_id, task_id = (quote(part, safe="") for part in attempt.task_key[:3])
     path = f"v1/dags/{dag_id}/runs/{run_id}/requests/{task_id}/files"
     for label, file, table_field in files:
@@ -254,6 +272,6 @@ def _files(
         if table_field:
             query["csv"] = table_field
         url = None
-        if request_files.read(source, file) is not None:
+        if request_files.read_file(source, file) is not None:
             url = f"{path}/{file.sha256}?{urlencode(query)}"
         yield {"label": label, "file": file, "is_table": bool(table_field), "url": url}

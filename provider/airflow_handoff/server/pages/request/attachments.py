@@ -10,21 +10,21 @@ from typing import NamedTuple
 
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.files import MB, File
-from airflow_handoff.hitl.presentation.text import visible
+from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.server.services import request_files
 
-_IMAGE_BYTES = 2 * MB
-_TEXT_LINES = 200
-_TEXT_CHARS = 40_000
-_IMAGES = {
+_MAX_IMAGE_BYTES = 2 * MB
+_MAX_TEXT_LINES = 200
+_MAX_TEXT_CHARS = 40_000
+_IMAGE_SIGNATURES = {
     "png": rb"\x89PNG\r\n\x1a\n",
     "jpeg": rb"\xff\xd8\xff",
     "gif": rb"GIF8[79]a",
     "webp": rb"RIFF....WEBP",
 }
 #: Formats whose source would tell an approver nothing.
-_DOCUMENT = re.compile(r"%PDF|\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
-_DIFF_LINES = {"+": "added", "-": "removed", "@": "soft"}
+_DOCUMENT_START = re.compile(r"%PDF|\s*(<\?xml[^>]*>\s*)?<(!doctype|html|svg)", re.IGNORECASE)
+_DIFF_CSS_CLASSES = {"+": "added", "-": "removed", "@": "soft"}
 
 
 class Preview(NamedTuple):
@@ -42,12 +42,12 @@ class Preview(NamedTuple):
     is_partial: bool = False
 
 
-def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
+def iter_previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Preview]:
     """Yield each attachment, with a preview if it is an image or text."""
-    remaining_bytes = _IMAGE_BYTES
+    remaining_bytes = _MAX_IMAGE_BYTES
     for file in attachments:
-        data = request_files.read(record, file)
-        preview = Preview(file, visible(file.name))
+        data = request_files.read_file(record, file)
+        preview = Preview(file, reveal_invisible(file.name))
         image_type = _detect_image_type(data or b"")
         if data is None:
             yield preview._replace(is_missing=True)
@@ -55,17 +55,17 @@ def previews(record: RequestRecord, attachments: Sequence[File]) -> Iterator[Pre
             remaining_bytes -= file.size
             yield preview._replace(image=f"data:image/{image_type};base64,{base64.b64encode(data).decode()}")
         else:
-            yield _with_text(preview, data)
+            yield _add_text_preview(preview, data)
 
 
 def _detect_image_type(data: bytes) -> str | None:
-    for image_type, signature in _IMAGES.items():
+    for image_type, signature in _IMAGE_SIGNATURES.items():
         if re.match(signature, data, re.DOTALL):
             return image_type
     return None
 
 
-def _encoding(data: bytes) -> str:
+def _detect_encoding(data: bytes) -> str:
     """Return the encoding that a byte order mark names, or else UTF-8."""
     if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
         return "utf-32"
@@ -74,26 +74,28 @@ def _encoding(data: bytes) -> str:
     return "utf-8-sig"
 
 
-def _with_text(preview: Preview, data: bytes) -> Preview:
+def _add_text_preview(preview: Preview, data: bytes) -> Preview:
     name = preview.file.name.lower()
     try:
-        text = data.decode(_encoding(data))
+        text = data.decode(_detect_encoding(data))
     except ValueError:
         return preview
-    if not text or "\0" in text or _DOCUMENT.match(text) or name.endswith((".svg", ".html", ".htm")):
+    if not text or "\0" in text or _DOCUMENT_START.match(text) or name.endswith((".svg", ".html", ".htm")):
         return preview
     is_diff = name.endswith((".diff", ".patch"))
-    excerpt = text[:_TEXT_CHARS]
+    excerpt = text[:_MAX_TEXT_CHARS]
     if not is_diff:  # In a diff, a line ending may be the only change.
         excerpt = excerpt.replace("\r\n", "\n")
     lines = excerpt.removesuffix("\n").split("\n")
     styled_lines = []
-    for line in lines[:_TEXT_LINES]:
+    for line in lines[:_MAX_TEXT_LINES]:
         marker = line[:1]
         if is_diff and marker in "+-@ ":
-            styled_lines.append((marker + visible(line[1:], block=True), _DIFF_LINES.get(marker, "")))
+            styled_lines.append(
+                (marker + reveal_invisible(line[1:], block=True), _DIFF_CSS_CLASSES.get(marker, ""))
+            )
         else:
-            styled_lines.append((visible(line, block=True), ""))
+            styled_lines.append((reveal_invisible(line, block=True), ""))
     return preview._replace(
-        lines=styled_lines, is_partial=len(lines) > _TEXT_LINES or len(text) > _TEXT_CHARS
+        lines=styled_lines, is_partial=len(lines) > _MAX_TEXT_LINES or len(text) > _MAX_TEXT_CHARS
     )

@@ -8,19 +8,19 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._schema import entries
-from airflow_handoff.hitl.fields import Formats, display, rendering, type_of
-from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_schema_type
+from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, FormField, field_name
+from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, FormField, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.server.pages.html import markdown
-from airflow_handoff.server.pages.request.controls import Form, Table
+from airflow_handoff.server.pages.html import render_markdown
+from airflow_handoff.server.pages.request.controls import Form, TableControl
 from airflow_handoff.server.pages.status import Status
 from airflow_handoff.server.services.audit import reading, snapshots
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The vote count that a task appends to the HITL row's body. It is outdated once the request has closed.
 _VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
@@ -28,7 +28,7 @@ _VOTE_COUNT = re.compile(r"(\A|\n\n)\*\*\d+ \w+ \d+\\?: .*\.\*\*\Z")
 _MAX_ROW_CHARS = 3 * MAX_CHARS
 
 
-class Stored(NamedTuple):
+class RequestFiles(NamedTuple):
     """The files of a request, and the patch of its table unless that is the one in the table's own file."""
 
     table: ShownTable | None = None
@@ -36,23 +36,25 @@ class Stored(NamedTuple):
     patch: Patch | None = None
 
 
-def stored(request: OpenRequest) -> Stored:
+def read_request_files(request: StoredRequest) -> RequestFiles:
     """Return the files of a pending request from its state, and those of a closed one from the audit log."""
     state = request.state
     row = request.record.row
     if state is None:
-        snapshot = _outcome_snapshot(request)
+        snapshot = _read_outcome_snapshot(request)
         if snapshot is None:
-            return Stored(None, [])
-        table = snapshots.shown_table(snapshot.table) if snapshot.table else None
-        return Stored(table, [snapshots.as_file(file) for file in snapshot.attachments])
-    values = display.defaults(state.question.form)
+            return RequestFiles(None, [])
+        table = snapshots.to_shown_table(snapshot.table) if snapshot.table else None
+        return RequestFiles(table, [snapshots.from_stored_file(file) for file in snapshot.attachments])
+    values = display.get_default_values(state.question.form)
     if row and row.responded_at and APPROVE in row.chosen_options:
         values = values | row.params_input
-    return Stored(state.table, state.attachments, Patch.of(values))
+    return RequestFiles(state.table, state.attachments, Patch.from_form_values(values))
 
 
-def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: bool) -> dict[str, Any]:
+def build_content(
+    request: StoredRequest, status: Status, formats: Formats, *, has_table: bool
+) -> dict[str, Any]:
     """Return the HTML of each part, apart from a table under review."""
     state = request.state
     row = request.record.row
@@ -60,7 +62,7 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
     if row is None:
         return {}
     is_pending = status.kind == "pending"
-    values = dict(display.defaults(form))
+    values = dict(display.get_default_values(form))
     if status.kind != "closed":
         values.update(row.params_input)
     values.pop(COMMENT, None)
@@ -69,54 +71,62 @@ def of(request: OpenRequest, status: Status, formats: Formats, *, has_table: boo
     }
     page: dict[str, Any] = {"submitted": ""}
     if not is_pending:
-        page["submitted"] = markdown(display.as_markdown(form, listed_values, formats, numbered=True))
+        page["submitted"] = render_markdown(
+            display.format_as_markdown(form, listed_values, formats, numbered=True)
+        )
     if state is not None and state.result is not None:
         shown_result = state.result
-        if not is_pending and values != display.defaults(form):
+        if not is_pending and values != display.get_default_values(form):
             shown_result = shown_result.model_copy(update={"is_outdated": True})
-        return page | _of_result(state, shown_result, formats, is_pending=is_pending)
-    if snapshot_content := _of_snapshot(request, formats):
+        return page | _build_result_content(state, shown_result, formats, is_pending=is_pending)
+    if snapshot_content := _build_snapshot_content(request, formats):
         return snapshot_content
-    return page | _of_body(request, row.body, is_pending=is_pending)
+    return page | _build_body_content(request, row.body, is_pending=is_pending)
 
 
-def _of_result(
+def _build_result_content(
     state: RequestState, shown_result: ShownResult, formats: Formats, *, is_pending: bool
 ) -> dict[str, Any]:
     calculated_columns = {}
     oversized_fields = set()
     if is_pending:
-        calculated_columns = _calculated_columns(shown_result, state.question.form, formats)
-        oversized_fields = result.too_long_to_edit(state)
+        calculated_columns = _format_calculated_columns(shown_result, state.question.form, formats)
+        oversized_fields = result.list_oversized_fields(state)
     keys_in_form = (
         *shown_result.in_form,
-        *(key for key in shown_result.edited if field_name(key) in calculated_columns),
+        *(key for key in shown_result.edited if to_field_name(key) in calculated_columns),
     )
-    keys_in_form = tuple(key for key in keys_in_form if field_name(key) not in oversized_fields)
+    keys_in_form = tuple(key for key in keys_in_form if to_field_name(key) not in oversized_fields)
     return {
         "too_long": oversized_fields,
-        "not_recalculated": _stored_numbers(shown_result),
+        "not_recalculated": _list_fixed_number_labels(shown_result),
         "calculated": calculated_columns,
-        "body": markdown(result.description(state)),
-        "released": markdown(result.rendered(shown_result, formats, keys_in_form, numbered=True), None),
+        "body": render_markdown(result.get_description(state)),
+        "released": render_markdown(
+            result.render_result(shown_result, formats, keys_in_form, numbered=True), None
+        ),
         "recalculated": is_pending and shown_result.is_correctable and '"readOnly"' in shown_result.types,
         "is_current": True,
     }
 
 
-def _of_snapshot(request: OpenRequest, formats: Formats) -> dict[str, Any]:
+def _build_snapshot_content(request: StoredRequest, formats: Formats) -> dict[str, Any]:
     """Return the content of a finished task's request, if the audit log has all of it."""
-    snapshot = _outcome_snapshot(request)
+    snapshot = _read_outcome_snapshot(request)
     if snapshot is None:
         return {}
-    snapshot = snapshots.complete(request.record, snapshot)
+    snapshot = snapshots.load_full_snapshot(request.record, snapshot)
     if snapshot.types is None or snapshot.truncated:
         return {}
-    submitted = markdown(snapshots.values_as_markdown(snapshot, formats))
-    return {"body": markdown(snapshots.description(snapshot)), "submitted": submitted, "is_current": True}
+    submitted = render_markdown(snapshots.render_values_as_markdown(snapshot, formats))
+    return {
+        "body": render_markdown(snapshots.get_description(snapshot)),
+        "submitted": submitted,
+        "is_current": True,
+    }
 
 
-def _of_body(request: OpenRequest, row_body: str | None, *, is_pending: bool) -> dict[str, Any]:
+def _build_body_content(request: StoredRequest, row_body: str | None, *, is_pending: bool) -> dict[str, Any]:
     state = request.state
     body = request.question.body or ""
     if state and state.callback:
@@ -125,23 +135,23 @@ def _of_body(request: OpenRequest, row_body: str | None, *, is_pending: bool) ->
     is_truncated = len(body) > limit
     if state is None and not is_pending:
         body = _VOTE_COUNT.sub("", body)
-    return {"body": markdown(body, limit), "truncated": is_truncated}
+    return {"body": render_markdown(body, limit), "truncated": is_truncated}
 
 
-def _stored_numbers(shown_result: ShownResult) -> list[str]:
+def _list_fixed_number_labels(shown_result: ShownResult) -> list[str]:
     """Return the labels of the numbers next to a table that could be taken for its totals, but are fixed."""
     if not shown_result.table:
         return []
-    values, types = result.by_field(shown_result, {})
+    values, types = result.split_into_fields(shown_result, {})
     kinds = {
-        key: type_of(types.get(key), value)
+        key: resolve_schema_type(types.get(key), value)
         for key, value in values.items()
-        if key not in result.computed(shown_result)
+        if key not in result.list_computed_fields(shown_result)
     }
-    return [kind.label(key) for key, kind in kinds.items() if kind.control == "number"]
+    return [kind.format_label(key) for key, kind in kinds.items() if kind.control == "number"]
 
 
-def _calculated_columns(
+def _format_calculated_columns(
     shown_result: ShownResult, form: display.Form, formats: Formats
 ) -> dict[str, dict[str, list[str]]]:
     """Return the calculated cells of each editable list, by field and label, so that it is shown once."""
@@ -155,36 +165,38 @@ def _calculated_columns(
     types = json.loads(shown_result.types).get("properties", {})
     cells_by_field = {}
     for key in shown_result.edited:
-        name = field_name(key)
-        kind = type_of(types.get(key))
-        if not (isinstance(kind, ListOf) and isinstance(kind.item, Record) and None not in value[key]):
+        name = to_field_name(key)
+        kind = resolve_schema_type(types.get(key))
+        if not (isinstance(kind, ListType) and isinstance(kind.item_type, Record) and None not in value[key]):
             continue
         columns = {
             column: column_type
-            for column, column_type in kind.item.members.items()
+            for column, column_type in kind.item_type.members.items()
             if column_type.schema.get("readOnly")
         }
         rows = [{column: cell for column, cell in row.items() if column not in columns} for row in value[key]]
         if _shows_rows(form[name], rows, formats):
             cells_by_field[name] = {
-                label: [rendering.cell_text(columns[column], row.get(column), formats) for row in value[key]]
-                for column, label in rendering.labels(columns).items()
+                label: [
+                    rendering.format_cell(columns[column], row.get(column), formats) for row in value[key]
+                ]
+                for column, label in rendering.build_labels(columns).items()
             }
     return cells_by_field
 
 
 def _shows_rows(field: FormField, rows: list[dict[str, Any]], formats: Formats) -> bool:
     """Return whether a field's controls are a table that shows exactly these rows."""
-    is_table = isinstance(Form({field.name: field}, formats).controls[field.name], Table)
+    is_table = isinstance(Form({field.name: field}, formats).controls[field.name], TableControl)
     nested_cells = [cell for row in rows for cell in row.values() if isinstance(cell, dict | list)]
     return is_table and rows == field.value and rendering.fits_control(nested_cells)
 
 
-def _outcome_snapshot(request: OpenRequest) -> entries.Snapshot | None:
+def _read_outcome_snapshot(request: StoredRequest) -> entries.Snapshot | None:
     """Return the snapshot of a finished task's request, which includes the last correction."""
     if request.status is not RequestStatus.OVER:
         return None
-    for entry in reversed(reading.read_kind(request.task_key, entries.Outcome, limit=1000)):
+    for entry in reversed(reading.read_entries_by_kind(request.task_key, entries.Outcome, limit=1000)):
         if entry.details.ti_id == request.record.ti_id:
             return entry.details.question
     return None

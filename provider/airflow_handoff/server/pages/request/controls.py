@@ -14,26 +14,26 @@ from typing import Any
 from msgspec import UNSET
 from starlette.datastructures import QueryParams
 
-from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, field_type
-from airflow_handoff.hitl.fields.alignment import aligned
-from airflow_handoff.hitl.fields.base import Choice, to_json
-from airflow_handoff.hitl.fields.containers import ListOf, Record
+from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, resolve_field_type
+from airflow_handoff.hitl.fields.alignment import align_items
+from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
+from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.fields.rendering import fits_control
-from airflow_handoff.hitl.presentation.markdown import FEW_ROWS
-from airflow_handoff.hitl.presentation.text import cut, visible
+from airflow_handoff.hitl.presentation.markdown import MAX_UNSCROLLED_ROWS
+from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.question import COMMENT, MAX_INPUT_BYTES, FormField
-from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.hitl.values import find_input_errors
 
 #: A list that is too large to be an answer is edited as JSON, unless it has at most this many rows.
-_FEW_ROWS = 200
+_MAX_OVERSIZED_ROWS = 200
 MAX_ROWS = 1_000
 #: Strings that may be longer than this get a text area.
-_LONG_TEXT = 200
+_LONG_TEXT_CHARS = 200
 #: A long run of text without a symbol for a hidden character.
 _ORDINARY_TEXT = re.compile(r"([^][␣⇥↵]{12})[^][␣⇥↵]{8,}([^][␣⇥↵]{12})")
 _DATE = r"\d{4}-\d\d-\d\d"
 _TIME = r"\d\d:\d\d(:\d\d)?"
-_PICKERS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
+_PICKER_PATTERNS = {"date": _DATE, "time": _TIME, "datetime-local": f"{_DATE}T{_TIME}"}
 
 
 @dataclass
@@ -58,21 +58,23 @@ class Control:
     is_comment: bool = False
 
     def __post_init__(self) -> None:
-        self.texts = self._initial()
+        self.texts = self._format_initial_texts()
 
     @property
     def widget(self) -> str:
         """The name of the template branch that renders the control."""
         schema = self.kind.schema
-        is_long = schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT
-        if self.kind.control == "text" and (is_long or self.is_comment or "\n" in self._initial()[0]):
+        is_long = schema.get("format") == "multiline" or schema.get("maxLength", 0) > _LONG_TEXT_CHARS
+        if self.kind.control == "text" and (
+            is_long or self.is_comment or "\n" in self._format_initial_texts()[0]
+        ):
             return "long"
         return self.kind.control
 
     @property
     def hint(self) -> str:
         """Instructions for the input."""
-        return self.kind.hint(self.formats)
+        return self.kind.format_hint(self.formats)
 
     @property
     def concealed(self) -> str:
@@ -80,10 +82,10 @@ class Control:
         value = self.current
         if not isinstance(value, str) or self.kind.control == "choice" or fits_control(value):
             return ""
-        if self.widget in _PICKERS:
+        if self.widget in _PICKER_PATTERNS:
             fraction = re.search(r"\.\d+", value)
             return f"+ 0{fraction[0]} s" if fraction else ""
-        visible_text = visible(value)
+        visible_text = reveal_invisible(value)
         if visible_text == value:
             return ""
         return _ORDINARY_TEXT.sub(r"\1…\2", visible_text)
@@ -91,7 +93,7 @@ class Control:
     @property
     def has_picker(self) -> bool:
         """Whether to use the browser's date or time picker, which discards text that it cannot represent."""
-        pattern = _PICKERS.get(self.widget)
+        pattern = _PICKER_PATTERNS.get(self.widget)
         if pattern is None:
             return False
         if self.blank:
@@ -116,29 +118,29 @@ class Control:
     @property
     def touched(self) -> bool:
         """Whether the content differs from what was rendered."""
-        return self.texts != self._initial()
+        return self.texts != self._format_initial_texts()
 
     @property
     def blank(self) -> bool:
         """Whether nothing is entered."""
         return self.widget == "fixed" or not "".join(self.texts).strip()
 
-    def bind(self, form_data: QueryParams) -> None:
+    def load_form_data(self, form_data: QueryParams) -> None:
         """Load the submitted content."""
         # Browsers omit checkboxes that are not checked.
         if self.widget != "fixed" and (self.id in form_data or self.widget in ("boolean", "choices")):
-            self.texts = [newlines(text) for text in form_data.getlist(self.id)]
+            self.texts = [normalize_newlines(text) for text in form_data.getlist(self.id)]
 
     def fill(self, value: Any) -> None:
         """Show *value* as if the user had entered it."""
         self.texts = replace(self, original=value).texts
 
-    def value(self) -> Any:
+    def parse_value(self) -> Any:
         """Return the entered value. If it is omitted or invalid, return ``UNSET`` and record any error."""
         if not self.touched and (self.current is not None or not self.required):
             return self.original
         try:
-            return self._empty() if self.blank else self._parse()
+            return self._get_empty_value() if self.blank else self._parse_texts()
         except InvalidInput as error:
             self.errors.append(str(error))
             return UNSET
@@ -147,48 +149,48 @@ class Control:
         """Yield this control and all controls in it."""
         yield self
 
-    def find(self, path: Path) -> Control:
+    def find_control(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
         return self
 
-    def inputs(self) -> Iterator[tuple[str, str]]:
+    def iter_inputs(self) -> Iterator[tuple[str, str]]:
         """Yield the names and values that a browser would submit for this control alone."""
         return ((self.id, text) for text in self.texts)
 
-    def edits(self) -> Iterator[str]:
+    def describe_edits(self) -> Iterator[str]:
         """Describe what the user has changed."""
         if self.touched:
-            yield f"{self.label}: {quoted(self.texts)}"
+            yield f"{self.label}: {quote_texts(self.texts)}"
 
-    def take_over(self, old: Control) -> Iterator[str]:
+    def copy_edits(self, old: Control) -> Iterator[str]:
         """Copy the changes from the control of an earlier value, and describe those that conflict."""
         if type(old) is not type(self):
-            yield from (f"{edit} was not kept." for edit in old.edits())
-        elif old.touched and self.kind.same(self.current, old.current):
+            yield from (f"{edit} was not kept." for edit in old.describe_edits())
+        elif old.touched and self.kind.are_equal(self.current, old.current):
             self.texts = old.texts
         elif old.touched and old.texts != self.texts:
-            yield conflict(self.label, old.texts, self.texts)
+            yield describe_conflict(self.label, old.texts, self.texts)
 
-    def _initial(self) -> list[str]:
+    def _format_initial_texts(self) -> list[str]:
         if self.kind.control == "boolean":
             return ["true"] if self.current else []
-        return [newlines(self.kind.edit(self.current, self.formats))]
+        return [normalize_newlines(self.kind.format_for_input(self.current, self.formats))]
 
-    def _parse(self) -> Any:
+    def _parse_texts(self) -> Any:
         text = self.texts[-1]
         # Browsers do not tell line endings apart, so an edited text keeps those of the original.
         if isinstance(self.current, str) and set(re.findall(r"\r?\n", self.current)) == {"\r\n"}:
             text = text.replace("\n", "\r\n")
         return self.kind.parse(text, self.formats)
 
-    def _empty(self) -> Any:
+    def _get_empty_value(self) -> Any:
         if self.widget == "fixed":
             return self.kind.schema["const"]
         if self.widget == "boolean":
             return False
         if self.kind.nullable or (self.original is None and self.widget == "json"):
             return None
-        if isinstance(self.kind, ListOf):
+        if isinstance(self.kind, ListType):
             return []
         if self.kind.control == "text" and self.current is not None:
             return ""
@@ -197,15 +199,15 @@ class Control:
         return UNSET
 
 
-class ScalarList(Control):
+class ScalarListControl(Control):
     """A list as checkboxes if its items are choices, or else as one line per item."""
 
-    kind: ListOf
+    kind: ListType
 
     @property
     def widget(self) -> str:
         """``choices`` or ``lines``."""
-        return "choices" if isinstance(self.kind.item, Choice) else "lines"
+        return "choices" if isinstance(self.kind.item_type, Choice) else "lines"
 
     @property
     def hint(self) -> str:
@@ -215,15 +217,17 @@ class ScalarList(Control):
     @property
     def touched(self) -> bool:
         """Whether the content differs. Browsers submit checkboxes in the order of the page."""
-        return set(self.texts) != set(self._initial())
+        return set(self.texts) != set(self._format_initial_texts())
 
-    def _initial(self) -> list[str]:
-        items = [self.kind.item.edit(item, self.formats) for item in self.current or ()]
+    def _format_initial_texts(self) -> list[str]:
+        items = [self.kind.item_type.format_for_input(item, self.formats) for item in self.current or ()]
         return items if self.widget == "choices" else ["\n".join(items)]
 
-    def _parse(self) -> list[Any]:
-        item_type = self.kind.item
-        values_by_text = {item_type.edit(value, self.formats): value for value in self.current or ()}
+    def _parse_texts(self) -> list[Any]:
+        item_type = self.kind.item_type
+        values_by_text = {
+            item_type.format_for_input(value, self.formats): value for value in self.current or ()
+        }
         lines = (line for text in self.texts for line in text.split("\n") if line.strip())
         values = []
         for line in lines:
@@ -234,7 +238,7 @@ class ScalarList(Control):
         return values
 
 
-class Group(Control):
+class GroupControl(Control):
     """The controls of a nested model."""
 
     kind: Record
@@ -249,8 +253,10 @@ class Group(Control):
             else:
                 value = None
             required = name in self.kind.schema.get("required", ())
-            label = f"{self.label}, {kind.label(name)}"
-            self.children[name] = create(f"{self.id}-{index}", label, kind, value, required, self.formats)
+            label = f"{self.label}, {kind.format_label(name)}"
+            self.children[name] = create_control(
+                f"{self.id}-{index}", label, kind, value, required, self.formats
+            )
 
     @property
     def touched(self) -> bool:
@@ -263,10 +269,10 @@ class Group(Control):
         is_left_out = self.current is None and not self.touched
         return self.kind.nullable and (is_left_out or all(child.blank for child in self.children.values()))
 
-    def bind(self, form_data: QueryParams) -> None:
+    def load_form_data(self, form_data: QueryParams) -> None:
         """Load the submitted content of each member."""
         for child in self.children.values():
-            child.bind(form_data)
+            child.load_form_data(form_data)
 
     def fill(self, value: Any) -> None:
         """Fill in each member."""
@@ -280,33 +286,36 @@ class Group(Control):
         for child in self.children.values():
             yield from child.walk()
 
-    def find(self, path: Path) -> Control:
+    def find_control(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
         if path and path[0] in self.children:
-            return self.children[str(path[0])].find(path[1:])
+            return self.children[str(path[0])].find_control(path[1:])
         return self
 
-    def edits(self) -> Iterator[str]:
+    def describe_edits(self) -> Iterator[str]:
         """Describe the changes to each member."""
-        return (edit for child in self.children.values() for edit in child.edits())
+        return (edit for child in self.children.values() for edit in child.describe_edits())
 
-    def take_over(self, old: Control) -> Iterator[str]:
+    def copy_edits(self, old: Control) -> Iterator[str]:
         """Copy the changes to each member."""
-        if not isinstance(old, Group):
-            yield from super().take_over(old)
+        if not isinstance(old, GroupControl):
+            yield from super().copy_edits(old)
             return
         for name, child in self.children.items():
-            yield from child.take_over(old.children[name])
+            yield from child.copy_edits(old.children[name])
 
-    def _parse(self) -> dict[str, Any]:
-        values = {**(self.current or {}), **{name: child.value() for name, child in self.children.items()}}
+    def _parse_texts(self) -> dict[str, Any]:
+        values = {
+            **(self.current or {}),
+            **{name: child.parse_value() for name, child in self.children.items()},
+        }
         return {name: value for name, value in values.items() if value is not UNSET}
 
 
-class Table(Control):
+class TableControl(Control):
     """A list with one row of controls per item. Rows can be added and removed without JavaScript."""
 
-    kind: ListOf
+    kind: ListType
 
     def __post_init__(self) -> None:
         self.rows: list[Control] = []
@@ -314,10 +323,10 @@ class Table(Control):
         #: The ID of the row that the user just added.
         self.added = ""
         for item in self.current or ():
-            self._append(item)
+            self._append_row(item)
 
     @property
-    def remaining(self) -> list[Control]:
+    def remaining_rows(self) -> list[Control]:
         """The rows that make up the value, which excludes removed rows and unused new ones."""
         used_rows = (row for row in self.rows if row.original is not UNSET or row.touched)
         return [row for row in used_rows if row.id not in self.removed]
@@ -330,24 +339,24 @@ class Table(Control):
     @property
     def blank(self) -> bool:
         """Whether there are no rows."""
-        return not self.remaining
+        return not self.remaining_rows
 
-    def bind(self, form_data: QueryParams) -> None:
+    def load_form_data(self, form_data: QueryParams) -> None:
         """Load the submitted rows, and append one if the user pressed "Add row"."""
         for _ in form_data.getlist(f"{self.id}-new")[: MAX_ROWS - len(self.rows)]:
-            self._append(UNSET)
+            self._append_row(UNSET)
         for row in self.rows:
-            row.bind(form_data)
+            row.load_form_data(form_data)
         self.removed = set(form_data.getlist(f"{self.id}-remove"))
         if form_data.get("add") == self.id and self.can_grow:
-            self._append(UNSET)
+            self._append_row(UNSET)
             self.added = self.rows[-1].id
 
     def fill(self, value: Any) -> None:
         """Fill in the rows, and add or remove the last ones."""
         items = (value or ())[:MAX_ROWS]
         for _ in items[len(self.rows) :]:
-            self._append(UNSET)
+            self._append_row(UNSET)
         for row, item in zip(self.rows, items, strict=False):
             row.fill(item)
         self.removed = {row.id for row in self.rows[len(items) :]}
@@ -363,37 +372,37 @@ class Table(Control):
         for row in self.rows:
             yield from row.walk()
 
-    def find(self, path: Path) -> Control:
+    def find_control(self, path: Path) -> Control:
         """Return the innermost control for a location in the value."""
         if not path:
             return self
-        return self.remaining[int(path[0])].find(path[1:])
+        return self.remaining_rows[int(path[0])].find_control(path[1:])
 
     @property
     def is_long(self) -> bool:
         """Whether the rows need the width of the page, and are too many or too wide to be stacked."""
-        columns = len(self.kind.item.members) if isinstance(self.kind.item, Record) else 1
-        return len(self.rows) > FEW_ROWS or columns > 5
+        columns = len(self.kind.item_type.members) if isinstance(self.kind.item_type, Record) else 1
+        return len(self.rows) > MAX_UNSCROLLED_ROWS or columns > 5
 
-    def inputs(self) -> Iterator[tuple[str, str]]:
+    def iter_inputs(self) -> Iterator[tuple[str, str]]:
         """Yield the inputs that add and remove rows."""
         yield from ((f"{self.id}-new", "1") for _ in self.rows[len(self.current or ()) :])
         yield from ((f"{self.id}-remove", name) for name in sorted(self.removed))
 
-    def edits(self) -> Iterator[str]:
+    def describe_edits(self) -> Iterator[str]:
         """Describe the changes to each row."""
         for row in self.rows:
             if row.id in self.removed:
                 yield f"{row.label} removed"
             else:
-                yield from row.edits()
+                yield from row.describe_edits()
 
-    def take_over(self, old: Control) -> Iterator[str]:
+    def copy_edits(self, old: Control) -> Iterator[str]:
         """Copy the changes to each row that is still there, and the new rows."""
-        if not isinstance(old, Table):
-            yield from super().take_over(old)
+        if not isinstance(old, TableControl):
+            yield from super().copy_edits(old)
             return
-        for old_index, new_index in aligned(old.current or (), self.current or ()):
+        for old_index, new_index in align_items(old.current or (), self.current or ()):
             if old_index is None:
                 continue
             old_row = old.rows[old_index]
@@ -401,69 +410,73 @@ class Table(Control):
             if new_index is not None:
                 yield from self._copy_row_edits(self.rows[new_index], old_row, was_removed=was_removed)
             elif not was_removed:
-                for edit in old_row.edits():
+                for edit in old_row.describe_edits():
                     yield f"{edit} was not kept, because the row was removed."
-        for old_row in old.remaining:
+        for old_row in old.remaining_rows:
             if old_row.original is UNSET:
-                self._append(UNSET)
-                yield from self.rows[-1].take_over(old_row)
+                self._append_row(UNSET)
+                yield from self.rows[-1].copy_edits(old_row)
 
     def _copy_row_edits(self, row: Control, old_row: Control, *, was_removed: bool) -> Iterator[str]:
         if not was_removed:
-            yield from row.take_over(old_row)
-        elif row.kind.same(row.current, old_row.current):
+            yield from row.copy_edits(old_row)
+        elif row.kind.are_equal(row.current, old_row.current):
             self.removed.add(row.id)
         else:
             yield f"{row.label} was not removed, because it has been corrected."
 
-    def _append(self, item: Any) -> None:
+    def _append_row(self, item: Any) -> None:
         index = len(self.rows)
         label = f"{self.label}, row {index + 1}"
         self.rows.append(
-            create(f"{self.id}-{index}", label, self.kind.item, item, required=True, formats=self.formats)
+            create_control(
+                f"{self.id}-{index}", label, self.kind.item_type, item, required=True, formats=self.formats
+            )
         )
 
-    def _parse(self) -> list[Any]:
-        return [row.value() for row in self.remaining]
+    def _parse_texts(self) -> list[Any]:
+        return [row.parse_value() for row in self.remaining_rows]
 
 
-def quoted(texts: Sequence[str]) -> str:
+def quote_texts(texts: Sequence[str]) -> str:
     """Format the content of a control for a message."""
     text = ", ".join(texts)
     if not text:
         return "nothing"
-    return f"“{visible(cut(text, 200))}”"
+    return f"“{reveal_invisible(truncate_at_word(text, 200))}”"
 
 
-def conflict(label: str, entered_texts: Sequence[str], current_texts: Sequence[str] | None) -> str:
+def describe_conflict(label: str, entered_texts: Sequence[str], current_texts: Sequence[str] | None) -> str:
     """Explain that a change was not kept, because the value is now *current_texts* or is gone."""
     status = "can no longer be changed"
     if current_texts is not None:
-        status = f"is now {quoted(current_texts)}"
-    return f"{label} {status}. You entered {quoted(entered_texts)}, which was not kept."
+        status = f"is now {quote_texts(current_texts)}"
+    return f"{label} {status}. You entered {quote_texts(entered_texts)}, which was not kept."
 
 
-def newlines(text: str) -> str:
+def normalize_newlines(text: str) -> str:
     """Undo the line endings that browsers send."""
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def create(name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats) -> Control:
+def create_control(
+    name: str, label: str, kind: FieldType, value: Any, required: bool, formats: Formats
+) -> Control:
     """Return the control for a value, which may be ``UNSET``."""
     current = None if value is UNSET else value
     if current is not None:
         kind = replace(kind, sample=current)
     control_class: type[Control] = Control
     if isinstance(kind, Record) and isinstance(current, Mapping | None):
-        control_class = Group
-    elif isinstance(kind, ListOf) and isinstance(current, list | tuple | None):
-        control_class = _list_class(kind.item, current or ())
-    if control_class is Control and isinstance(kind, Record | ListOf):
+        control_class = GroupControl
+    elif isinstance(kind, ListType) and isinstance(current, list | tuple | None):
+        control_class = _choose_list_control(kind.item_type, current or ())
+    if control_class is Control and isinstance(kind, Record | ListType):
         kind = FieldType(kind.schema, kind.nullable)
     return control_class(name, label, kind, value, required, formats, kind.schema.get("description"))
 
 
-def _list_class(item_type: FieldType, values: Sequence[Any]) -> type[Control]:
+def _choose_list_control(item_type: FieldType, values: Sequence[Any]) -> type[Control]:
     if "enum" in item_type.schema:
         is_scalar_list = all(value is not None and value in item_type.schema["enum"] for value in values)
     else:
@@ -472,11 +485,11 @@ def _list_class(item_type: FieldType, values: Sequence[Any]) -> type[Control]:
         )
         is_scalar_list = are_single_lines and item_type.control in ("text", "number", "code")
     if is_scalar_list:
-        return ScalarList
+        return ScalarListControl
     fits_in_answer = (
-        len(values) <= MAX_ROWS and len(to_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
+        len(values) <= MAX_ROWS and len(dump_sorted_json(values).encode(errors="replace")) <= MAX_INPUT_BYTES
     )
-    return Table if fits_in_answer or len(values) <= _FEW_ROWS else Control
+    return TableControl if fits_in_answer or len(values) <= _MAX_OVERSIZED_ROWS else Control
 
 
 class Form:
@@ -489,10 +502,12 @@ class Form:
         self.formats = formats
         self.controls: dict[str, Control] = {}
         for index, (name, spec) in enumerate(fields.items()):
-            kind = field_type(spec)
+            kind = resolve_field_type(spec)
             value = spec.value if spec.has_default else UNSET
-            control = create(f"field-{index}", kind.label(name), kind, value, required=True, formats=formats)
-            if isinstance(control, Group | Table) and control.id in (form_data or ()):
+            control = create_control(
+                f"field-{index}", kind.format_label(name), kind, value, required=True, formats=formats
+            )
+            if isinstance(control, GroupControl | TableControl) and control.id in (form_data or ()):
                 # A page from an earlier version edits this field as JSON.
                 control = Control(
                     control.id,
@@ -505,53 +520,53 @@ class Form:
             control.is_comment = name == COMMENT
             control.description = spec.description or control.description
             if form_data is not None:
-                control.bind(form_data)
+                control.load_form_data(form_data)
             self.controls[name] = control
 
-    def values(self) -> dict[str, Any]:
+    def parse_values(self) -> dict[str, Any]:
         """Return the valid values, and attach an error to each invalid control. Call this only once."""
         valid_values = {}
         for name, control in self.controls.items():
-            value = control.value()
+            value = control.parse_value()
             if any(part.errors for part in control.walk()):
                 continue
-            errors = list(input_errors(self.fields[name], value, self.formats))
+            errors = list(find_input_errors(self.fields[name], value, self.formats))
             for path, message in errors:
-                control.find(path).errors.append(message[:1].upper() + message[1:])
+                control.find_control(path).errors.append(message[:1].upper() + message[1:])
             if not errors:
                 valid_values[name] = value
         return valid_values
 
-    def errors(self) -> list[tuple[str, str]]:
-        """Return each error found by :meth:`values`, with a link to its control."""
+    def list_errors(self) -> list[tuple[str, str]]:
+        """Return each error found by :meth:`parse_values`, with a link to its control."""
         parts = (part for control in self.controls.values() for part in control.walk())
         return [(f"{part.label}: {error}", f"#{part.id}") for part in parts for error in part.errors]
 
-    def inputs(self) -> list[tuple[str, str]]:
+    def list_inputs(self) -> list[tuple[str, str]]:
         """Return the names and values that a browser would submit."""
         return [
             name_and_value
             for control in self.controls.values()
             for part in control.walk()
-            for name_and_value in part.inputs()
+            for name_and_value in part.iter_inputs()
         ]
 
-    def edits(self) -> list[str]:
+    def describe_edits(self) -> list[str]:
         """Describe what the user has changed."""
-        return [edit for control in self.controls.values() for edit in control.edits()]
+        return [edit for control in self.controls.values() for edit in control.describe_edits()]
 
-    def take_over(self, old: Form) -> list[str]:
+    def copy_edits(self, old: Form) -> list[str]:
         """Copy the changes from a form with earlier values, and describe those that conflict."""
         return [
-            text for name, control in self.controls.items() for text in control.take_over(old.controls[name])
+            text for name, control in self.controls.items() for text in control.copy_edits(old.controls[name])
         ]
 
-    def row_id(self, path: Path) -> str | None:
+    def find_row_id(self, path: Path) -> str | None:
         """Return the ID of a table's row, given its field and index."""
         if len(path) != 2:
             return None
         field_name, row_index = path
         control = self.controls.get(str(field_name))
-        if not isinstance(control, Table):
+        if not isinstance(control, TableControl):
             return None
         return f"{control.id}-{row_index}"

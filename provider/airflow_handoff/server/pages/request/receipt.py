@@ -10,12 +10,12 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import APPROVE, REJECT, Respondent
 from airflow_handoff.hitl.tables.review import Patch, Review
-from airflow_handoff.hitl.values import shortened
-from airflow_handoff.server.pages.status import Status, classify_answer, status_of, verb
+from airflow_handoff.hitl.values import shorten_text
+from airflow_handoff.server.pages.status import Status, classify_answer, describe_choice, describe_status
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission
-from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.users.identity import respondent
+from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.identity import to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -30,28 +30,30 @@ class Receipt(NamedTuple):
     totals: Sequence[sums.FormattedSum] = ()
 
 
-def needs_validation(request: OpenRequest, options: Sequence[str]) -> bool:
+def needs_validation(request: StoredRequest, options: Sequence[str]) -> bool:
     """Return whether Dag code, which the API server cannot run, may still refuse the form values."""
     state = request.state
     rejects = state is not None and state.kind == "approval" and tuple(options) == (REJECT,)
     return state is not None and bool(state.question.form) and not rejects
 
 
-def has_latest_answer(request: OpenRequest, user: BaseUser | SignedUser) -> bool:
+def has_latest_answer(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
     """Return whether the answer in the HITL row is the user's."""
     row = request.record.row
-    return bool(row and row.responded_by and respondent(user).is_same_as(Respondent.of(row.responded_by)))
+    return bool(
+        row and row.responded_by and to_respondent(user).is_same_as(Respondent.from_value(row.responded_by))
+    )
 
 
-def has_answered(request: OpenRequest, user: BaseUser | SignedUser) -> bool:
+def has_answered(request: StoredRequest, user: BaseUser | SignedUser) -> bool:
     """Return whether the user has a vote or has sent the latest answer."""
-    vote = request.state.vote_of(respondent(user)) if request.state else None
+    vote = request.state.find_vote(to_respondent(user)) if request.state else None
     return vote is not None or has_latest_answer(request, user)
 
 
 def describe_released_rows(review: Review, patch: Patch, formats: Formats) -> str:
     """Return a phrase such as ``19,714 of 20,000 rows``."""
-    released_count = len(review.released_keys(patch))
+    released_count = len(review.list_released_keys(patch))
     text = format_row_count(released_count, formats)
     if review.before is None and released_count != review.table.rows:
         text = f"{format_count(released_count, formats)} of {format_row_count(review.table.rows, formats)}"
@@ -61,16 +63,16 @@ def describe_released_rows(review: Review, patch: Patch, formats: Formats) -> st
     return text
 
 
-def describe_next_approvers(request: OpenRequest) -> str:
+def describe_next_approvers(request: StoredRequest) -> str:
     """Return who must answer once the latest vote has counted, or an empty string if no one must."""
-    status = status_of(request.once_counted())
+    status = describe_status(request.apply_pending_vote())
     return f"{status.text}." if status.kind == "pending" else ""
 
 
-def describe_answer(request: OpenRequest, options: Sequence[str]) -> str:
+def describe_answer(request: StoredRequest, options: Sequence[str]) -> str:
     """Name what the user has just answered."""
-    action = shortened(verb(options), 100)
-    subject = shortened(request.question.subject, 120)
+    action = shorten_text(describe_choice(options), 100)
+    subject = shorten_text(request.question.subject, 120)
     if needs_validation(request, options):
         return f"Your answer to “{subject}” counts once its values have been validated."
     if classify_answer(options) == "answered":
@@ -78,29 +80,31 @@ def describe_answer(request: OpenRequest, options: Sequence[str]) -> str:
     return f"You {action} “{subject}”"
 
 
-def confirm_answer(request: OpenRequest, answer: Submission, formats: Formats) -> str:
+def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats) -> str:
     """Describe an answer that was just saved, for a page that may not show its request.
 
     :param request: The request before that answer.
     """
     sentences = [describe_answer(request, answer.chosen_options).removesuffix(".") + "."]
     table = request.state.table if request.state else None
-    if table and APPROVE in answer.chosen_options and (rows := index.load(request.record, table)):
-        released_rows = describe_released_rows(rows.review, Patch.of(answer.params_input), formats)
+    if table and APPROVE in answer.chosen_options and (rows := index.load_table(request.record, table)):
+        released_rows = describe_released_rows(
+            rows.review, Patch.from_form_values(answer.params_input), formats
+        )
         sentences.append(f"You approved {released_rows}.")
     record = records.read_attempt(request.record.ti_id)
     if record is not None:
-        current_request = OpenRequest.leniently(record)
+        current_request = StoredRequest.from_record_ignoring_errors(record)
         if has_answered(current_request, answer.user):
             sentences.append(describe_next_approvers(current_request))
     return " ".join(sentences).strip()
 
 
 def build_receipt(
-    request: OpenRequest,
+    request: StoredRequest,
     status: Status,
     user: BaseUser | SignedUser,
-    rows: index.Rows,
+    rows: index.PatchedRows,
     formats: Formats,
     *,
     is_counting: bool,
@@ -111,7 +115,7 @@ def build_receipt(
     """
     if status.kind == "rejected":
         return Receipt("No rows were released.")
-    vote = request.state.vote_of(respondent(user)) if request.state else None
+    vote = request.state.find_vote(to_respondent(user)) if request.state else None
     is_unchecked = status.kind == "checking" and is_counting
     has_approved = status.kind == "pending" and vote is not None and vote.approved
     if not (status.kind == "approved" or is_unchecked or has_approved):

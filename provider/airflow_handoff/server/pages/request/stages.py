@@ -12,20 +12,20 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import inbox, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.delivery.links import request_query
+from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.result import ENGLISH
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages.request import timeline
-from airflow_handoff.server.pages.status import Status, final_status, status_of
-from airflow_handoff.server.pages.users import Names
+from airflow_handoff.server.pages.status import Status, describe_status, read_final_status
+from airflow_handoff.server.pages.users import DisplayNames
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import starts
-from airflow_handoff.server.services.users.identity import account_of, find_account
+from airflow_handoff.server.services.users.identity import find_account, resolve_account
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -43,7 +43,7 @@ class Stage(NamedTuple):
     subject: str
     query: str
     status: Status
-    entries: Sequence[timeline.Entry]
+    entries: Sequence[timeline.TimelineEntry]
     task_key: TaskKey
 
 
@@ -55,8 +55,8 @@ class Stages(NamedTuple):
     needs_login: bool = False
 
 
-def earlier(
-    request: OpenRequest, user: BaseUser | SignedUser, formats: Formats, asked_at: datetime | None = None
+def read_earlier_stages(
+    request: StoredRequest, user: BaseUser | SignedUser, formats: Formats, asked_at: datetime | None = None
 ) -> Stages:
     """Return the requests that finished before this one was asked.
 
@@ -69,16 +69,16 @@ def earlier(
         asked_at = record.row.created_at
     if asked_at is None:
         return Stages()
-    finished = stages.finished_before(record, asked_at)
+    finished = stages.read_finished_requests(record, asked_at)
     if not finished:
         return Stages()
-    matching_indexes = _same_item(record) if record.map_index >= 0 else {}
+    matching_indexes = _match_map_indexes(record) if record.map_index >= 0 else {}
     finished = [
         (ti_id, task_id, index)
         for ti_id, task_id, index in finished
         if task_id not in matching_indexes or matching_indexes[task_id] == index
     ]
-    account = account_of(user)
+    account = resolve_account(user)
     if account is None or not apiserver.may_access(account, "GET", "HITL_DETAIL", record.dag_id):
         return Stages(total=len(finished), needs_login=True)
     # An instance that cannot be matched may be about another item, so it is only counted.
@@ -87,35 +87,37 @@ def earlier(
         for ti_id, task_id, index in finished
         if index < 0 or record.map_index < 0 or task_id in matching_indexes
     ]
-    earlier_requests = map(OpenRequest.leniently, inbox.load(ti_ids[-MAX_STAGES:]).values())
-    names = Names(user)
+    earlier_requests = map(
+        StoredRequest.from_record_ignoring_errors, inbox.load_records(ti_ids[-MAX_STAGES:]).values()
+    )
+    names = DisplayNames(user)
     return Stages(
-        [_stage(earlier_request, formats, names) for earlier_request in earlier_requests], len(finished)
+        [_build_stage(earlier_request, formats, names) for earlier_request in earlier_requests], len(finished)
     )
 
 
-def in_words(record: RequestRecord, recipient: Respondent) -> list[str]:
+def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> list[str]:
     """Describe the earlier requests for an email."""
     lines = []
     account = find_account(recipient)
     if not account:
         return []
     now = datetime.now(timezone.utc)
-    names = Names(account)
-    for stage in earlier(OpenRequest(record, None), account, ENGLISH, now).shown:
-        lines.append(f"{cut(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
+    names = DisplayNames(account)
+    for stage in read_earlier_stages(StoredRequest(record, None), account, ENGLISH, now).shown:
+        lines.append(f"{truncate_at_word(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
         if changes := [str(change) for entry in stage.entries for change in entry.changes]:
-            listed_changes = changes[:_MAX_CHANGES] if _is_in_messages(stage.task_key) else []
-            lines += [f"Changed: {cut(change, 200)}" for change in listed_changes]
+            listed_changes = changes[:_MAX_CHANGES] if _may_include_in_messages(stage.task_key) else []
+            lines += [f"Changed: {truncate_at_word(change, 200)}" for change in listed_changes]
             if listed_changes != changes:
                 lines.append(f"Changes not shown here: {len(changes) - len(listed_changes):,}")
         for entry in stage.entries[-MAX_STAGES:]:
             if entry.comment and not entry.is_void and not entry.is_invalid:
-                lines.append(f"Comment by {names[entry.user]}: {cut(entry.comment, 300)}")
+                lines.append(f"Comment by {names[entry.user]}: {truncate_at_word(entry.comment, 300)}")
     return lines
 
 
-def _is_in_messages(task_key: TaskKey) -> bool:
+def _may_include_in_messages(task_key: TaskKey) -> bool:
     """Return whether a closed request is known to have no result that its own messages withheld."""
     last_entries = reading.read_entries(task_key, Event.OUTCOME, limit=1_000)[-1:]
     outcome = last_entries[0].details if last_entries else None
@@ -126,7 +128,7 @@ def _is_in_messages(task_key: TaskKey) -> bool:
     return snapshot.body_is_result
 
 
-def _same_item(record: RequestRecord) -> dict[str, int]:
+def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
     """Return the map index of this instance's item in each task for which it is known.
 
     Indexes move if a task expands over results and an earlier item has none, as after a rejection.
@@ -141,7 +143,7 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
         return indexes_by_task
     nodes = graph.nodes
     requests = [node for node in nodes.values() if node.kind and node.is_mapped]
-    items = starts.recorded_items(graph, record, requests)
+    items = starts.read_recorded_items(graph, record, requests)
     # Follow the tasks whose results each one expands over.
     while task_id in nodes:
         current_node = nodes[task_id]
@@ -149,7 +151,7 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
             is_matched = node.task_id in items and task_id in items[node.task_id].same
             if (
                 is_matched
-                or current_node.is_in_group_of(node)
+                or current_node.has_same_groups(node)
                 or (current_node.source and current_node.source == node.source)
             ):
                 indexes_by_task[node.task_id] = index
@@ -157,7 +159,7 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
         if current_node.source is None or source is None or not source.is_mapped or source.loop:
             break
         task_id, key = current_node.source
-        indexes = xcoms.read_indexes(record.dag_id, record.run_id, task_id, key)
+        indexes = xcoms.read_map_indexes(record.dag_id, record.run_id, task_id, key)
         if index >= len(indexes):
             break
         index = indexes[index]
@@ -165,8 +167,8 @@ def _same_item(record: RequestRecord) -> dict[str, int]:
     return indexes_by_task
 
 
-def _stage(request: OpenRequest, formats: Formats, names: Names) -> Stage:
-    query = request_query(*request.record.coordinates[:4], request.record.iteration)
-    status = final_status(request, status_of(request, names), names)
-    answers, _ = timeline.answers(request, formats)
+def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) -> Stage:
+    query = build_request_query(*request.record.task_key[:4], request.record.iteration)
+    status = read_final_status(request, describe_status(request, names), names)
+    answers, _ = timeline.build_answer_timeline(request, formats)
     return Stage(request.question.subject, query, status, answers, request.task_key)

@@ -12,31 +12,33 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries as kinds
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
-from airflow_handoff._store.audit_log import Line, LogEntry
+from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.presentation import channels
-from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, comment_in
+from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, extract_comment
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.server.pages.status import requester, verb
-from airflow_handoff.server.pages.table.index import load as load_table
+from airflow_handoff.server.pages.status import describe_choice, read_requester_name
+from airflow_handoff.server.pages.table.index import load_table
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
-from airflow_handoff.server.services.lists.runs import Outcome, outcomes_of
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 #: An audit log entry may be timestamped slightly before its answer.
 _CLOCK_SLACK = timedelta(seconds=1)
-_NOTICEABLE = timedelta(seconds=10)
+_NOTICEABLE_DELAY = timedelta(seconds=10)
 #: Describes the old and new value of each form field.
-Compare = Callable[[Mapping[str, Any]], Sequence[display.Change]]
-_WITHHELD = "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
+ChangeDescriber = Callable[[Mapping[str, Any]], Sequence[display.Change]]
+_WITHHELD_MESSAGE = (
+    "Showing only your own answers to earlier attempts. Others require permission to read audit logs."
+)
 
 
 @dataclass(frozen=True)
-class Entry:
+class TimelineEntry:
     """One event.
 
     :param notes: Short remarks, such as the channel or that the vote no longer counts.
@@ -49,7 +51,7 @@ class Entry:
     changes: Sequence[display.Change] = ()
     notes: Sequence[str] = ()
     #: The other users that *action* ends with, each after a phrase such as "on behalf of".
-    others: Sequence[tuple[str, str]] = ()
+    other_users: Sequence[tuple[str, str]] = ()
     #: When an answer was sent, if it was saved noticeably later.
     sent_at: datetime | None = None
     #: The chosen options, if it is a valid answer.
@@ -59,25 +61,25 @@ class Entry:
     #: Whether it is an answer that the task did not accept. The comment then has the reasons.
     is_invalid: bool = False
 
-    def described(self, names: Mapping[str, str]) -> str:
+    def describe_action(self, names: Mapping[str, str]) -> str:
         """Return the action, with the page's name for each user."""
-        return " ".join([self.action, *(f"{phrase} {names[name]}" for phrase, name in self.others)])
+        return " ".join([self.action, *(f"{phrase} {names[name]}" for phrase, name in self.other_users)])
 
-    def is_logged_as(self, log_entry: LogEntry[kinds.Answer]) -> bool:
+    def matches_log_entry(self, log_entry: LogEntry[kinds.Answer]) -> bool:
         """Return whether *log_entry* can be the audit log's record of this answer."""
         answer = log_entry.details
         # A request may refer to the user by email address, but the audit log has the username.
-        names = (log_entry.who, reading.respondent_of(log_entry).name)
+        names = (log_entry.owner, reading.get_respondent(log_entry).name)
         if self.user not in names or self.options is None or list(self.options) != answer.chosen_options:
             return False
         if self.at and answer.responded_at:
             return abs(answer.responded_at - self.at) < _CLOCK_SLACK
-        return self.at is None or log_entry.when >= self.at - _CLOCK_SLACK
+        return self.at is None or log_entry.logged_at >= self.at - _CLOCK_SLACK
 
 
-def timeline(
-    request: OpenRequest, formats: Formats, user: BaseUser | None = None
-) -> tuple[list[Entry], str | None]:
+def build_timeline(
+    request: StoredRequest, formats: Formats, user: BaseUser | None = None
+) -> tuple[list[TimelineEntry], str | None]:
     """Return the events of a request. Blocks on the database.
 
     Everyone who can see a request sees its votes, both while it is pending and afterwards.
@@ -86,56 +88,59 @@ def timeline(
     :returns: The events, and a message if some are hidden from the user.
     """
     record = request.record
-    entries, withheld_message = answers(request, formats, user)
+    entries, withheld_message = build_answer_timeline(request, formats, user)
     if (started_at := record.started_at) is None:
         return entries, withheld_message
     # Clearing a finished run resets its start.
     if entries and entries[0].at and entries[0].at < started_at:
-        started_at = attempts.run_created_at(record.dag_id, record.run_id)
-    return [Entry(started_at, requester(request), "started the run"), *entries], withheld_message
+        started_at = attempts.read_run_creation_time(record.dag_id, record.run_id)
+    return [
+        TimelineEntry(started_at, read_requester_name(request), "started the run"),
+        *entries,
+    ], withheld_message
 
 
-def answers(
-    request: OpenRequest, formats: Formats, user: BaseUser | None = None
-) -> tuple[list[Entry], str | None]:
-    """Like :func:`timeline`, but without the start of the run."""
+def build_answer_timeline(
+    request: StoredRequest, formats: Formats, user: BaseUser | None = None
+) -> tuple[list[TimelineEntry], str | None]:
+    """Like :func:`build_timeline`, but without the start of the run."""
     record = request.record
     # Entries of a deleted run with the same ID are not part of this request.
-    since = attempts.run_created_at(record.dag_id, record.run_id)
+    since = attempts.read_run_creation_time(record.dag_id, record.run_id)
     log_entries = reading.read_entries(
         request.task_key, Event.REASSIGNED, *effects.EVENTS, since=since, limit=5_000
     )
     outcome: Outcome = {}
     if request.status is not RequestStatus.OPEN:
-        outcome = outcomes_of([request]).get(record.ti_id, {})
+        outcome = read_outcomes([request]).get(record.ti_id, {})
     # Users can edit the outcome XCom, so it only annotates entries of the audit log.
-    describe_changes = _comparison(request, log_entries, outcome, formats)
-    visible_answers = _visible_answers(request, describe_changes)
-    recorded_votes = list(_stored_votes(outcome, describe_changes))
-    annotator = _Remarks(request, log_entries)
+    describe_changes = _build_change_describer(request, log_entries, outcome, formats)
+    visible_answers = _list_visible_answers(request, describe_changes)
+    recorded_votes = list(_convert_stored_votes(outcome, describe_changes))
+    annotator = _AnswerAnnotator(request, log_entries)
     is_auditor = user is not None and apiserver.may_access(user, "GET", "AUDIT_LOG", record.dag_id)
-    entries = list(_other_events(log_entries, user))
+    entries = list(_iter_other_events(log_entries, user))
     withheld_message = None
-    for log_entry in audit_log.only(log_entries, kinds.Answer):
+    for log_entry in audit_log.filter_by_kind(log_entries, kinds.Answer):
         visible_match = _pop_match(visible_answers, log_entry)
         match = _pop_match(recorded_votes, log_entry) or visible_match
-        is_own = user is not None and log_entry.who == user.get_name()
+        is_own = user is not None and log_entry.owner == user.get_name()
         if not (match or annotator.is_current_vote(log_entry) or is_auditor or is_own):
             if user is not None:
-                withheld_message = _WITHHELD
+                withheld_message = _WITHHELD_MESSAGE
             continue
-        entry = logged(log_entry)
-        changes = _changes_of(log_entry, (match, visible_match), describe_changes, formats)
-        notes = [*entry.notes, *annotator.about(log_entry, match)]
+        entry = convert_log_entry(log_entry)
+        changes = _describe_corrections(log_entry, (match, visible_match), describe_changes, formats)
+        notes = [*entry.notes, *annotator.list_notes(log_entry, match)]
         is_void = annotator.is_void(log_entry, match)
         entries.append(replace(entry, changes=changes, notes=notes, is_void=is_void))
-    return _sorted([*entries, *visible_answers]), withheld_message
+    return _sort_by_time([*entries, *visible_answers]), withheld_message
 
 
-def _changes_of(
+def _describe_corrections(
     log_entry: LogEntry[kinds.Answer],
-    matches: Sequence[Entry | None],
-    describe_changes: Compare,
+    matches: Sequence[TimelineEntry | None],
+    describe_changes: ChangeDescriber,
     formats: Formats,
 ) -> Sequence[display.Change]:
     """Describe an answer's corrections, preferably from its vote, with which the form's labels are known."""
@@ -144,28 +149,28 @@ def _changes_of(
             return match.changes
     if changes := describe_changes(log_entry.details.changed or {}):
         return changes
-    return [correction.shown(formats) for correction in corrected_cells.corrections(log_entry)]
+    return [correction.format_change(formats) for correction in corrected_cells.read_corrections(log_entry)]
 
 
-class _Remarks:
+class _AnswerAnnotator:
     """Says whether the answers in the audit log still count for a request."""
 
-    def __init__(self, request: OpenRequest, log_entries: Sequence[Line]) -> None:
+    def __init__(self, request: StoredRequest, log_entries: Sequence[AnyLogEntry]) -> None:
         record = request.record
         self._request = request
-        self._effects = effects.within(log_entries)
-        self._current = {record.ti_id}
+        self._effects = effects.compute_closed_effects(log_entries)
+        self._current_attempt_ids = {record.ti_id}
         if record.try_number > 1:
-            self._current = {attempt.id for attempt in attempts.read(record).current}
+            self._current_attempt_ids = {attempt.id for attempt in attempts.read_attempts(record).current}
         self._has_asked = request.state is not None or any(
             log_entry.try_number == record.try_number for log_entry in log_entries
         )
 
     def is_current_vote(self, log_entry: LogEntry[kinds.Answer]) -> bool:
         """Return whether an entry is a vote that was cast since the last clear."""
-        return log_entry.details.is_vote and log_entry.details.ti_id in self._current
+        return log_entry.details.is_vote and log_entry.details.ti_id in self._current_attempt_ids
 
-    def is_void(self, log_entry: LogEntry[kinds.Answer], match: Entry | None) -> bool:
+    def is_void(self, log_entry: LogEntry[kinds.Answer], match: TimelineEntry | None) -> bool:
         """Return whether an answer no longer counts.
 
         :param match: The same answer in the request's state or outcome.
@@ -177,7 +182,7 @@ class _Remarks:
         # A pending request has dropped a vote that was replaced or invalid.
         return self._request.status is RequestStatus.OPEN and self.is_current_vote(log_entry) and not match
 
-    def about(self, log_entry: LogEntry[kinds.Answer], match: Entry | None) -> list[str]:
+    def list_notes(self, log_entry: LogEntry[kinds.Answer], match: TimelineEntry | None) -> list[str]:
         """Return the notes for an answer.
 
         :param match: The same answer in the request's state or outcome.
@@ -191,18 +196,18 @@ class _Remarks:
         if notes:
             return [*notes, f"attempt {log_entry.try_number}"]
         notes.append(f"attempt {log_entry.try_number}")
-        if match or (log_entry.id in self._effects and log_entry.details.ti_id in self._current):
+        if match or (log_entry.id in self._effects and log_entry.details.ti_id in self._current_attempt_ids):
             notes.append(f"counted in attempt {attempt}")
         elif self._has_asked:
             notes.append(f"asked again in attempt {attempt}")
         return notes
 
 
-def action(log_entry: Line) -> str:
+def describe_logged_action(log_entry: AnyLogEntry) -> str:
     """Describe what the user of an audit log entry did."""
     match log_entry.details:
         case kinds.Answer(chosen_options=options):
-            return verb(options or ())
+            return describe_choice(options or ())
         case kinds.Withdrawn():
             return "withdrew the request"
         case kinds.Marked():
@@ -214,91 +219,98 @@ def action(log_entry: Line) -> str:
     return ""
 
 
-def logged(log_entry: Line) -> Entry:
+def convert_log_entry(log_entry: AnyLogEntry) -> TimelineEntry:
     """Convert an audit log entry."""
-    entry = Entry(log_entry.when, log_entry.who or "", action(log_entry))
+    entry = TimelineEntry(log_entry.logged_at, log_entry.owner or "", describe_logged_action(log_entry))
     match log_entry.details:
         case kinds.Answer() as answer:
-            return _add_answer_details(entry, answer, answered_at=answer.responded_at or log_entry.when)
+            return _add_answer_details(entry, answer, answered_at=answer.responded_at or log_entry.logged_at)
         case kinds.Withdrawn(note=note):
             return replace(entry, comment=note)
         case kinds.Reassigned(note=note, delegator=delegator, receiver=receiver):
-            return replace(entry, comment=note, others=[("from", str(delegator)), ("to", str(receiver))])
+            return replace(entry, comment=note, other_users=[("from", str(delegator)), ("to", str(receiver))])
         case kinds.Unreadable(problem=problem):
             return replace(entry, notes=[f"audit log entry {log_entry.id}", problem])
     return entry
 
 
-def _add_answer_details(entry: Entry, answer: kinds.Answer, answered_at: datetime) -> Entry:
+def _add_answer_details(entry: TimelineEntry, answer: kinds.Answer, answered_at: datetime) -> TimelineEntry:
     notes = []
     if answer.channel:
-        notes.append(f"via {channels.label(answer.channel)}")
+        notes.append(f"via {channels.describe_channel(answer.channel)}")
     other_users = []
     if answer.on_behalf_of:
         other_users.append(("on behalf of", answer.on_behalf_of.name))
     sent_at = None
-    if answer.arrived_at is not None and answered_at - answer.arrived_at > _NOTICEABLE:
+    if answer.arrived_at is not None and answered_at - answer.arrived_at > _NOTICEABLE_DELAY:
         sent_at = answer.arrived_at
-    return Entry(
+    return TimelineEntry(
         answered_at,
         entry.user,
         entry.action,
         comment=answer.comment or None,
         notes=notes,
-        others=other_users,
+        other_users=other_users,
         sent_at=sent_at,
     )
 
 
-def _other_events(log_entries: Sequence[Line], user: BaseUser | None) -> Iterator[Entry]:
+def _iter_other_events(log_entries: Sequence[AnyLogEntry], user: BaseUser | None) -> Iterator[TimelineEntry]:
     """Yield withdrawals, marks and, for logged-in users, reassignments and unreadable entries."""
     for log_entry in log_entries:
         is_public = isinstance(log_entry.details, kinds.Withdrawn | kinds.Marked)
         if is_public or (
             user is not None and isinstance(log_entry.details, kinds.Reassigned | kinds.Unreadable)
         ):
-            yield logged(log_entry)
+            yield convert_log_entry(log_entry)
 
 
-def _sorted(entries: list[Entry]) -> list[Entry]:
+def _sort_by_time(entries: list[TimelineEntry]) -> list[TimelineEntry]:
     return sorted(entries, key=lambda entry: entry.at or datetime.now(timezone.utc))
 
 
-def _pop_match(entries: list[Entry], log_entry: LogEntry[kinds.Answer]) -> Entry | None:
+def _pop_match(entries: list[TimelineEntry], log_entry: LogEntry[kinds.Answer]) -> TimelineEntry | None:
     for index, entry in enumerate(entries):
-        if entry.is_logged_as(log_entry):
+        if entry.matches_log_entry(log_entry):
             return entries.pop(index)
     return None
 
 
-def _visible_answers(request: OpenRequest, describe_changes: Compare) -> list[Entry]:
+def _list_visible_answers(request: StoredRequest, describe_changes: ChangeDescriber) -> list[TimelineEntry]:
     """Return the answers in the request's state and in its HITL row."""
     state = request.state
     row = request.record.row
-    entries = list[Entry]()
+    entries = list[TimelineEntry]()
     if state is not None:
-        entries += _stored_votes({"earlier": state.earlier, "votes": state.votes}, describe_changes)
+        entries += _convert_stored_votes({"earlier": state.earlier, "votes": state.votes}, describe_changes)
         for refusal in state.refused:
             name = refusal.respondent.name if refusal.respondent else "A user"
             reasons = " ".join(refusal.reasons)
-            entries.append(Entry(refusal.at, name, "sent an invalid answer", reasons, is_invalid=True))
+            entries.append(
+                TimelineEntry(refusal.at, name, "sent an invalid answer", reasons, is_invalid=True)
+            )
     if row and row.responded_at and request.status is not RequestStatus.NOT_ASKED:
-        before = display.defaults(request.question.form)
-        comment = comment_in(row.params_input)
+        before = display.get_default_values(request.question.form)
+        comment = extract_comment(row.params_input)
         changed_fields = {
             name: (before[name], value) for name, value in row.params_input.items() if name in before
         }
         changes = [] if REJECT in row.chosen_options else describe_changes(changed_fields)
         name = (row.responded_by or {}).get("name") or "The timeout default"
         entries.append(
-            Entry(
-                row.responded_at, name, verb(row.chosen_options), comment, changes, options=row.chosen_options
+            TimelineEntry(
+                row.responded_at,
+                name,
+                describe_choice(row.chosen_options),
+                comment,
+                changes,
+                options=row.chosen_options,
             )
         )
     return entries
 
 
-def _stored_votes(outcome: Outcome, describe_changes: Compare) -> Iterator[Entry]:
+def _convert_stored_votes(outcome: Outcome, describe_changes: ChangeDescriber) -> Iterator[TimelineEntry]:
     votes = [Vote.model_validate(vote) for vote in outcome.get("votes") or ()]
     if not votes and outcome.get("answer"):
         votes = [Vote.model_validate(outcome["answer"])]
@@ -306,56 +318,63 @@ def _stored_votes(outcome: Outcome, describe_changes: Compare) -> Iterator[Entry
     for vote in map(Vote.model_validate, outcome.get("earlier") or ()):
         is_replaced = vote.changed and vote.respondent in rejecting_users
         note = "not counted" if is_replaced else "asked again after a change"
-        yield replace(_of_vote(vote, describe_changes), notes=[note], is_void=True)
+        yield replace(_convert_vote(vote, describe_changes), notes=[note], is_void=True)
     for vote in votes:
-        yield _of_vote(vote, describe_changes)
+        yield _convert_vote(vote, describe_changes)
 
 
-def _of_vote(vote: Vote, describe_changes: Compare) -> Entry:
+def _convert_vote(vote: Vote, describe_changes: ChangeDescriber) -> TimelineEntry:
     name = vote.respondent.name if vote.respondent else ""
     other_users = []
     if vote.on_behalf_of:
         other_users.append(("on behalf of", vote.on_behalf_of.name))
-    return Entry(
+    return TimelineEntry(
         vote.responded_at,
         name,
-        verb(vote.chosen_options),
+        describe_choice(vote.chosen_options),
         comment=vote.comment,
         changes=describe_changes(vote.changed),
-        others=other_users,
+        other_users=other_users,
         options=vote.chosen_options,
     )
 
 
-def _table_of(request: OpenRequest, log_entries: Sequence[Line], outcome: Outcome) -> ShownTable | None:
+def _find_table(
+    request: StoredRequest, log_entries: Sequence[AnyLogEntry], outcome: Outcome
+) -> ShownTable | None:
     if request.state:
         return request.state.table
-    for details in (log_entry.details for log_entry in audit_log.only(log_entries, kinds.AboutRequest)):
+    for details in (
+        log_entry.details for log_entry in audit_log.filter_by_kind(log_entries, kinds.AboutRequest)
+    ):
         if details.ti_id == request.record.ti_id and details.question and details.question.table:
-            return snapshots.shown_table(details.question.table)
+            return snapshots.to_shown_table(details.question.table)
     table_fields = (outcome.get("result") or {}).get("table")
     return ShownTable.model_validate(table_fields) if table_fields else None
 
 
-def _comparison(
-    request: OpenRequest, log_entries: Sequence[Line], outcome: Outcome, formats: Formats
-) -> Compare:
+def _build_change_describer(
+    request: StoredRequest, log_entries: Sequence[AnyLogEntry], outcome: Outcome, formats: Formats
+) -> ChangeDescriber:
     """Return a function that describes corrections. It reads the request's table once, if it needs it."""
-    table = _table_of(request, log_entries, outcome)
+    table = _find_table(request, log_entries, outcome)
     read_table = functools.cache(lambda: load_table(request.record, table) if table else None)
     form = request.question.form if request.record.row else {}
     result = request.state.result if request.state else None
-    redact = masking.for_result(result)
+    redact = masking.build_result_masker(result)
 
     def describe_changes(changed_fields: Mapping[str, Any]) -> list[display.Change]:
         before = {name: pair[0] for name, pair in changed_fields.items()}
         after = {name: pair[1] for name, pair in changed_fields.items()}
-        old_patch = Patch.of(before)
-        new_patch = Patch.of(after)
+        old_patch = Patch.from_form_values(before)
+        new_patch = Patch.from_form_values(after)
         form_values = {name: value for name, value in before.items() if not (table and name in PATCH_FIELDS)}
-        changes = display.changes(form, form_values, after, formats, redact)
+        changes = display.format_changes(form, form_values, after, formats, redact)
         if old_patch != new_patch and (rows := read_table()):
-            changes += [correction.shown(formats) for correction in rows.review.changes(old_patch, new_patch)]
+            changes += [
+                correction.format_change(formats)
+                for correction in rows.review.compare_patches(old_patch, new_patch)
+            ]
         return changes
 
     return describe_changes

@@ -12,40 +12,50 @@ from urllib.parse import urlencode
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.assignees import have_left
+from airflow_handoff._airflow.assignees import flag_inactive_assignee_lists
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
-from airflow_handoff.hitl.approvers import listed, open_to
-from airflow_handoff.hitl.comments import comment_box
+from airflow_handoff.hitl.approvers import join_with_and, list_assignees_and_delegates
+from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.fields import CANONICAL, Formats, display, rendering
 from airflow_handoff.hitl.presentation import deadlines
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.hitl.values import shortened
+from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.hitl.verdict import Counted
-from airflow_handoff.hitl.votes import progress
+from airflow_handoff.hitl.votes import compute_progress
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
 from airflow_handoff.server.pages.drafts import browser_storage
-from airflow_handoff.server.pages.drafts.form_input import Entered, Unconfirmed, unsent
+from airflow_handoff.server.pages.drafts.form_input import (
+    ConfirmationRequired,
+    FormInput,
+    describe_unsent_changes,
+)
 from airflow_handoff.server.pages.drafts.table_draft import Draft
-from airflow_handoff.server.pages.html import markdown
+from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.pages.request import attachments, content, receipt, stages, timeline
 from airflow_handoff.server.pages.request.retry import Retry
-from airflow_handoff.server.pages.status import Status, final_status, requester, status_of, task_result
+from airflow_handoff.server.pages.status import (
+    Status,
+    describe_status,
+    describe_task_result,
+    read_final_status,
+    read_requester_name,
+)
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
 from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
-from airflow_handoff.server.services.answers.validation import obstacle, sentence
+from airflow_handoff.server.services.answers.validation import capitalize_first, describe_restriction
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.lists.runs import outcomes_of
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.lists.runs import read_outcomes
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import superseding
 from airflow_handoff.server.services.users import delegations
 from airflow_handoff.server.services.users.access import Viewer
-from airflow_handoff.server.services.users.identity import SignedUser, respondent
+from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -54,13 +64,13 @@ if TYPE_CHECKING:
 MAX_BUTTONS = 6
 
 
-def build(
-    request: OpenRequest,
+def build_page(
+    request: StoredRequest,
     user: BaseUser | SignedUser,
     formats: Formats,
     *,
     allowed_options: Sequence[str] | None = None,
-    form_data: forms.Sent | None = None,
+    form_data: forms.FormData | None = None,
     error: ApiError | None = None,
     **page: Any,
 ) -> dict[str, Any]:
@@ -73,32 +83,32 @@ def build(
     """
     page["counting"] = request.vote_being_counted is not None
     is_counting = receipt.has_latest_answer(request, user)
-    request = _as_seen_by(request, user)
+    request = _apply_visible_vote(request, user)
     logged_in_user = None if isinstance(user, SignedUser) else user
-    names = users.Names(logged_in_user)
+    names = users.DisplayNames(logged_in_user)
     page["names"] = names
     row = request.record.row
-    status = status_of(request, names)
-    page |= {"request": request, "requester": names[requester(request)], "status": status}
-    page["timeline"], page["withheld"] = timeline.timeline(request, formats, logged_in_user)
-    page["stages"] = stages.earlier(request, user, formats)
-    page |= _feedback(page, user, form_data, error, keeps_input=status.kind == "pending")
-    if isinstance(error, Unconfirmed | NotSavedYet):
+    status = describe_status(request, names)
+    page |= {"request": request, "requester": names[read_requester_name(request)], "status": status}
+    page["timeline"], page["withheld"] = timeline.build_timeline(request, formats, logged_in_user)
+    page["stages"] = stages.read_earlier_stages(request, user, formats)
+    page |= _build_error_feedback(page, user, form_data, error, keeps_input=status.kind == "pending")
+    if isinstance(error, ConfirmationRequired | NotSavedYet):
         error = None
     if row is None:
         return page
-    files = content.stored(request)
-    page |= content.of(request, status, formats, has_table=files.table is not None)
-    page["attachments"] = list(attachments.previews(request.record, files.attachments))
+    files = content.read_request_files(request)
+    page |= content.build_content(request, status, formats, has_table=files.table is not None)
+    page["attachments"] = list(attachments.iter_previews(request.record, files.attachments))
     if status.kind == "pending":
-        page["details"] = list(_details(request, names))
-        page |= _pending(request, user, allowed_options)
-        page |= _input(page, user, formats, form_data, error)
+        page["details"] = list(_iter_details(request, names))
+        page |= _build_pending_content(request, user, allowed_options)
+        page |= _build_input_content(page, user, formats, form_data, error)
     else:
-        page |= _closed_status(request, status, names)
-        page |= _build_answered_table(page, files, formats, form_data or forms.Sent())
+        page |= _build_closed_status(request, status, names)
+        page |= _build_answered_table(page, files, formats, form_data or forms.FormData())
     if grid := page.get("grid"):
-        rows = index.Rows(grid.index, grid.current)
+        rows = index.PatchedRows(grid.index, grid.current)
         page["receipt"] = receipt.build_receipt(
             request, page["status"], user, rows, grid.formats, is_counting=is_counting
         )
@@ -107,71 +117,78 @@ def build(
 
 
 def _build_answered_table(
-    page: dict[str, Any], files: content.Stored, formats: Formats, form_data: forms.Sent
+    page: dict[str, Any], files: content.RequestFiles, formats: Formats, form_data: forms.FormData
 ) -> dict[str, Any]:
     """Return the table of a request that is not pending, and the description of its changes."""
-    table = index.load(page["request"].record, files.table) if files.table else None
+    table = index.load_table(page["request"].record, files.table) if files.table else None
     if table is None:
         return {"lacks_rows": files.table is not None}
     patch = files.patch or table.review.patch
-    grid = Grid(table, formats, patch, patch, sent=form_data)
-    groups = corrections.describe_answered(grid.rows, page["timeline"], formats)
-    return {"grid": grid, "has_rows": True, "formats": formats, "row_changes": groups} | _filter_errors(grid)
+    grid = Grid(table, formats, patch, patch, form_data=form_data)
+    groups = corrections.describe_final_corrections(grid.rows, page["timeline"], formats)
+    return {
+        "grid": grid,
+        "has_rows": True,
+        "formats": formats,
+        "row_changes": groups,
+    } | _build_filter_error_notice(grid)
 
 
-def outcome(
-    request: OpenRequest,
+def build_outcome_page(
+    request: StoredRequest,
     user: SignedUser,
     *,
-    form_data: forms.Sent | None = None,
+    form_data: forms.FormData | None = None,
     error: ApiError | None = None,
     **page: Any,
 ) -> dict[str, Any]:
-    """Like :func:`build`, but with only the status, for a link that has ended."""
-    request = _as_seen_by(request, user)
-    names = users.Names()
-    status = status_of(request, names)
+    """Like :func:`build_page`, but with only the status, for a link that has ended."""
+    request = _apply_visible_vote(request, user)
+    names = users.DisplayNames()
+    status = describe_status(request, names)
     page |= {"request": request, "names": names, "status": status}
-    page |= _feedback(page, user, form_data, error, keeps_input=False)
+    page |= _build_error_feedback(page, user, form_data, error, keeps_input=False)
     if status.kind != "pending":
-        return page | _closed_status(request, status, names)
+        return page | _build_closed_status(request, status, names)
     comment = form_data.get("comment", "") if form_data else ""
-    return page | {"comment": comment, "comment_need": _comment_need(request)}
+    return page | {"comment": comment, "comment_need": _describe_comment_rule(request)}
 
 
-def _as_seen_by(request: OpenRequest, user: BaseUser | SignedUser) -> OpenRequest:
+def _apply_visible_vote(request: StoredRequest, user: BaseUser | SignedUser) -> StoredRequest:
     """Count a waiting vote. A voter must not be told that their correction counts before it is checked."""
     decision = request.vote_being_counted
     if isinstance(decision, Counted):
         vote = decision.vote
-        if vote.changed and vote.respondent and vote.respondent.is_same_as(respondent(user)):
+        if vote.changed and vote.respondent and vote.respondent.is_same_as(to_respondent(user)):
             return request
-    return request.once_counted()
+    return request.apply_pending_vote()
 
 
-def _feedback(
+def _build_error_feedback(
     page: dict[str, Any],
     user: BaseUser | SignedUser,
-    form_data: forms.Sent | None,
+    form_data: forms.FormData | None,
     error: ApiError | None,
     *,
     keeps_input: bool,
 ) -> dict[str, Any]:
     """Return the notice for an error, or the form that sends a delayed answer again."""
     if isinstance(error, NotSavedYet) and form_data:
-        title = f"Your answer “{shortened(', '.join(form_data.getlist('option')), 100)}” is not saved yet."
+        title = f"Your answer “{shorten_text(', '.join(form_data.getlist('option')), 100)}” is not saved yet."
         return {"retry": Retry(title, error.reason, page["action"], form_data.multi_items())}
-    if error is None or isinstance(error, Unconfirmed | NotSavedYet):
+    if error is None or isinstance(error, ConfirmationRequired | NotSavedYet):
         return {}
     # After a double click, the first answer was saved.
     if receipt.has_latest_answer(page["request"], user) or error.code == "link_used":
         form_data = None
     return {
-        "notice": _error_notice(page["request"], error, form_data, page["names"], keeps_input=keeps_input)
+        "notice": _build_error_notice(
+            page["request"], error, form_data, page["names"], keeps_input=keeps_input
+        )
     }
 
 
-def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> dict[str, Any]:
+def _build_closed_status(request: StoredRequest, status: Status, names: users.DisplayNames) -> dict[str, Any]:
     """Return the status of a request that is not pending, and when to reload one that may open again."""
     row = request.record.row
     is_answered = request.status is RequestStatus.ANSWERED
@@ -182,21 +199,21 @@ def _closed_status(request: OpenRequest, status: Status, names: users.Names) -> 
         )
         return {"status": checking, "refresh": int(min(60, max(2, waited_seconds / 2)))}
     is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
-    obsolete = browser_storage.request_key(request.record) if is_final else ""
-    return {"status": final_status(request, status, names), "obsolete_drafts": obsolete}
+    obsolete = browser_storage.build_key_prefix(request.record) if is_final else ""
+    return {"status": read_final_status(request, status, names), "obsolete_drafts": obsolete}
 
 
-def _error_notice(
-    request: OpenRequest,
+def _build_error_notice(
+    request: StoredRequest,
     error: ApiError,
-    form_data: forms.Sent | None,
-    names: users.Names,
+    form_data: forms.FormData | None,
+    names: users.DisplayNames,
     *,
     keeps_input: bool,
 ) -> dict[str, Any]:
     """Explain an error. If the form of an answer is no longer shown, repeat what the user has entered."""
     # The message has the answer's time in UTC, which the timeline shows in the user's time zone.
-    answered_by = error.facts.get("answered_by")
+    answered_by = error.extra_fields.get("answered_by")
     reason = error.detail
     if answered_by:
         reason = f"This request has already been answered by {names[answered_by]}."
@@ -204,44 +221,46 @@ def _error_notice(
         reason = "The task was cleared or retried. Answer again when it has opened a new request."
     if not form_data or keeps_input:
         return {"kind": "bad", "title": reason}
-    lines = [(line, "") for line in unsent(request, form_data)]
+    lines = [(line, "") for line in describe_unsent_changes(request, form_data)]
     return {"kind": "bad", "title": "Your answer was not saved.", "text": reason, "lines": lines}
 
 
-def _after_refusal(request: OpenRequest, user: BaseUser | SignedUser, user_input: Entered) -> dict[str, Any]:
+def _restore_refused_answer(
+    request: StoredRequest, user: BaseUser | SignedUser, user_input: FormInput
+) -> dict[str, Any]:
     """Show why the task refused the user's last answer, and restore the input from the audit log."""
     state = request.state
-    approver = respondent(user, request.question.assigned_users)
-    if state is None or state.vote_of(approver):
+    approver = to_respondent(user, request.question.assigned_users)
+    if state is None or state.find_vote(approver):
         return {}
     refusals = [
         refusal for refusal in state.refused if refusal.respondent and refusal.respondent.is_same_as(approver)
     ]
     if not refusals:
         return {}
-    log_entries = reading.read_kind(request.task_key, entries.Answer, limit=1000)
+    log_entries = reading.read_entries_by_kind(request.task_key, entries.Answer, limit=1000)
     own_answers = (
-        entry.details for entry in reversed(log_entries) if approver.is_same_as(reading.respondent_of(entry))
+        entry.details for entry in reversed(log_entries) if approver.is_same_as(reading.get_respondent(entry))
     )
     last_answer = next(own_answers, None)
     if last_answer is None or last_answer.digest != request.digest:  # The question has changed since.
         return {}
     form = user_input.form
-    values = display.defaults(request.question.form) | (last_answer.params_input or {})
+    values = display.get_default_values(request.question.form) | (last_answer.params_input or {})
     if user_input.review:
-        user_input.draft = Draft.between(
-            user_input.review, user_input.current, Patch.of(values), form.formats
+        user_input.draft = Draft.from_patches(
+            user_input.review, user_input.current_patch, Patch.from_form_values(values), form.formats
         )
     for name, value in values.items():
         if name in form.controls and value != form.controls[name].original:
             form.controls[name].fill(value)
-    lines = [(sentence(reason), "") for reason in refusals[-1].reasons]
+    lines = [(capitalize_first(reason), "") for reason in refusals[-1].reasons]
     notice = {"kind": "bad", "title": "Your answer was not accepted.", "text": "Your input is kept below."}
     return {"notice": {**notice, "lines": lines}, "comment": last_answer.comment or ""}
 
 
-def _pending(
-    request: OpenRequest, user: BaseUser | SignedUser, allowed_options: Sequence[str] | None
+def _build_pending_content(
+    request: StoredRequest, user: BaseUser | SignedUser, allowed_options: Sequence[str] | None
 ) -> dict[str, Any]:
     question = request.question
     row = request.record.row
@@ -255,8 +274,8 @@ def _pending(
         option_widget = "buttons"
     else:
         option_widget = "radio"
-    restriction = obstacle(request, Viewer(user))
-    newer_request = superseding.warning(request)
+    restriction = describe_restriction(request, Viewer(user))
+    newer_request = superseding.find_request_to_warn_about(request)
     state = request.state
     defaults: Sequence[str] | None = None
     if state:
@@ -266,26 +285,26 @@ def _pending(
     newer_query = None
     if newer_request:
         newer_record = newer_request.record
-        newer_query = links.request_query(*newer_record.coordinates[:4], newer_record.iteration)
+        newer_query = links.build_request_query(*newer_record.task_key[:4], newer_record.iteration)
     row_fields = row.fields if row else ()
     return {
         "newer": newer_request,
         "newer_query": newer_query,
-        "abandoned": row is not None and have_left([row.assignees])[0],
-        "out_of_reach": quorum.warnings([request])[0],
+        "abandoned": row is not None and flag_inactive_assignee_lists([row.assignees])[0],
+        "out_of_reach": quorum.describe_unreachable_quorums([request])[0],
         "disabled": restriction,
         "read_only": set(offered_options) <= set(restriction.options),
-        "delay": math.ceil(request.settled_in(now, AnswerService.configured().settle)),
+        "delay": math.ceil(request.compute_wait_seconds(now, AnswerService.from_settings().resume_delay)),
         "pick": option_widget,
         "options": offered_options,
         "defaults": [option for option in defaults or () if option in offered_options],
-        "comment_box": comment_box(question, state, row_fields),
-        "comment_need": _comment_need(request),
-        "at_deadline": _at_deadline(request),
+        "comment_box": choose_comment_box(question, state, row_fields),
+        "comment_need": _describe_comment_rule(request),
+        "at_deadline": _describe_deadline_effect(request),
     }
 
 
-def _comment_need(request: OpenRequest) -> str:
+def _describe_comment_rule(request: StoredRequest) -> str:
     if not (request.state and request.state.policy):
         return "optional"
     rule = request.state.policy.comment
@@ -294,85 +313,92 @@ def _comment_need(request: OpenRequest) -> str:
     return rule or "optional"
 
 
-def _at_deadline(request: OpenRequest) -> str:
+def _describe_deadline_effect(request: StoredRequest) -> str:
     state = request.state
     row = request.record.row
     deadline = request.deadline
     if state is not None:
-        return deadlines.consequence(state, deadline)
+        return deadlines.describe_timeout(state, deadline)
     if row and deadline is not None and deadline == request.record.times_out_at:
-        return deadlines.of_defaults(row.defaults)
+        return deadlines.describe_timeout_defaults(row.defaults)
     return ""
 
 
-def _input(
+def _build_input_content(
     page: dict[str, Any],
     user: BaseUser | SignedUser,
     formats: Formats,
-    form_data: forms.Sent | None,
+    form_data: forms.FormData | None,
     error: ApiError | None,
 ) -> dict[str, Any]:
     """Return the form and the table with the user's input, or the summary of it."""
     request = page["request"]
-    owner = browser_storage.storage_key(request.record, user)
+    owner = browser_storage.build_storage_key(request.record, user)
     if form_data and form_data.get("go") == "restore":
-        user_input, section = _restored(request, formats, form_data, owner)
+        user_input, section = _restore_browser_draft(request, formats, form_data, owner)
     elif form_data:
-        user_input = Entered.of(request, form_data)
-        section = _input_notice(user_input, error) | actions.perform(user_input, read_only=page["read_only"])
+        user_input = FormInput.from_form_data(request, form_data)
+        section = _build_input_notice(user_input, error) | actions.perform_bulk_action(
+            user_input, read_only=page["read_only"]
+        )
     elif error:
-        user_input = Entered.initial(request, formats)
-        section = _input_notice(user_input, error)
+        user_input = FormInput.from_request(request, formats)
+        section = _build_input_notice(user_input, error)
     else:
-        user_input = Entered.initial(request, formats)
-        section = _after_refusal(request, user, user_input)
-    section.setdefault("comment", user_input.sent.get("comment", ""))
+        user_input = FormInput.from_request(request, formats)
+        section = _restore_refused_answer(request, user, user_input)
+    section.setdefault("comment", user_input.form_data.get("comment", ""))
     if not user_input.is_current:
         section["retry"] = None  # After a correction, the user must confirm again.
     elif form_data:
-        section["chosen"] = user_input.sent.getlist("option")
+        section["chosen"] = user_input.form_data.getlist("option")
     section |= {
         "form": user_input.form,
         "formats": user_input.form.formats,
         "has_rows": user_input.table is not None,
     }
-    section |= corrections.describe_pending(user_input, respondent(user))
+    section |= corrections.describe_pending_corrections(user_input, to_respondent(user))
     section["lacks_rows"] = bool(request.state and request.state.table and user_input.table is None)
-    section["is_unsent"] = bool(user_input.draft or user_input.form.edits())
+    section["is_unsent"] = bool(user_input.draft or user_input.form.describe_edits())
     if user_input.needs_summary and user_input.is_kept and user_input.is_valid:
-        section |= {"summary": summary.of(user_input, respondent(user)), "is_refused": error is not None}
+        section |= {
+            "summary": summary.build_summary(user_input, to_respondent(user)),
+            "is_refused": error is not None,
+        }
     elif user_input.table:
-        section["grid"] = _grid(page | section, user_input, user_input.table)
-        section = _filter_errors(section["grid"]) | section
-    if not page["read_only"] and (browser_draft := user_input.saved(owner)):
+        section["grid"] = _build_grid(page | section, user_input, user_input.table)
+        section = _build_filter_error_notice(section["grid"]) | section
+    if not page["read_only"] and (browser_draft := user_input.to_browser_draft(owner)):
         section["saved"] = browser_draft.model_dump()
         section["submission"] = form_data.get("submission", "") if form_data else ""
         section["offers_restore"] = not form_data
-    section["draft"] = user_input.draft.sealed() if user_input.table else ""
+    section["draft"] = user_input.draft.to_signed_text() if user_input.table else ""
     return section
 
 
-def _restored(
-    request: OpenRequest, formats: Formats, form_data: forms.Sent, owner: str
-) -> tuple[Entered, dict[str, Any]]:
+def _restore_browser_draft(
+    request: StoredRequest, formats: Formats, form_data: forms.FormData, owner: str
+) -> tuple[FormInput, dict[str, Any]]:
     """Return the input that the browser has kept, and its announcement."""
     try:
-        user_input = Entered.restored(request, browser_storage.Saved.parse(form_data.get("saved", ""), owner))
+        user_input = FormInput.from_browser_draft(
+            request, browser_storage.BrowserDraft.parse(form_data.get("saved", ""), owner)
+        )
     except ApiError as error:
-        return Entered.initial(request, formats), {"notice": {"kind": "bad", "title": error.detail}}
-    return user_input, actions.restored(user_input)
+        return FormInput.from_request(request, formats), {"notice": {"kind": "bad", "title": error.detail}}
+    return user_input, actions.build_restore_notice(user_input)
 
 
-def _grid(page: dict[str, Any], user_input: Entered, table: index.TableIndex) -> Grid:
-    patch, errors = user_input.applied
+def _build_grid(page: dict[str, Any], user_input: FormInput, table: index.TableIndex) -> Grid:
+    patch, errors = user_input.draft_result
     return Grid(
         table,
         user_input.form.formats,
-        user_input.current,
+        user_input.current_patch,
         patch,
         user_input.draft,
         errors,
-        user_input.sent,
+        user_input.form_data,
         _list_authors(page),
         read_only=page["read_only"],
         is_refused=page.get("is_action_refused", False),
@@ -389,7 +415,7 @@ def _list_authors(page: dict[str, Any]) -> dict[str, list[str]]:
     return authors
 
 
-def _filter_errors(grid: Grid) -> dict[str, Any]:
+def _build_filter_error_notice(grid: Grid) -> dict[str, Any]:
     if not grid.selection.errors:
         return {}
     lines = [(line, "") for line in grid.selection.errors]
@@ -402,7 +428,7 @@ def _filter_errors(grid: Grid) -> dict[str, Any]:
     return {"notice": notice, "http_status": 400}
 
 
-def _input_notice(user_input: Entered, error: ApiError | None) -> dict[str, Any]:
+def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[str, Any]:
     """Explain why an answer was not saved, and what has become of the input."""
     if not user_input.is_current and (error is None or error.code == "asked_again"):
         title = "The request changed after you opened it."
@@ -411,7 +437,7 @@ def _input_notice(user_input: Entered, error: ApiError | None) -> dict[str, Any]
         text = "Review it again."
         if user_input.form.fields and not user_input.is_kept:
             text += " What you entered in the form was not kept."
-        elif user_input.draft or user_input.form.edits():
+        elif user_input.draft or user_input.form.describe_edits():
             kept_changes = "other changes" if user_input.conflicts else "changes"
             text += f" Your {kept_changes} were kept."
         lines = [(line, "") for line in user_input.conflicts]
@@ -420,60 +446,60 @@ def _input_notice(user_input: Entered, error: ApiError | None) -> dict[str, Any]
         return {}
     lines = []
     if isinstance(error, forms.InvalidForm) and not user_input.is_valid:
-        lines = user_input.form.errors() + [(text, "") for text in user_input.cell_errors()]
+        lines = user_input.form.list_errors() + [(text, "") for text in user_input.describe_cell_errors()]
     if not lines:
-        reasons = error.facts.get("reasons") or [error.detail]
-        lines = [(sentence(reason), "") for reason in reasons]
+        reasons = error.extra_fields.get("reasons") or [error.detail]
+        lines = [(capitalize_first(reason), "") for reason in reasons]
     return {"notice": {"kind": "bad", "title": "Your answer was not saved.", "lines": lines}}
 
 
-def _details(request: OpenRequest, names: users.Names) -> Iterator[tuple[str, str]]:
+def _iter_details(request: StoredRequest, names: users.DisplayNames) -> Iterator[tuple[str, str]]:
     state = request.state
     now = datetime.now(timezone.utc)
-    assignees = open_to(state, now) if state else request.question.assigned_users
+    assignees = list_assignees_and_delegates(state, now) if state else request.question.assigned_users
     assignee_names = ", ".join(names[user.name] for user in assignees)
     yield "Assignees", assignee_names or "Any user with permission on the Dag"
-    if state is None or (votes := progress(state, now)) is None:
+    if state is None or (votes := compute_progress(state, now)) is None:
         return
     if state.policy and state.policy.groups and votes.missing:
-        yield "Approvals needed", sentence(listed(votes.missing))
+        yield "Approvals needed", capitalize_first(join_with_and(votes.missing))
     if votes.levels:
         yield "Escalation", f"Step {votes.level} of {votes.levels}"
     if votes.round > 1:
         yield "Round", str(votes.round)
 
 
-def template(page: dict[str, Any]) -> str:
+def choose_template(page: dict[str, Any]) -> str:
     """Return the template that renders *page*."""
     return "summary.html" if "summary" in page else "answer.html"
 
 
-def for_account(page: dict[str, Any], user: BaseUser) -> dict[str, Any]:
+def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any]:
     """Return the additional content that a logged-in user has permission to see."""
     request = page["request"]
     record = request.record
     recorded_outcome = None
     if page["status"].kind != "pending":
-        recorded_outcome = outcomes_of([request]).get(record.ti_id)
-    account_content = {"result": task_result(request, recorded_outcome)}
+        recorded_outcome = read_outcomes([request]).get(record.ti_id)
+    account_content = {"result": describe_task_result(request, recorded_outcome)}
     if not apiserver.may_access(user, "GET", "RUN", record.dag_id):
         return account_content
-    task_path = links.task_path(*record.coordinates[:4])
+    task_path = links.build_task_path(*record.task_key[:4])
     query = ""
     if record.region and record.iteration:
         query = f"?{urlencode(record.region.query)}"
-    conf = records.read_conf(record.dag_id, record.run_id)
-    own_assignments, other_assignments = delegations.reassignable(request, user)
+    conf = records.read_run_conf(record.dag_id, record.run_id)
+    own_assignments, other_assignments = delegations.list_reassignable(request, user)
     plain_conf = to_jsonable_python(conf, fallback=str)
     return {
         **account_content,
         "airflow": {
-            "run": links.run_path(record.dag_id, record.run_id),
+            "run": links.build_run_path(record.dag_id, record.run_id),
             "task": f"{task_path}/details{query}",
             "log": f"{task_path}{query}",
         },
-        "conf": markdown(rendering.of_value(plain_conf, CANONICAL)) if conf else "",
+        "conf": render_markdown(rendering.render_value(plain_conf, CANONICAL)) if conf else "",
         "may_withdraw": withdrawal.may_withdraw(request, user),
         "reassignable": [*own_assignments, *other_assignments],
-        "users": users.candidates(request) if own_assignments or other_assignments else (),
+        "users": users.list_reassignment_candidates(request) if own_assignments or other_assignments else (),
     }

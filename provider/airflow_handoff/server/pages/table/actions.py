@@ -4,32 +4,32 @@ from __future__ import annotations
 
 from typing import Any
 
-from airflow_handoff.server.pages.drafts.form_input import Entered
+from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.table import bulk
 
 
-def perform(user_input: Entered, *, read_only: bool) -> dict[str, Any]:
+def perform_bulk_action(user_input: FormInput, *, read_only: bool) -> dict[str, Any]:
     """Apply an action on all matches, if the form has one. Return the content for the page."""
-    action = user_input.sent.get("go", "").partition(":")[0]
+    action = user_input.form_data.get("go", "").partition(":")[0]
     if action not in bulk.ACTIONS or user_input.table is None:
         return {}
     try:
         if read_only:
-            raise bulk.NotApplied("You cannot answer this request.")
+            raise bulk.BulkActionError("You cannot answer this request.")
         if not user_input.is_current:
-            raise bulk.NotApplied(
+            raise bulk.BulkActionError(
                 "The request changed after you opened it. Check the matches, and try again."
             )
-        editor = bulk.Bulk(
+        editor = bulk.BulkEditor(
             user_input.table,
             user_input.form.formats,
             user_input.draft,
-            user_input.current,
-            user_input.applied.patch,
+            user_input.current_patch,
+            user_input.draft_result.patch,
             user_input.values,
         )
-        title, undo_value = editor.perform(user_input.sent)
-    except bulk.NotApplied as error:
+        title, undo_value = editor.perform_action(user_input.form_data)
+    except bulk.BulkActionError as error:
         lines = [(line, "") for line in user_input.conflicts]
         notice = {"kind": "bad", "title": "No rows were changed.", "text": str(error), "lines": lines}
         return {
@@ -37,15 +37,15 @@ def perform(user_input: Entered, *, read_only: bool) -> dict[str, Any]:
             "http_status": 400 if user_input.is_current else 409,
             "is_action_refused": True,
         }
-    del user_input.applied  # Reset the cached property, because the draft has changed.
+    del user_input.draft_result  # Reset the cached property, because the draft has changed.
     button = (undo_value, "Undo") if undo_value else None
     return {"notice": {"kind": "good", "title": title, "text": "Nothing is sent yet.", "button": button}}
 
 
-def restored(user_input: Entered) -> dict[str, Any]:
+def build_restore_notice(user_input: FormInput) -> dict[str, Any]:
     """Announce the changes that the browser has kept."""
     lines = [(line, "") for line in user_input.conflicts]
-    if not user_input.draft and not user_input.form.edits():
+    if not user_input.draft and not user_input.form.describe_edits():
         if not lines:
             return {}
         title = "Your unsent changes were not restored."

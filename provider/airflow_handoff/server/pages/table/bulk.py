@@ -10,13 +10,13 @@ from typing import Any
 from msgspec import UNSET
 
 from airflow_handoff.hitl.fields import Formats
-from airflow_handoff.hitl.fields.base import Choice, to_json
+from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import MAX_INPUT_BYTES
 from airflow_handoff.hitl.tables.review import MAX_REASON_CHARS, Patch, Review
-from airflow_handoff.hitl.values import input_errors
+from airflow_handoff.hitl.values import find_input_errors
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.table_draft import Draft, cell, is_editable
+from airflow_handoff.server.pages.drafts.table_draft import Draft, create_cell_control, is_editable
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import rowsets
 from airflow_handoff.server.pages.table.index import TableIndex
@@ -24,17 +24,17 @@ from airflow_handoff.server.pages.table.index import TableIndex
 ACTIONS = ("exclude", "include", "set", "undo")
 
 
-class NotApplied(Exception):
+class BulkActionError(Exception):
     """Raised if an action cannot be applied. The draft is unchanged."""
 
 
-def undo_button(index: TableIndex, column: str | None, keys: Iterable[str]) -> str:
+def encode_undo_action(index: TableIndex, column: str | None, keys: Iterable[str]) -> str:
     """Return the value of a button that undoes the changes to a column of some rows, or their exclusion."""
     number = "" if column is None else list(index.review.columns).index(column)
-    return f"undo:{number}:{rowsets.encode([index.positions[key] for key in keys])}"
+    return f"undo:{number}:{rowsets.encode_positions([index.positions[key] for key in keys])}"
 
 
-def value_control(review: Review, column: str, formats: Formats, form_data: forms.Sent) -> Control:
+def create_value_control(review: Review, column: str, formats: Formats, form_data: forms.FormData) -> Control:
     """Return the input for the new value of a column."""
     kind = review.columns[column]
     if kind.control == "boolean":
@@ -43,11 +43,11 @@ def value_control(review: Review, column: str, formats: Formats, form_data: form
     control = Control(
         name, f"New value of {review.labels[column]}", kind, UNSET, required=True, formats=formats
     )
-    control.bind(form_data)
+    control.load_form_data(form_data)
     return control
 
 
-def excludable(review: Review, patch: Patch, keys: Iterable[str]) -> list[str]:
+def filter_excludable_keys(review: Review, patch: Patch, keys: Iterable[str]) -> list[str]:
     """Return the rows that can be excluded, or that are excluded but still need a reason."""
     if not review.table.allow_exclude:
         return []
@@ -55,116 +55,126 @@ def excludable(review: Review, patch: Patch, keys: Iterable[str]) -> list[str]:
 
 
 @dataclass
-class Bulk:
+class BulkEditor:
     """The actions on one user's draft.
 
-    :param current: The patch of the request. *patch* also has the draft.
+    :param current_patch: The patch of the request. *patch* also has the draft.
     :param other_values: The rest of the answer, which counts toward its size.
     """
 
     index: TableIndex
     formats: Formats
     draft: Draft
-    current: Patch
+    current_patch: Patch
     patch: Patch
     other_values: Mapping[str, Any]
 
-    def perform(self, form_data: forms.Sent) -> tuple[str, str]:
+    def perform_action(self, form_data: forms.FormData) -> tuple[str, str]:
         """Apply the action that a form names. Return a description, and the button that undoes it.
 
-        :raises NotApplied: If the action is invalid, not allowed or too large.
+        :raises BulkActionError: If the action is invalid, not allowed or too large.
         """
         action, _, argument = form_data.get("go", "").partition(":")
         number, _, bitmap = argument.partition(":")
         column = {str(index): name for index, name in enumerate(self.index.review.columns)}.get(number)
         if action != "undo":
             bitmap = form_data.get("counted", "")
-        positions = rowsets.decode(bitmap, len(self.index.keys))
+        positions = rowsets.decode_positions(bitmap, len(self.index.keys))
         keys = [self.index.keys[position] for position in positions]
         if action == "undo":
             keys = [key for key in keys if (key, column) not in self.draft.just_edited]
             for key in keys:
-                self.draft.undo(key, column)
-            return f"Undid the change to {self._count(len(keys))}.", ""
+                self.draft.undo_change(key, column)
+            return f"Undid the change to {self._format_row_count(len(keys))}.", ""
         if action == "set":
-            return self._set(keys, column, form_data)
+            return self._set_column(keys, column, form_data)
         if not self.index.review.table.allow_exclude:
-            raise NotApplied("This request does not allow excluding rows.")
+            raise BulkActionError("This request does not allow excluding rows.")
         if action == "exclude":
-            return self._exclude(keys, form_data.get("reason", ""))
-        return self._include(keys)
+            return self._exclude_rows(keys, form_data.get("reason", ""))
+        return self._include_rows(keys)
 
-    def _count(self, rows: int) -> str:
+    def _format_row_count(self, rows: int) -> str:
         return format_row_count(rows, self.formats)
 
-    def _exclude(self, keys: Sequence[str], reason: str) -> tuple[str, str]:
+    def _exclude_rows(self, keys: Sequence[str], reason: str) -> tuple[str, str]:
         review = self.index.review
         reason = " ".join(reason.split())
         if not reason:
-            raise NotApplied("Enter a reason for excluding these rows.")
+            raise BulkActionError("Enter a reason for excluding these rows.")
         if len(reason) > MAX_REASON_CHARS:
-            raise NotApplied(f"The reason must have at most {MAX_REASON_CHARS} characters.")
-        keys = excludable(review, self.patch, keys)
+            raise BulkActionError(f"The reason must have at most {MAX_REASON_CHARS} characters.")
+        keys = filter_excludable_keys(review, self.patch, keys)
         if not keys:
-            raise NotApplied("None of these rows can be excluded.")
-        if not review.released_keys(Patch({}, {**self.patch.excluded, **dict.fromkeys(keys, reason)})):
-            raise NotApplied("This would exclude all rows. Reject the request instead.")
+            raise BulkActionError("None of these rows can be excluded.")
+        if not review.list_released_keys(Patch({}, {**self.patch.excluded, **dict.fromkeys(keys, reason)})):
+            raise BulkActionError("This would exclude all rows. Reject the request instead.")
         self._check_size(
             keys,
-            lambda key: _entry_size(key, reason) - _entry_size(key, self.patch.excluded.get(key)),
+            lambda key: (
+                _measure_entry_bytes(key, reason) - _measure_entry_bytes(key, self.patch.excluded.get(key))
+            ),
             "Narrow the filter or shorten the reason",
         )
         for key in keys:
-            self.draft.remember(key, None)
-            self.draft.exclude(key, self.current, reason)
-        return f"Excluded {self._count(len(keys))}.", undo_button(self.index, None, keys)
+            self.draft.save_for_undo(key, None)
+            self.draft.exclude_row(key, self.current_patch, reason)
+        return f"Excluded {self._format_row_count(len(keys))}.", encode_undo_action(self.index, None, keys)
 
-    def _include(self, keys: Sequence[str]) -> tuple[str, str]:
+    def _include_rows(self, keys: Sequence[str]) -> tuple[str, str]:
         keys = [key for key in keys if key in self.patch.excluded]
         if not keys:
-            raise NotApplied("None of these rows is excluded.")
+            raise BulkActionError("None of these rows is excluded.")
         for key in keys:
-            self.draft.remember(key, None)
-            self.draft.include(key, self.current)
-        return f"Included {self._count(len(keys))} again.", undo_button(self.index, None, keys)
+            self.draft.save_for_undo(key, None)
+            self.draft.include_row(key, self.current_patch)
+        return f"Included {self._format_row_count(len(keys))} again.", encode_undo_action(
+            self.index, None, keys
+        )
 
-    def _set(self, keys: Sequence[str], column: str | None, form_data: forms.Sent) -> tuple[str, str]:
+    def _set_column(
+        self, keys: Sequence[str], column: str | None, form_data: forms.FormData
+    ) -> tuple[str, str]:
         review = self.index.review
         if column is None or column not in review.table.editable:
             label = review.labels[column] if column else "This column"
-            raise NotApplied(f"{label} cannot be changed.")
+            raise BulkActionError(f"{label} cannot be changed.")
         label = review.labels[column]
         kind = review.columns[column]
-        control = value_control(review, column, self.formats, form_data)
+        control = create_value_control(review, column, self.formats, form_data)
         if control.blank and not kind.nullable:
-            raise NotApplied(f"{label}: Enter a value.")
+            raise BulkActionError(f"{label}: Enter a value.")
         texts = control.texts[-1:]
         if kind.control == "boolean" and control.texts == ["false"]:
             texts = []  # The cell's checkbox is not checked.
         editable_keys = [key for key in keys if is_editable(review, key, column)]
         if not editable_keys:
-            raise NotApplied(f"{label} cannot be changed in these rows.")
-        parse_cell = self._parser(column, texts)
+            raise BulkActionError(f"{label} cannot be changed in these rows.")
+        parse_cell = self._build_cell_parser(column, texts)
 
         def measure_growth(key: str) -> int:
             old_changes = self.patch.changes.get(key, {})
             new_changes = {name: value for name, value in old_changes.items() if name != column}
-            if not kind.same(review.proposed[key].get(column), parse_cell(key)):
+            if not kind.are_equal(review.proposed[key].get(column), parse_cell(key)):
                 new_changes[column] = parse_cell(key)
-            return _entry_size(key, new_changes or None) - _entry_size(key, old_changes or None)
+            return _measure_entry_bytes(key, new_changes or None) - _measure_entry_bytes(
+                key, old_changes or None
+            )
 
         self._check_size(editable_keys, measure_growth, "Narrow the filter")
         changed_keys = [key for key in editable_keys if self._set_cell(key, column, texts, parse_cell(key))]
-        value_text = review.text(column, parse_cell(editable_keys[0]), self.formats)
-        notice = f"Set {label} to {value_text} in {self._count(len(changed_keys))}."
+        value_text = review.format_cell(column, parse_cell(editable_keys[0]), self.formats)
+        notice = f"Set {label} to {value_text} in {self._format_row_count(len(changed_keys))}."
         if len(changed_keys) < len(editable_keys):
-            notice += f" {self._count(len(editable_keys) - len(changed_keys))} already had this value."
+            notice += (
+                f" {self._format_row_count(len(editable_keys) - len(changed_keys))} already had this value."
+            )
         if len(editable_keys) < len(keys):
-            notice += f" {self._count(len(keys) - len(editable_keys))} cannot be changed."
-        undo_value = undo_button(self.index, column, changed_keys) if changed_keys else ""
+            notice += f" {self._format_row_count(len(keys) - len(editable_keys))} cannot be changed."
+        undo_value = encode_undo_action(self.index, column, changed_keys) if changed_keys else ""
         return notice, undo_value
 
-    def _parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
+    def _build_cell_parser(self, column: str, texts: list[str]) -> Callable[[str], Any]:
         """Return a function that reads *texts* as the cell of a row would, and raises if they are invalid."""
         review = self.index.review
         parsed_values = dict[str, Any]()
@@ -172,19 +182,24 @@ class Bulk:
 
         def parse_cell(key: str) -> Any:
             # The current value settles details such as the number of decimal places.
-            current_value = review.row(key, self.current).get(column)
-            cache_key = to_json(current_value)
+            current_value = review.get_patched_row(key, self.current_patch).get(column)
+            cache_key = dump_sorted_json(current_value)
             if cache_key in parsed_values:
                 return parsed_values[cache_key]
-            control = cell(review, key, column, current_value, self.formats)
+            control = create_cell_control(review, key, column, current_value, self.formats)
             control.texts = texts
-            value = control.value()
+            value = control.parse_value()
             errors = control.errors
-            if not errors and to_json(value) not in valid_values:
-                errors = [text for _, text in input_errors(review.field(key, column), value, self.formats)]
+            if not errors and dump_sorted_json(value) not in valid_values:
+                errors = [
+                    text
+                    for _, text in find_input_errors(
+                        review.build_cell_field(key, column), value, self.formats
+                    )
+                ]
             if errors:
-                raise NotApplied(f"{review.labels[column]}: {errors[0][:1].upper()}{errors[0][1:]}.")
-            valid_values.add(to_json(value))
+                raise BulkActionError(f"{review.labels[column]}: {errors[0][:1].upper()}{errors[0][1:]}.")
+            valid_values.add(dump_sorted_json(value))
             parsed_values[cache_key] = value
             return value
 
@@ -193,20 +208,20 @@ class Bulk:
     def _set_cell(self, key: str, column: str, texts: list[str], value: object) -> bool:
         """Put a value into the draft, and return whether that has changed anything."""
         review = self.index.review
-        current_value = review.row(key, self.current).get(column)
-        is_current = replace(review.columns[column], sample=current_value).same(current_value, value)
+        current_value = review.get_patched_row(key, self.current_patch).get(column)
+        is_current = replace(review.columns[column], sample=current_value).are_equal(current_value, value)
         edit = self.draft.cells.get(key, {}).get(column)
         if (edit is None and is_current) or (edit is not None and edit[1] == texts):
             return False
-        displayed_texts = cell(review, key, column, current_value, self.formats).texts
-        self.draft.remember(key, column)
+        displayed_texts = create_cell_control(review, key, column, current_value, self.formats).texts
+        self.draft.save_for_undo(key, column)
         new_texts = displayed_texts if is_current else texts
-        self.draft.edit(key, column, displayed_texts, new_texts)
+        self.draft.edit_cell(key, column, displayed_texts, new_texts)
         return True
 
     def _check_size(self, keys: Sequence[str], measure_growth: Callable[[str], int], advice: str) -> None:
         """Raise unless an answer can hold the change to all of these rows."""
-        size = _size({**self.other_values, **self.patch.values()})
+        size = _measure_json_bytes({**self.other_values, **self.patch.to_form_values()})
         fitting_count = 0
         for number, key in enumerate(keys, 1):
             size += measure_growth(key)
@@ -215,17 +230,17 @@ class Bulk:
             if size > 2 * MAX_INPUT_BYTES:
                 break  # Later rows can save no more than the size of the present patch.
         if size > MAX_INPUT_BYTES:
-            raise NotApplied(
+            raise BulkActionError(
                 f"An answer can hold {MAX_INPUT_BYTES // 1024} KB of changes, so only "
-                f"{format_count(fitting_count, self.formats)} of these {self._count(len(keys))} fit. "
+                f"{format_count(fitting_count, self.formats)} of these {self._format_row_count(len(keys))} fit. "
                 f"{advice}, or reject the request so that its data is corrected."
             )
 
 
-def _size(value: object) -> int:
+def _measure_json_bytes(value: object) -> int:
     return len(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
 
 
-def _entry_size(key: str, value: object) -> int:
+def _measure_entry_bytes(key: str, value: object) -> int:
     """Return the size of an entry of a JSON object. The braces stand in for its separator."""
-    return 0 if value is None else _size({key: value})
+    return 0 if value is None else _measure_json_bytes({key: value})

@@ -9,11 +9,11 @@ from typing import NamedTuple
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_row_count
-from airflow_handoff.hitl.presentation.text import cut, visible
+from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.tables.correction import Action, Change, Correction
 from airflow_handoff.hitl.tables.review import Row
 from airflow_handoff.server.pages.table import common_values, sums, values
-from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 
 
 class Step(NamedTuple):
@@ -62,17 +62,19 @@ class ChangeGroup:
     @property
     def reason(self) -> str:
         """Why the rows are excluded, or were before they were included again."""
-        return visible(self.step.text) if self.step.column is None else ""
+        return reveal_invisible(self.step.text) if self.step.column is None else ""
 
 
-def group_changes(corrections: Iterable[Correction], table: Rows, formats: Formats) -> list[ChangeGroup]:
+def group_changes(
+    corrections: Iterable[Correction], table: PatchedRows, formats: Formats
+) -> list[ChangeGroup]:
     """Describe the corrections that have led to *table*, starting with the largest group."""
     steps = defaultdict[Step, list[Correction]](list)
     for correction in corrections:
         if correction.column is None:
             text = correction.reason or ""
         else:
-            text = table.review.text(correction.column, correction.after, formats)
+            text = table.review.format_cell(correction.column, correction.after, formats)
         steps[Step(correction.by, correction.action, correction.column, text)].append(correction)
     groups: list[ChangeGroup] = []
     for step, members in steps.items():
@@ -83,7 +85,9 @@ def group_changes(corrections: Iterable[Correction], table: Rows, formats: Forma
     return sorted(groups, key=lambda group: (-len(group.rows), table.index.positions[group.rows[0].key]))
 
 
-def _build_group(step: Step, members: Sequence[Correction], table: Rows, formats: Formats) -> ChangeGroup:
+def _build_group(
+    step: Step, members: Sequence[Correction], table: PatchedRows, formats: Formats
+) -> ChangeGroup:
     review = table.review
     verb: str = "included" if step.action == "restored" else step.action
     # With ``before``, an exclusion keeps the old row instead of removing an amount.
@@ -94,15 +98,15 @@ def _build_group(step: Step, members: Sequence[Correction], table: Rows, formats
     if len(members) == 1:
         return group
 
-    rows = [review.row(member.key, table.patch) for member in members]
+    rows = [review.get_patched_row(member.key, table.patch) for member in members]
     group.subject = _name_group(group, table.index, rows, formats)
     if excludes_differences:
-        _total_differences(group, table, formats)
+        _set_difference_totals(group, table, formats)
         return group
-    group.totals = _total_rows(table, rows, formats)
+    group.totals = _format_row_totals(table, rows, formats)
     if step.column is not None:
         old_rows = [{**row, step.column: member.before} for row, member in zip(rows, members, strict=True)]
-        earlier_totals = _total_rows(table, old_rows, formats)
+        earlier_totals = _format_row_totals(table, old_rows, formats)
         if earlier_totals != group.totals:
             group.earlier_totals = earlier_totals
     return group
@@ -120,44 +124,46 @@ def _name_group(group: ChangeGroup, index: TableIndex, rows: Sequence[Row], form
     return f"{index.review.labels[column]}{origin} to {group.step.text} in {subject}"
 
 
-def _total_rows(table: Rows, rows: Sequence[Row], formats: Formats) -> list[sums.FormattedSum]:
+def _format_row_totals(table: PatchedRows, rows: Sequence[Row], formats: Formats) -> list[sums.FormattedSum]:
     return sums.format_sums(table.index, sums.sum_rows(table, [], rows), formats)
 
 
-def _total_differences(group: ChangeGroup, table: Rows, formats: Formats) -> None:
+def _set_difference_totals(group: ChangeGroup, table: PatchedRows, formats: Formats) -> None:
     """Set the sums of a group that has switched between the proposed rows and those of ``before``."""
     review = table.review
     before = review.before or {}
     keys = [row.key for row in group.rows]
     old_rows = [before[key] for key in keys if key in before]
-    new_rows = [review.row(key, table.patch) for key in keys if key in review.proposed]
+    new_rows = [review.get_patched_row(key, table.patch) for key in keys if key in review.proposed]
     dropped_rows, kept_rows = old_rows, new_rows
     if group.step.action == "excluded":
         dropped_rows, kept_rows = new_rows, old_rows
-    group.earlier_totals = _total_rows(table, dropped_rows, formats)
-    group.totals = _total_rows(table, kept_rows, formats)
+    group.earlier_totals = _format_row_totals(table, dropped_rows, formats)
+    group.totals = _format_row_totals(table, kept_rows, formats)
 
 
-def _describe_row(correction: Correction, table: Rows, formats: Formats) -> ChangedRow:
+def _describe_row(correction: Correction, table: PatchedRows, formats: Formats) -> ChangedRow:
     review = table.review
     key = correction.key
-    row = review.row(key, table.patch)
+    row = review.get_patched_row(key, table.patch)
     cell = None
     if correction.column is not None:
-        cell = correction.shown(formats)._replace(label=review.labels[correction.column])
+        cell = correction.format_change(formats)._replace(label=review.labels[correction.column])
     amount = sums.format_row_amounts(table.index, row, formats)
     if correction.action == "excluded" and review.before and key in review.before:
         old_amount = sums.format_row_amounts(table.index, review.before[key], formats)
         amount = f"keeps {old_amount}" if old_amount else ""
-    return ChangedRow(key, review.name(key), about(table.index, row, formats, max_cells=2), amount, cell)
+    return ChangedRow(
+        key, review.format_row_label(key), summarize_row(table.index, row, formats, max_cells=2), amount, cell
+    )
 
 
-def about(index: TableIndex, row: Row, formats: Formats, max_cells: int) -> str:
+def summarize_row(index: TableIndex, row: Row, formats: Formats, max_cells: int) -> str:
     """Return the first cells of a row apart from its key and its amounts, by which users recognize it."""
     review = index.review
     omitted_columns = {*review.table.key_columns, *review.table.hidden, *sums.list_amount_columns(index)}
     texts: list[str] = []
     for name in review.columns:
         if len(texts) < max_cells and name not in omitted_columns and not values.is_empty(row.get(name)):
-            texts.append(cut(review.text(name, row[name], formats), 40))
+            texts.append(truncate_at_word(review.format_cell(name, row[name], formats), 40))
     return " · ".join(texts)

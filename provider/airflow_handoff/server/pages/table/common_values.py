@@ -6,13 +6,13 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from airflow_handoff.hitl.approvers import listed
+from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import to_text
-from airflow_handoff.hitl.presentation.text import cut
+from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.tables.review import Row
 from airflow_handoff.server.pages.table import sums, values
-from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 
 _MAX_NAMING_VALUES = 3
 _MAX_LISTED_VALUES = 5
@@ -31,13 +31,13 @@ class MatchedValues(NamedTuple):
 
 
 def count_matched_values(
-    rows: Rows, positions: Sequence[int], column: str, formats: Formats
+    rows: PatchedRows, positions: Sequence[int], column: str, formats: Formats
 ) -> MatchedValues:
     """Count the values of a text column in some rows."""
-    cells = rows.column(column, _read_text)
+    cells = rows.map_column(column, _read_text)
     counts = Counter(cells[position] for position in positions)
     frequent_values = [
-        (cut(rows.review.text(column, text, formats), 100), count)
+        (truncate_at_word(rows.review.format_cell(column, text, formats), 100), count)
         for text, count in counts.most_common(_MAX_LISTED_VALUES)
     ]
     return MatchedValues(rows.review.labels[column], frequent_values, len(counts))
@@ -61,7 +61,9 @@ def name_rows(
         return ""
     column = max(columns, key=ratings.__getitem__)
     cells = dict.fromkeys(row[column] for row in rows)
-    names = listed([cut(review.text(column, cell, formats), 100) for cell in cells])
+    names = join_with_and(
+        [truncate_at_word(review.format_cell(column, cell, formats), 100) for cell in cells]
+    )
     if column == _find_name_column(index):
         return f"of {names}"
     return f"with {review.labels[column]} {names}"

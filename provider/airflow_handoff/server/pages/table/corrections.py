@@ -10,43 +10,52 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.tables.review import Patch
-from airflow_handoff.server.pages.drafts.form_input import Entered
-from airflow_handoff.server.pages.request.timeline import Entry
+from airflow_handoff.server.pages.drafts.form_input import FormInput
+from airflow_handoff.server.pages.request.timeline import TimelineEntry
 from airflow_handoff.server.pages.table.change_groups import ChangeGroup, group_changes
-from airflow_handoff.server.pages.table.index import Rows
+from airflow_handoff.server.pages.table.index import PatchedRows
 from airflow_handoff.server.services.audit import masking
 
 
-def describe_pending(user_input: Entered, user: Respondent) -> dict[str, Any]:
+def describe_pending_corrections(user_input: FormInput, user: Respondent) -> dict[str, Any]:
     """Return the corrections for the page. An approver who is asked again sees those of others first."""
     state = user_input.request.state
     formats = user_input.form.formats
     if state is None:
         return {"corrections": [], "row_changes": [], "marked": set()}
-    form_corrections = authors.in_form(state, masking.for_result(state.result))
+    form_corrections = authors.list_form_corrections(state, masking.build_result_masker(state.result))
     groups = []
     if user_input.table:
         review = user_input.table.review
-        table_corrections = [*authors.reverted_in_table(state, review), *authors.in_table(state, review)]
-        groups = group_changes(table_corrections, Rows(user_input.table, user_input.current), formats)
+        table_corrections = [
+            *authors.list_reverted_corrections(state, review),
+            *authors.list_table_corrections(state, review),
+        ]
+        groups = group_changes(
+            table_corrections, PatchedRows(user_input.table, user_input.current_patch), formats
+        )
     voters = (vote.respondent for vote in state.earlier if vote.respondent)
     own_names = {voter.name for voter in voters if voter.is_same_as(user)}
     form_corrections.sort(key=lambda correction: correction.by in own_names)
     groups.sort(key=lambda group: group.step.by in own_names)
     return {
-        "corrections": [(correction.by, correction.shown(formats)) for correction in form_corrections],
+        "corrections": [
+            (correction.by, correction.format_change(formats)) for correction in form_corrections
+        ],
         "row_changes": groups,
-        "marked": {user_input.form.row_id(correction.path) for correction in form_corrections},
+        "marked": {user_input.form.find_row_id(correction.path) for correction in form_corrections},
     }
 
 
-def describe_answered(rows: Rows, timeline: Sequence[Entry], formats: Formats) -> list[ChangeGroup]:
+def describe_final_corrections(
+    rows: PatchedRows, timeline: Sequence[TimelineEntry], formats: Formats
+) -> list[ChangeGroup]:
     """Describe the patch of a request that is not pending. Each change is by the last user who made it."""
     authors_by_change = {
         (change.label, change.after): entry.user for entry in timeline for change in entry.changes
     }
     corrections = []
-    for correction in rows.review.changes(Patch(), rows.patch):
-        change = correction.shown(formats)
+    for correction in rows.review.compare_patches(Patch(), rows.patch):
+        change = correction.format_change(formats)
         corrections.append(replace(correction, by=authors_by_change.get((change.label, change.after))))
     return group_changes(corrections, rows, formats)

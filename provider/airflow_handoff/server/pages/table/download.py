@@ -13,16 +13,16 @@ from starlette.responses import Response
 from airflow_handoff import workbook
 from airflow_handoff.hitl.fields.temporal import DateTime
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages.table.selection import Selection
+from airflow_handoff.server.pages.table.selection import RowSelection
 from airflow_handoff.server.services import request_files
 
 log = logging.getLogger(__name__)
 #: The file extension for each value of the download buttons.
-FORMATS = {"rows": "csv", "rows.xlsx": "xlsx"}
+FILE_EXTENSIONS = {"rows": "csv", "rows.xlsx": "xlsx"}
 
 
 def build_response(
-    selection: Selection, name: str, download_id: str, unsent_keys: Collection[str] = ()
+    selection: RowSelection, name: str, download_id: str, unsent_keys: Collection[str] = ()
 ) -> Response:
     """Return the matches in the order of the page, with their corrections and exclusions.
 
@@ -37,27 +37,27 @@ def build_response(
 
     note_columns: dict[str, Callable[[str], Any]] = {}
     if review.table.before:
-        note_columns["(Difference)"] = review.difference
+        note_columns["(Difference)"] = review.classify_difference
     if review.table.allow_exclude:
         note_columns["(Excluded because)"] = get_exclusion_reason
     if unsent_keys:
         note_columns["(Unsent changes)"] = lambda key: "yes" if key in unsent_keys else None
     # A CSV file has the UTC offset of each time, but a spreadsheet's cell cannot.
-    extension = FORMATS[download_id]
+    extension = FILE_EXTENSIONS[download_id]
     zoned_columns = selection.rows.index.zoned_columns if extension == "xlsx" else []
     zone = selection.formats.zone
     headings = review.labels | {column: f"{review.labels[column]} ({zone})" for column in zoned_columns}
     columns = {headings[column]: kind.schema.get("format") for column, kind in review.columns.items()}
 
     def build_row(key: str) -> dict[str, Any]:
-        row = review.row(key, patch)
+        row = review.get_patched_row(key, patch)
         cells = {headings[column]: value for column, value in row.items()}
         for column in zoned_columns:
             cells[headings[column]] = _convert_to_local_time(row.get(column), zone)
         return cells | {heading: get_note(key) for heading, get_note in note_columns.items()}
 
     rows = (build_row(selection.rows.index.keys[position]) for position in selection.matches)
-    render_file = workbook.as_csv if extension == "csv" else workbook.as_xlsx
+    render_file = workbook.render_csv if extension == "csv" else workbook.render_xlsx
     suffix = "" if selection.is_everything else "-matches"
     try:
         content = render_file(columns | dict.fromkeys(note_columns), rows)
@@ -65,7 +65,7 @@ def build_response(
         log.error("Could not write the temporary files of a download: %s", error)
         text = "The API server cannot write temporary files. Download the rows as CSV instead."
         raise ApiError(503, text) from None
-    return request_files.download(f"{name}{suffix}.{extension}", content)
+    return request_files.build_download_response(f"{name}{suffix}.{extension}", content)
 
 
 def _convert_to_local_time(value: Any, zone: tzinfo) -> Any:

@@ -10,20 +10,25 @@ from typing import Any, NamedTuple
 from airflow_handoff.hitl.fields import FieldType, Formats
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.pages.drafts.table_draft import MAX_CELL_BYTES, Draft, cell, is_editable
+from airflow_handoff.server.pages.drafts.table_draft import (
+    MAX_CELL_BYTES,
+    Draft,
+    create_cell_control,
+    is_editable,
+)
 from airflow_handoff.server.pages.request.controls import Control
 from airflow_handoff.server.pages.table import bulk, change_groups, common_values, sums, values
-from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 from airflow_handoff.server.pages.table.paging import Paging
-from airflow_handoff.server.pages.table.selection import Selection
+from airflow_handoff.server.pages.table.selection import RowSelection
 
 PAGE_ROWS = 100
 #: The controls of one page and the text in them, which must fit the limit for a request body.
-_PAGE_CONTROLS = 1_000
-_PAGE_BYTES = 32 * 1024
+_MAX_PAGE_CONTROLS = 1_000
+_MAX_PAGE_BYTES = 32 * 1024
 
 
-class Cell(NamedTuple):
+class GridCell(NamedTuple):
     """A cell to render.
 
     :param text: Its value. It is empty if a control shows all of it.
@@ -35,7 +40,7 @@ class Cell(NamedTuple):
     control: Control | None
 
 
-class Line(NamedTuple):
+class GridLine(NamedTuple):
     """A row to render.
 
     :param about: Its first cell and its amount, which a narrow screen shows below its name.
@@ -46,14 +51,14 @@ class Line(NamedTuple):
     key: str
     name: str
     about: str
-    cells: Sequence[Cell]
+    cells: Sequence[GridCell]
     difference: str | None
     checkbox: str | None
     reason: str | None
     authors: Sequence[str]
 
 
-class Actions(NamedTuple):
+class BulkActions(NamedTuple):
     """The actions on all matches, with the number of rows that each would change.
 
     :param columns: The label and the input of each editable column, by its position.
@@ -69,38 +74,40 @@ class Actions(NamedTuple):
 class Grid:
     """A table as one user sees it. Creating it adds the page's controls to the draft.
 
-    :param current: The patch of the request. *draft* has the user's changes, and *patch* includes them.
+    :param current_patch: The patch of the request. *draft* has the user's changes, and *patch* includes them.
     :param errors: The errors in the draft, by key and column.
-    :param sent: The form, whose ``go`` names the button that was pressed.
+    :param form_data: The form, whose ``go`` names the button that was pressed.
     :param authors: Who has changed each row, by key.
     :param is_refused: Whether an action on all matches has failed, so that its input must be kept.
     """
 
     index: TableIndex
     formats: Formats
-    current: Patch
+    current_patch: Patch
     patch: Patch
     draft: Draft = field(default_factory=Draft)
     errors: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    sent: forms.Sent = field(default_factory=forms.Sent)
+    form_data: forms.FormData = field(default_factory=forms.FormData)
     authors: Mapping[str, Sequence[str]] = field(default_factory=dict)
     read_only: bool = True
     is_refused: bool = False
 
     def __post_init__(self) -> None:
         self.review = self.index.review
-        self.rows = Rows(self.index, self.patch)
-        self.pressed = self.sent.get("go", "")
+        self.rows = PatchedRows(self.index, self.patch)
+        self.pressed = self.form_data.get("go", "")
         self.focus = None
         if self.pressed.startswith("row:"):
             self.focus = self.pressed.removeprefix("row:")
-        self.selection = Selection(self.rows, self.formats, self.sent, {key for key, _ in self.errors})
-        size = self.index.fact("page size", self._page_size) if self.editable else PAGE_ROWS
+        self.selection = RowSelection(
+            self.rows, self.formats, self.form_data, {key for key, _ in self.errors}
+        )
+        size = self.index.compute_once("page size", self._compute_page_size) if self.editable else PAGE_ROWS
         focus = None if self.focus is None else self.index.positions.get(self.focus)
-        self.paging = Paging(self.selection, self.sent, size, focus)
+        self.paging = Paging(self.selection, self.form_data, size, focus)
         keys = [self.index.keys[position] for position in self.paging.positions]
         self._own_keys = self.draft.keys
-        self.lines = [self._line(number, key) for number, key in enumerate(keys)]
+        self.lines = [self._build_line(number, key) for number, key in enumerate(keys)]
 
     @functools.cached_property
     def heading(self) -> str | None:
@@ -159,11 +166,11 @@ class Grid:
         ]
 
     @property
-    def action_input(self) -> forms.Sent:
+    def action_input(self) -> forms.FormData:
         """The input for an action that was not applied. Without JavaScript, Enter searches instead."""
         if self.is_refused or self.pressed == "search":
-            return self.sent
-        return forms.Sent()
+            return self.form_data
+        return forms.FormData()
 
     @property
     def outdated_sums(self) -> list[str]:
@@ -171,7 +178,7 @@ class Grid:
         return sums.list_calculated_sums(self.index) if self.draft.cells else []
 
     @property
-    def actions(self) -> Actions | None:
+    def actions(self) -> BulkActions | None:
         """The actions on all matches, if there are any."""
         table = self.review.table
         keys = [self.index.keys[position] for position in self.selection.matches]
@@ -179,16 +186,22 @@ class Grid:
             return None
         form_data = self.action_input
         columns = {
-            number: (self.review.labels[name], bulk.value_control(self.review, name, self.formats, form_data))
+            number: (
+                self.review.labels[name],
+                bulk.create_value_control(self.review, name, self.formats, form_data),
+            )
             for number, name in enumerate(self.review.columns)
             if name in table.editable and self.review.columns[name].control != "fixed"
         }
         settable = sum(key in self.review.proposed for key in keys)
-        return Actions(
-            len(bulk.excludable(self.review, self.patch, keys)), len(self.excluded), settable, columns
+        return BulkActions(
+            len(bulk.filter_excludable_keys(self.review, self.patch, keys)),
+            len(self.excluded),
+            settable,
+            columns,
         )
 
-    def _page_size(self) -> int:
+    def _compute_page_size(self) -> int:
         """Return the most rows whose controls fit in a request body, even if they are the largest rows."""
         row_sizes = []
         for row in self.index.rows:
@@ -196,77 +209,84 @@ class Grid:
             row_sizes.append(sum(min(size, MAX_CELL_BYTES) for size in cell_sizes))
         row_sizes.sort()
         for count in (PAGE_ROWS, 50, 20, 10, 5, 2):
-            if count * len(self.editable) <= _PAGE_CONTROLS and sum(row_sizes[-count:]) <= _PAGE_BYTES:
+            if (
+                count * len(self.editable) <= _MAX_PAGE_CONTROLS
+                and sum(row_sizes[-count:]) <= _MAX_PAGE_BYTES
+            ):
                 return count
         return 1
 
-    def _line(self, number: int, key: str) -> Line:
+    def _build_line(self, number: int, key: str) -> GridLine:
         review = self.review
-        row = self.review.row(key, self.patch)
+        row = self.review.get_patched_row(key, self.patch)
         checkbox = None
         if not self.read_only and review.can_exclude(key):
             checkbox = f"x-{number}"
-            texts = ["true"] if key in self.current.excluded else []
+            texts = ["true"] if key in self.current_patch.excluded else []
             self.draft.controls[checkbox] = (key, None, texts)
         authors = list(dict.fromkeys(self.authors.get(key, ())))
         if key in self._own_keys and "you" not in authors:
             authors.append("you")
         name = key
         if self.heading:
-            name = review.text(self.heading, row.get(self.heading), self.formats)
+            name = review.format_cell(self.heading, row.get(self.heading), self.formats)
         summary_parts = [
-            change_groups.about(self.index, row, self.formats, max_cells=1),
+            change_groups.summarize_row(self.index, row, self.formats, max_cells=1),
             sums.format_row_amounts(self.index, row, self.formats),
         ]
-        cells = list(self._cells(number, key))
+        cells = list(self._iter_cells(number, key))
         reason = self.patch.excluded.get(key)
-        return Line(
+        return GridLine(
             key,
             name,
             "\n".join(filter(None, summary_parts)),
             cells,
-            review.difference(key),
+            review.classify_difference(key),
             checkbox,
             reason,
             authors,
         )
 
-    def _cells(self, line_number: int, key: str) -> Iterator[Cell]:
+    def _iter_cells(self, line_number: int, key: str) -> Iterator[GridCell]:
         review = self.review
-        row = self.review.row(key, self.current)
+        row = self.review.get_patched_row(key, self.current_patch)
         edits = self.draft.cells.get(key, {})
         earlier_rows = [
             version
             for version in ((review.before or {}).get(key), review.proposed.get(key))
             if version is not None
         ]
-        remaining_bytes = _PAGE_BYTES
+        remaining_bytes = _MAX_PAGE_BYTES
         for number, name in enumerate(self.columns):
             value = row.get(name)
             control = None
             if (
                 name in self.editable
                 and is_editable(review, key, name)
-                and values.size(value) <= remaining_bytes
+                and values.measure_bytes(value) <= remaining_bytes
             ):
-                remaining_bytes -= values.size(value)
-                control = self._control(key, name, value, f"c-{line_number}-{number}")
-            earlier_values = _distinct(
+                remaining_bytes -= values.measure_bytes(value)
+                control = self._register_control(key, name, value, f"c-{line_number}-{number}")
+            earlier_values = _drop_repeated_values(
                 review.columns[name], [*(version.get(name) for version in earlier_rows), value]
             )
             if name not in edits:
                 earlier_values.pop()
             earlier_texts = [
-                review.text(name, earlier_value, self.formats) for earlier_value in earlier_values
+                review.format_cell(name, earlier_value, self.formats) for earlier_value in earlier_values
             ]
             if control is not None and control.widget != "fixed":
-                yield Cell("", earlier_texts, control)
+                yield GridCell("", earlier_texts, control)
             else:
-                displayed_value = review.row(key, self.patch).get(name) if name in edits else value
-                yield Cell(review.text(name, displayed_value, self.formats), earlier_texts, control)
+                displayed_value = (
+                    review.get_patched_row(key, self.patch).get(name) if name in edits else value
+                )
+                yield GridCell(
+                    review.format_cell(name, displayed_value, self.formats), earlier_texts, control
+                )
 
-    def _control(self, key: str, column: str, value: Any, name: str) -> Control:
-        control = cell(self.review, key, column, value, self.formats, name)
+    def _register_control(self, key: str, column: str, value: Any, name: str) -> Control:
+        control = create_cell_control(self.review, key, column, value, self.formats, name)
         self.draft.controls[name] = (key, column, control.texts)
         if control.widget == "boolean" and column not in self.draft.checkboxes:
             self.draft.checkboxes.append(column)
@@ -277,9 +297,9 @@ class Grid:
         return control
 
 
-def _distinct(kind: FieldType, versions: Sequence[Any]) -> list[Any]:
+def _drop_repeated_values(kind: FieldType, versions: Sequence[Any]) -> list[Any]:
     return [
         value
         for index, value in enumerate(versions)
-        if index == 0 or not kind.same(versions[index - 1], value)
+        if index == 0 or not kind.are_equal(versions[index - 1], value)
     ]

@@ -24,25 +24,25 @@ from airflow_handoff.server.pages.table import values
 from airflow_handoff.server.services import request_files
 
 T = TypeVar("T")
-Content = Literal["number", "date", "choice", "text"]
+ColumnContent = Literal["number", "date", "choice", "text"]
 #: The limits of the cache. The size is that of the tables as JSON. The latest table is kept even if larger.
 _MAX_TABLES = 8
 _MAX_BYTES = 16 * MB
 #: The number of derived lists that are kept for each table.
-_MAX_DERIVED = 32
+_MAX_DERIVED_LISTS = 32
 #: Text such as a postal code, which would lose its leading zero as a number.
-_CODE = re.compile(r"0\d")
+_LEADING_ZERO = re.compile(r"0\d")
 
 _tables: LruCache[str, TableIndex] = LruCache(_MAX_TABLES, max_total_size=_MAX_BYTES)
 
 
-def load(record: RequestRecord, table: ShownTable) -> TableIndex | None:
+def load_table(record: RequestRecord, table: ShownTable) -> TableIndex | None:
     """Return a table, or ``None`` if one of its files is missing.
 
     The files are read and verified every time. Only the work of parsing them is saved.
     """
     files_by_hash = {file.sha256: file for file in table.files}
-    contents = {sha256: request_files.read(record, file) for sha256, file in files_by_hash.items()}
+    contents = {sha256: request_files.read_file(record, file) for sha256, file in files_by_hash.items()}
     if None in contents.values():
         return None
     cache_key = table.model_dump_json()
@@ -64,11 +64,11 @@ class TableIndex:
         self.size = size
         self.keys = review.keys
         self.positions = {key: position for position, key in enumerate(self.keys)}
-        self.rows = [review.row(key, review.patch) for key in self.keys]
-        self._derived: LruCache[Hashable, list[Any]] = LruCache(_MAX_DERIVED)
-        self._facts: dict[Hashable, Any] = {}
+        self.rows = [review.get_patched_row(key, review.patch) for key in self.keys]
+        self._derived: LruCache[Hashable, list[Any]] = LruCache(_MAX_DERIVED_LISTS)
+        self._computed_values: dict[Hashable, Any] = {}
 
-    def derived(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:
+    def map_rows(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:
         """Return the result of *convert* for each row. *cache_key* must identify that function."""
         results = self._derived.get(cache_key)
         if results is None:
@@ -76,24 +76,24 @@ class TableIndex:
             self._derived.put(cache_key, results)
         return results
 
-    def fact(self, cache_key: Hashable, calculate: Callable[[], T]) -> T:
+    def compute_once(self, cache_key: Hashable, calculate: Callable[[], T]) -> T:
         """Calculate a small value once. It must depend only on the table, and not on a user."""
-        if cache_key not in self._facts:
-            self._facts[cache_key] = calculate()
-        value: T = self._facts[cache_key]
+        if cache_key not in self._computed_values:
+            self._computed_values[cache_key] = calculate()
+        value: T = self._computed_values[cache_key]
         return value
 
-    def filled_cells(self, column: str) -> list[Any]:
+    def list_filled_cells(self, column: str) -> list[Any]:
         """Return the values of a column that are not empty, without any corrections."""
         rows = self.review.proposed or self.review.before or {}
         return [row[column] for row in rows.values() if not values.is_empty(row.get(column))]
 
     @functools.cached_property
-    def contents(self) -> dict[str, Content]:
+    def contents(self) -> dict[str, ColumnContent]:
         """What each column contains. A column of text, as from a CSV file, can contain numbers or dates."""
-        return {name: self._content(name) for name in self.review.columns}
+        return {name: self._classify_column(name) for name in self.review.columns}
 
-    def _content(self, column: str) -> Content:
+    def _classify_column(self, column: str) -> ColumnContent:
         kind = self.review.columns[column]
         if isinstance(kind, Number):
             return "number"
@@ -101,10 +101,12 @@ class TableIndex:
             return "date"
         if isinstance(kind, Choice):
             return "choice"
-        cells = self.filled_cells(column)
-        if cells and all(values.number(cell) is not None and not _CODE.match(str(cell)) for cell in cells):
+        cells = self.list_filled_cells(column)
+        if cells and all(
+            values.parse_number(cell) is not None and not _LEADING_ZERO.match(str(cell)) for cell in cells
+        ):
             return "number"
-        if cells and all(values.day(cell, timezone.utc) for cell in cells):
+        if cells and all(values.parse_date(cell, timezone.utc) for cell in cells):
             return "date"
         return "text"
 
@@ -114,7 +116,7 @@ class TableIndex:
         names = []
         for name, kind in self.review.columns.items():
             if isinstance(kind, DateTime):
-                sample = next(iter(self.filled_cells(name)), None)
+                sample = next(iter(self.list_filled_cells(name)), None)
                 if not replace(kind, sample=sample).is_naive:
                     names.append(name)
         return names
@@ -122,14 +124,14 @@ class TableIndex:
     @functools.cached_property
     def differences(self) -> dict[str, list[int]]:
         """The rows that differ from ``before``: all of them, and those of each kind."""
-        kinds = [self.review.difference(key) for key in self.keys]
+        kinds = [self.review.classify_difference(key) for key in self.keys]
         positions_by_kind = {"differences": [position for position, kind in enumerate(kinds) if kind]}
         for name in ("changed", "added", "removed"):
             positions_by_kind[name] = [position for position, kind in enumerate(kinds) if kind == name]
         return positions_by_kind
 
 
-class Rows:
+class PatchedRows:
     """A table's rows with the corrections in one patch."""
 
     def __init__(self, index: TableIndex, patch: Patch) -> None:
@@ -137,19 +139,19 @@ class Rows:
         self.review = index.review
         self.patch = patch
         stored_changes = self.review.patch.changes
-        self._corrected = {
-            index.positions[key]: self.review.row(key, patch)
+        self._corrected_rows = {
+            index.positions[key]: self.review.get_patched_row(key, patch)
             for key in {*stored_changes, *patch.changes}
             if key in index.positions and stored_changes.get(key) != patch.changes.get(key)
         }
 
-    def derived(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:
-        """Like :meth:`TableIndex.derived`, with the corrections."""
-        results = list(self.index.derived(cache_key, convert))
-        for position, row in self._corrected.items():
+    def map_rows(self, cache_key: Hashable, convert: Callable[[Row], T]) -> list[T]:
+        """Like :meth:`TableIndex.map_rows`, with the corrections."""
+        results = list(self.index.map_rows(cache_key, convert))
+        for position, row in self._corrected_rows.items():
             results[position] = convert(row)
         return results
 
-    def column(self, column: str, convert: Callable[..., T], *arguments: Hashable) -> list[T]:
+    def map_column(self, column: str, convert: Callable[..., T], *arguments: Hashable) -> list[T]:
         """Convert each cell of a column. *convert* must be a function of a module, not a closure."""
-        return self.derived((column, convert, *arguments), lambda row: convert(row.get(column), *arguments))
+        return self.map_rows((column, convert, *arguments), lambda row: convert(row.get(column), *arguments))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.table import rowsets
-from airflow_handoff.server.pages.table.selection import Selection
+from airflow_handoff.server.pages.table.selection import RowSelection
 
 
 class Paging:
@@ -18,7 +18,7 @@ class Paging:
     """
 
     def __init__(
-        self, selection: Selection, form_data: forms.Sent, page_size: int, focus: int | None = None
+        self, selection: RowSelection, form_data: forms.FormData, page_size: int, focus: int | None = None
     ) -> None:
         matches = selection.matches
         action = form_data.get("go", "")
@@ -26,9 +26,9 @@ class Paging:
         passed_positions: set[int] = set()
         starts_over = focus is not None or action.partition(":")[0] in ("filter", "apply")
         if not starts_over and form_data.get("selection") == selection.fingerprint:
-            passed_positions.update(rowsets.decode(form_data.get("passed", ""), row_count))
+            passed_positions.update(rowsets.decode_positions(form_data.get("passed", ""), row_count))
             if action == "next":
-                passed_positions.update(rowsets.decode(form_data.get("shown", ""), row_count))
+                passed_positions.update(rowsets.decode_positions(form_data.get("shown", ""), row_count))
         ordered_positions = [position for position in matches if position in passed_positions]
         first = len(ordered_positions)
         ordered_positions += [position for position in matches if position not in passed_positions]
@@ -43,7 +43,7 @@ class Paging:
         #: The hidden fields of the page.
         self.inputs = [
             ("selection", selection.fingerprint),
-            ("passed", rowsets.encode(ordered_positions[:first])),
-            ("shown", rowsets.encode(self.positions)),
-            ("counted", rowsets.encode(matches)),
+            ("passed", rowsets.encode_positions(ordered_positions[:first])),
+            ("shown", rowsets.encode_positions(self.positions)),
+            ("counted", rowsets.encode_positions(matches)),
         ]

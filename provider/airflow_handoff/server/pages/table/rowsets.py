@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Collection
 
 
-def encode(positions: Collection[int]) -> str:
+def encode_positions(positions: Collection[int]) -> str:
     """Return a compressed bitmap."""
     if not positions:
         return ""
@@ -17,7 +17,7 @@ def encode(positions: Collection[int]) -> str:
     return base64.urlsafe_b64encode(zlib.compress(bitmap)).decode()
 
 
-def decode(text: str, row_count: int) -> list[int]:
+def decode_positions(text: str, row_count: int) -> list[int]:
     """Return the positions in a table with this number of rows, or none if the text is invalid."""
     try:
         bitmap = zlib.decompressobj().decompress(base64.urlsafe_b64decode(text), row_count // 8 + 1)

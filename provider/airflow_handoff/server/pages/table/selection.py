@@ -11,23 +11,27 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.server.pages import forms
 from airflow_handoff.server.pages.table import search, values
 from airflow_handoff.server.pages.table.filters import ColumnFilter
-from airflow_handoff.server.pages.table.index import Rows
+from airflow_handoff.server.pages.table.index import PatchedRows
 
 _MAX_QUERY_CHARS = 200
 
 
-class Selection:
+class RowSelection:
     """The search, filters and order in a form, updated for the pressed button, which is in its field ``go``.
 
     :param invalid: The keys of the rows that have invalid input.
     """
 
     def __init__(
-        self, rows: Rows, formats: Formats, form_data: forms.Sent, invalid_keys: Collection[str] = ()
+        self,
+        rows: PatchedRows,
+        formats: Formats,
+        form_data: forms.FormData,
+        invalid_keys: Collection[str] = (),
     ) -> None:
         self.rows = rows
         self.formats = formats
-        self.subsets = _subsets(rows, invalid_keys)
+        self.subsets = _build_subsets(rows, invalid_keys)
         action, _, argument = form_data.get("go", "").partition(":")
         self.sort = form_data.get("sort", "")
         if action == "sort":
@@ -41,14 +45,14 @@ class Selection:
         # One click on All leaves the current subset. A second click also removes the search and filters.
         shows_all = action == "filter" and subset == form_data.get("filter") == "all"
         if action in ("row", "clear") or shows_errors or shows_all:
-            form_data = forms.Sent()
+            form_data = forms.FormData()
         self.subset = subset if subset in self.subsets else next(iter(self.subsets))
         self.query = form_data.get("q", "").strip()[:_MAX_QUERY_CHARS]
         self.filters: dict[str, ColumnFilter] = {}
         for number, name in enumerate(rows.review.columns):
             is_removed = action == "unfilter" and argument == str(number)
-            filter_data = forms.Sent() if is_removed else form_data
-            self.filters[name] = ColumnFilter.of(rows.index, name, number, formats, filter_data)
+            filter_data = forms.FormData() if is_removed else form_data
+            self.filters[name] = ColumnFilter.from_form_data(rows.index, name, number, formats, filter_data)
         self.active = [column_filter for column_filter in self.filters.values() if column_filter.is_active]
         self.errors = [
             f"{column_filter.label}: {column_filter.error}."
@@ -64,7 +68,7 @@ class Selection:
         positions = self.subsets[self.subset]
         for column_filter in self.active:
             positions = column_filter.apply(self.rows, positions)
-        return self._sorted(search.found(self.rows, positions, self.query, self.formats))
+        return self._sort_positions(search.find_matches(self.rows, positions, self.query, self.formats))
 
     @property
     def is_everything(self) -> bool:
@@ -78,7 +82,7 @@ class Selection:
             self.query,
             self.sort,
             self.subset,
-            [column_filter.inputs() for column_filter in self.active],
+            [column_filter.list_inputs() for column_filter in self.active],
         ]
         return hashlib.sha256(ascii(parts).encode()).hexdigest()[:16]
 
@@ -89,25 +93,25 @@ class Selection:
         return [name for name in text_columns if name in filtered_columns or self._has_searched_word(name)]
 
     def _has_searched_word(self, column: str) -> bool:
-        words = values.folded(self.query).split()
+        words = values.fold_text(self.query).split()
         if not words or (column,) == self.rows.review.table.key_columns:
             return False
         cells = {str(self.rows.index.rows[position].get(column) or "") for position in self.matches}
-        text = values.folded("\n".join(cells))
+        text = values.fold_text("\n".join(cells))
         return any(word in text for word in words)
 
-    def _sorted(self, positions: Sequence[int]) -> Sequence[int]:
+    def _sort_positions(self, positions: Sequence[int]) -> Sequence[int]:
         names = {str(number): name for number, name in enumerate(self.rows.review.columns)}
         name = names.get(self.sort.removeprefix("-"))
         if name is None:
             return positions
-        sort_keys = self.rows.column(name, _rank, self.rows.index.contents[name] == "number")
+        sort_keys = self.rows.map_column(name, _build_sort_key, self.rows.index.contents[name] == "number")
         filled_positions = [position for position in positions if sort_keys[position]]
         filled_positions.sort(key=sort_keys.__getitem__, reverse=self.sort.startswith("-"))
         return filled_positions + [position for position in positions if not sort_keys[position]]
 
 
-def carried(form_data: forms.Sent) -> list[tuple[str, str]]:
+def list_selection_fields(form_data: forms.FormData) -> list[tuple[str, str]]:
     """Return the fields with which another page, such as the summary, returns to the same rows."""
     names = ("q", "sort", "filter", "selection", "passed")
     return [
@@ -115,7 +119,7 @@ def carried(form_data: forms.Sent) -> list[tuple[str, str]]:
     ]
 
 
-def _subsets(rows: Rows, invalid_keys: Collection[str]) -> dict[str, Sequence[int]]:
+def _build_subsets(rows: PatchedRows, invalid_keys: Collection[str]) -> dict[str, Sequence[int]]:
     """Return the rows of each button such as Corrected. The first is the default."""
     index = rows.index
     subsets: dict[str, Sequence[int]] = {**index.differences, "all": range(len(index.keys))}
@@ -128,11 +132,11 @@ def _subsets(rows: Rows, invalid_keys: Collection[str]) -> dict[str, Sequence[in
     return {name: positions for name, positions in subsets.items() if positions or name == "all"}
 
 
-def _rank(value: object, is_numeric: bool) -> tuple[Any, ...]:
+def _build_sort_key(value: object, is_numeric: bool) -> tuple[Any, ...]:
     """Order numbers by value and before any text. An empty cell has no rank."""
     if values.is_empty(value):
         return ()
-    number = values.number(value) if is_numeric else None
+    number = values.parse_number(value) if is_numeric else None
     if number is None:
-        return 1, values.text_rank(value)
+        return 1, values.build_text_sort_key(value)
     return 0, number

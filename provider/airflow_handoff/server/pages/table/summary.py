@@ -8,22 +8,24 @@ from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.hitl.tables.sums import describe_skipped
-from airflow_handoff.server.pages.drafts.form_input import Entered
+from airflow_handoff.server.pages.drafts.form_input import FormInput
 from airflow_handoff.server.pages.request.receipt import describe_released_rows
 from airflow_handoff.server.pages.table import bulk, change_groups, selection, sums, typos
-from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 
 
-def of(user_input: Entered, user: Respondent) -> dict[str, Any]:
+def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
     """Return the content of the summary."""
     state = user_input.request.state
     form = user_input.form
-    fields = display.changes(form.fields, display.defaults(form.fields), user_input.values, form.formats)
-    table = _table(user_input, user_input.table) if user_input.table else {}
-    is_changed = bool(fields or table.get("groups") or user_input.applied.errors or form.errors())
+    fields = display.format_changes(
+        form.fields, display.get_default_values(form.fields), user_input.values, form.formats
+    )
+    table = _build_table_summary(user_input, user_input.table) if user_input.table else {}
+    is_changed = bool(fields or table.get("groups") or user_input.draft_result.errors or form.list_errors())
     cancelled_approvers = []
     if state is not None and is_changed and not user_input.rejects:
-        own_vote = state.vote_of(user)
+        own_vote = state.find_vote(user)
         cancelled_approvers = [
             vote.counts_for.name for vote in state.votes if vote.approved and vote is not own_vote
         ]
@@ -34,24 +36,26 @@ def of(user_input: Entered, user: Respondent) -> dict[str, Any]:
         "fields": fields,
         "is_changed": is_changed,
         "cancels": cancelled_approvers,
-        "hidden": [*form.inputs(), *selection.carried(user_input.sent)],
+        "hidden": [*form.list_inputs(), *selection.list_selection_fields(user_input.form_data)],
     }
 
 
-def _table(user_input: Entered, table: TableIndex) -> dict[str, Any]:
+def _build_table_summary(user_input: FormInput, table: TableIndex) -> dict[str, Any]:
     """Describe the user's changes to the rows and the sums, and add the inputs for reasons to the draft."""
-    patch = user_input.applied.patch
+    patch = user_input.draft_result.patch
     formats = user_input.form.formats
-    requested = Rows(table, Patch())
-    before = Rows(table, user_input.current)
-    after = Rows(table, patch)
-    groups = change_groups.group_changes(table.review.changes(user_input.current, patch), after, formats)
+    requested = PatchedRows(table, Patch())
+    before = PatchedRows(table, user_input.current_patch)
+    after = PatchedRows(table, patch)
+    groups = change_groups.group_changes(
+        table.review.compare_patches(user_input.current_patch, patch), after, formats
+    )
     for group in groups:
         if len(group.rows) > 1:
-            group.undo = bulk.undo_button(table, group.step.column, [row.key for row in group.rows])
+            group.undo = bulk.encode_undo_action(table, group.step.column, [row.key for row in group.rows])
     content: dict[str, Any] = {
         "groups": groups,
-        "released": len(table.review.released_keys(patch)),
+        "released": len(table.review.list_released_keys(patch)),
         "approved_rows": describe_released_rows(table.review, patch, formats),
     }
     if user_input.rejects:
@@ -67,6 +71,9 @@ def _table(user_input: Entered, table: TableIndex) -> dict[str, Any]:
             sum(total.skipped for total in sums.sum_released_rows(after, range(len(table.keys))))
         ),
         "outdated_sums": sums.list_calculated_sums(table) if user_input.draft.cells else [],
-        "typos": [(key, table.review.name(key), text) for key, text in typos.warnings(table, patch)],
+        "typos": [
+            (key, table.review.format_row_label(key), text)
+            for key, text in typos.iter_typo_warnings(table, patch)
+        ],
         "reasons": user_input.draft.reasons,
     }

@@ -10,9 +10,9 @@ from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.numbers import format_number
 from airflow_handoff.hitl.tables.amounts import SumPlan, plan_sums
 from airflow_handoff.hitl.tables.review import Row
-from airflow_handoff.hitl.tables.sums import EXACT, AmountColumn, Group, Sum, add_amounts, describe_skipped
+from airflow_handoff.hitl.tables.sums import EXACT, AmountColumn, Sum, SumGroup, add_amounts, describe_skipped
 from airflow_handoff.server.pages.table import values
-from airflow_handoff.server.pages.table.index import Rows, TableIndex
+from airflow_handoff.server.pages.table.index import PatchedRows, TableIndex
 
 
 class FormattedSum(NamedTuple):
@@ -38,10 +38,10 @@ class Comparison(NamedTuple):
 
 def get_plan(index: TableIndex) -> SumPlan:
     """Return the amounts of a table."""
-    return index.fact("sum plan", lambda: plan_sums(index.review))
+    return index.compute_once("sum plan", lambda: plan_sums(index.review))
 
 
-def sum_released_rows(rows: Rows, positions: Iterable[int]) -> list[Sum]:
+def sum_released_rows(rows: PatchedRows, positions: Iterable[int]) -> list[Sum]:
     """Sum what an approval releases of these rows. An excluded row counts as it is in ``before``."""
     keys = rows.index.keys
     review = rows.review
@@ -58,12 +58,12 @@ def sum_released_rows(rows: Rows, positions: Iterable[int]) -> list[Sum]:
     return sum_rows(rows, kept_positions, restored_rows)
 
 
-def sum_rows(rows: Rows, positions: Sequence[int], extra_rows: Sequence[Row] = ()) -> list[Sum]:
+def sum_rows(rows: PatchedRows, positions: Sequence[int], extra_rows: Sequence[Row] = ()) -> list[Sum]:
     """Sum the rows at these positions, and *extra_rows*."""
     sums = []
     for column in get_plan(rows.index).summed:
-        groups = rows.derived(("groups", column.currency_column, column.group_columns), column.read_group)
-        amounts = rows.derived(("amounts", column.name), column.read_amount)
+        groups = rows.map_rows(("groups", column.currency_column, column.group_columns), column.read_group)
+        amounts = rows.map_rows(("amounts", column.name), column.read_amount)
         pairs = [(groups[position], amounts[position]) for position in positions]
         pairs += [(column.read_group(row), column.read_amount(row)) for row in extra_rows]
         sums.append(add_amounts(column, pairs))
@@ -83,7 +83,9 @@ def format_sums(index: TableIndex, sums: Iterable[Sum], formats: Formats) -> lis
     return formatted_sums
 
 
-def compare_sums(requested: Rows, before: Rows, after: Rows, formats: Formats) -> list[Comparison]:
+def compare_sums(
+    requested: PatchedRows, before: PatchedRows, after: PatchedRows, formats: Formats
+) -> list[Comparison]:
     """Return the sums of all released rows in three versions of a table."""
     index = after.index
     lines = []
@@ -133,18 +135,18 @@ def format_row_amounts(index: TableIndex, row: Row, formats: Formats) -> str:
     for column in amounts:
         if values.is_empty(row.get(column.name)):
             continue
-        text = review.text(column.name, row[column.name], formats)
+        text = review.format_cell(column.name, row[column.name], formats)
         if len(amounts) > 1:
             text = f"{review.labels[column.name]} {text}"
-        currency = Group(column.read_group(row).currency).describe(review.labels)
+        currency = SumGroup(column.read_group(row).currency).describe(review.labels)
         texts.append(f"{text} {currency}".strip())
     return ", ".join(texts)
 
 
-def _describe_groups(index: TableIndex, groups: Iterable[Group]) -> list[tuple[Group, str]]:
+def _describe_groups(index: TableIndex, groups: Iterable[SumGroup]) -> list[tuple[SumGroup, str]]:
     """Return each group with its description, in alphabetical order."""
     described_groups = [(group, group.describe(index.review.labels)) for group in groups]
-    return sorted(described_groups, key=lambda pair: values.text_rank(pair[1]))
+    return sorted(described_groups, key=lambda pair: values.build_text_sort_key(pair[1]))
 
 
 def _format_sum(index: TableIndex, column: str, number: Decimal, formats: Formats) -> str:
@@ -154,4 +156,4 @@ def _format_sum(index: TableIndex, column: str, number: Decimal, formats: Format
         amounts = map(AmountColumn(column).read_amount, index.review.proposed.values())
         return max((-int(amount.as_tuple().exponent) for amount in amounts if amount is not None), default=0)
 
-    return format_number(number, formats, places=max(index.fact(("places", column), count_places), 0))
+    return format_number(number, formats, places=max(index.compute_once(("places", column), count_places), 0))

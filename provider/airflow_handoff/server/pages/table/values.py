@@ -16,7 +16,7 @@ _PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", 
 _ISO_DATE = re.compile(r"\d{4}-\d\d-\d\d")
 
 
-def folded(text: str) -> str:
+def fold_text(text: str) -> str:
     """Remove case and accents, so that ``muller`` finds ``Müller``."""
     if text.isascii():
         return text.lower()
@@ -36,7 +36,7 @@ def is_nested(value: object) -> bool:
     return isinstance(value, dict | list)
 
 
-def number(value: object) -> Decimal | None:
+def parse_number(value: object) -> Decimal | None:
     """Return the exact number in a cell, or ``None`` if it has none."""
     try:
         return to_decimal(value)
@@ -44,7 +44,7 @@ def number(value: object) -> Decimal | None:
         return None
 
 
-def day(value: object, zone: tzinfo) -> date | None:
+def parse_date(value: object, zone: tzinfo) -> date | None:
     """Return the date in a cell, or ``None`` if it has none. An instant is converted to *zone*."""
     if not isinstance(value, str) or not _ISO_DATE.match(value):
         return None
@@ -58,11 +58,11 @@ def day(value: object, zone: tzinfo) -> date | None:
         return None
 
 
-def text_rank(value: object) -> str:
+def build_text_sort_key(value: object) -> str:
     """Order text without regard to case and accents, and so that ``A-9`` comes before ``A-10``."""
-    return re.sub(r"\d+", lambda digits: digits[0].zfill(30), folded(to_text(value)))
+    return re.sub(r"\d+", lambda digits: digits[0].zfill(30), fold_text(to_text(value)))
 
 
-def size(value: object) -> int:
+def measure_bytes(value: object) -> int:
     """Return the length of a cell in bytes."""
     return len(to_text(value).encode(errors="replace"))

@@ -15,43 +15,45 @@ from airflow_handoff.compat.versions import HAS_ASYNC_AUDIT, HAS_REPLACED_QUESTI
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
-from airflow_handoff.server.services.answers.validation import Submission, row_values
+from airflow_handoff.server.services.answers.validation import Submission, complete_row_values
 from airflow_handoff.server.services.audit import recording
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 log = logging.getLogger(__name__)
-_TIME: TypeAdapter[datetime | None] = TypeAdapter(AwareDatetime | None)
+_TIME_ADAPTER: TypeAdapter[datetime | None] = TypeAdapter(AwareDatetime | None)
 
 
-async def forward(request: OpenRequest, submission: Submission, airflow: AirflowClient) -> dict[str, Any]:
+async def forward_answer(
+    request: StoredRequest, submission: Submission, airflow: AirflowClient
+) -> dict[str, Any]:
     """Send a validated answer and return Airflow's response. The comment goes to the audit log only.
 
     :raises ApiError: If Airflow does not accept it.
     """
     record = request.record
-    body = {**submission.values, "params_input": row_values(request, submission)}
+    body = {**submission.values, "params_input": complete_row_values(request, submission)}
     if HAS_REPLACED_QUESTIONS and record.row is not None:
         body["request_created_at"] = record.row.created_at.isoformat()
-    reply = await airflow.call(
+    reply = await airflow.call_api(
         *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
         *(str(record.map_index), "hitlDetails"),
         query=record.region.query if record.region else {},
         patch=body,
-        apart=answers.is_sqlite() and not HAS_ASYNC_AUDIT,
+        in_second_loop=answers.is_sqlite() and not HAS_ASYNC_AUDIT,
     )
     if reply.status != 200:
-        raise _error(reply)
-    response: dict[str, Any] = reply.json()
+        raise _convert_error_response(reply)
+    response: dict[str, Any] = reply.parse_json()
     try:
-        details = await run_in_threadpool(recording.answer_details, request, submission, None)
-        details.responded_at = _TIME.validate_python(response.get("responded_at"))
-        await run_in_threadpool(audit_log.append, details, record, str(submission.user.get_name()))
+        details = await run_in_threadpool(recording.build_answer_details, request, submission, None)
+        details.responded_at = _TIME_ADAPTER.validate_python(response.get("responded_at"))
+        await run_in_threadpool(audit_log.append_entry, details, record, str(submission.user.get_name()))
     except Exception:
         log.exception("Could not write the audit log entry for the answer to %s", record.task_id)
     return response
 
 
-def _error(reply: BufferedResponse) -> ApiError:
+def _convert_error_response(reply: BufferedResponse) -> ApiError:
     if reply.status >= 500:
         return ApiError(502, "Airflow could not store the answer. Check the API server log.")
     if reply.status == 401:
@@ -60,7 +62,7 @@ def _error(reply: BufferedResponse) -> ApiError:
             "Your login has expired, and the answer was not saved. Log in and answer again.",
             code="expired",
         )
-    body = reply.json()
+    body = reply.parse_json()
     detail = body.get("detail") if isinstance(body, dict) else None
     if not isinstance(detail, str):
         detail = json.dumps(detail)

@@ -18,25 +18,25 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.question import SEEN
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.hitl.question import SEEN_KEY
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 #: The hidden form field that carried the marker in 0.1, whose pages may still be open.
-FIELD = SEEN
+FIELD = SEEN_KEY
 #: U+2000 to U+2007, one for each digit: Python, JavaScript and Airflow's validation strip them from a number.
-_BLANKS = [chr(code) for code in range(0x2000, 0x2008)]
+_DIGIT_SPACES = [chr(code) for code in range(0x2000, 0x2008)]
 #: 33 bits.
-_DIGITS = 11
+_MARKER_DIGITS = 11
 #: Header for clients other than browsers.
 HEADER = "handoff-seen"
 #: Cookie for browsers that do not identify the originating page.
 COOKIE = "handoff-seen"
 #: The marker of a question that is no longer pending.
-NOTHING = "not open"
-_API = ("/api/", "/handoff/", "/execution/")
+CLOSED_MARKER = "not open"
+_API_PATHS = ("/api/", "/handoff/", "/execution/")
 
 
-def mark(request: OpenRequest) -> str:
+def build_marker(request: StoredRequest) -> str:
     """Identify the pending question by its attempt and, once the task is suspended, its digest.
 
     A vote does not change the marker. A clear, a retry or a new question does.
@@ -50,29 +50,29 @@ def mark(request: OpenRequest) -> str:
     return f"{request.record.ti_id}:@{row.created_at.isoformat()}"
 
 
-def blanks(marker: str) -> str:
+def encode_as_spaces(marker: str) -> str:
     """Encode a truncated hash of a marker as Unicode spaces."""
-    number = int.from_bytes(hashlib.sha256(marker.encode()).digest()[:8], "big") % 8**_DIGITS
-    return "".join(_BLANKS[int(digit)] for digit in f"{number:0{_DIGITS}o}")
+    number = int.from_bytes(hashlib.sha256(marker.encode()).digest()[:8], "big") % 8**_MARKER_DIGITS
+    return "".join(_DIGIT_SPACES[int(digit)] for digit in f"{number:0{_MARKER_DIGITS}o}")
 
 
-def blanks_after(map_index: str) -> str | None:
+def extract_marker_spaces(map_index: str) -> str | None:
     """Return the marker spaces at the end of a map index, if any."""
-    number = map_index.rstrip("".join(_BLANKS))
+    number = map_index.rstrip("".join(_DIGIT_SPACES))
     return map_index[len(number) :] or None
 
 
-def shows(request: OpenRequest, spaces: str) -> bool:
+def matches_marker_spaces(request: StoredRequest, spaces: str) -> bool:
     """Return whether *spaces* marks the pending question, as read before or after suspension."""
     record = request.record
     digest_marker = f"{record.ti_id}:{request.digest}"
     time_marker = ""
     if record.row:
         time_marker = f"{record.ti_id}:@{record.row.created_at.isoformat()}"
-    return spaces in (blanks(digest_marker), blanks(time_marker))
+    return spaces in (encode_as_spaces(digest_marker), encode_as_spaces(time_marker))
 
 
-def answer_path(scope: Mapping[str, Any]) -> str:
+def get_answer_path(scope: Mapping[str, Any]) -> str:
     """Return the answer endpoint's path as the browser sent it, or an empty string."""
     path = scope.get("raw_path", b"").decode("latin-1").partition("?")[0]
     root = scope.get("root_path", "")
@@ -84,7 +84,7 @@ def answer_path(scope: Mapping[str, Any]) -> str:
     return re.sub("(%E2%80%8[0-7])+", "", path, flags=re.IGNORECASE)
 
 
-def expectation(marker: object) -> dict[str, Any]:
+def parse_marker(marker: object) -> dict[str, Any]:
     """Parse a marker into the expected request attributes. An invalid marker matches nothing."""
     ti_id, colon, digest = str(marker).partition(":")
     if digest.startswith("@"):
@@ -94,7 +94,7 @@ def expectation(marker: object) -> dict[str, Any]:
     return {"ti_id": ti_id, "digest": digest or None}
 
 
-def from_a_page(headers: Mapping[str, str]) -> bool:
+def is_from_browser_page(headers: Mapping[str, str]) -> bool:
     """Check whether a page in a browser sent the request, rather than a program."""
     if headers.get("sec-fetch-site") == "same-origin":
         return True
@@ -102,32 +102,32 @@ def from_a_page(headers: Mapping[str, str]) -> bool:
         referer = urlsplit(headers.get("referer", ""))
     except ValueError:
         return False
-    return bool(referer.netloc) and not any(part in referer.path for part in _API)
+    return bool(referer.netloc) and not any(part in referer.path for part in _API_PATHS)
 
 
-def add(details: Iterable[Any], requests: Mapping[TaskKey, OpenRequest]) -> None:
+def add_markers(details: Iterable[Any], requests: Mapping[TaskKey, StoredRequest]) -> None:
     """Add the markers of *requests* to *details*, which Airflow loaded earlier."""
     for detail in details:
-        if (marker := _shown(detail, requests)) is None:
+        if (marker := _find_marker(detail, requests)) is None:
             continue
         task = detail["task_instance"]
         if task["map_index"] < 0 and task.get("rendered_map_index") is None:
             # Airflow 3.3 would show the index, as it is not -1 any more.
             task["rendered_map_index"] = ""
-        task["map_index"] = f"{task['map_index']}{blanks(marker or NOTHING)}"
+        task["map_index"] = f"{task['map_index']}{encode_as_spaces(marker or CLOSED_MARKER)}"
 
 
-def cookie(detail: Any, requests: Mapping[TaskKey, OpenRequest], path: str) -> str | None:
+def build_marker_cookie(detail: Any, requests: Mapping[TaskKey, StoredRequest], path: str) -> str | None:
     """Return the marker cookie for *path*, if *detail* is a pending Handoff request."""
     if ";" in path:
         return None
-    marker = _shown(detail, requests)
+    marker = _find_marker(detail, requests)
     if marker is None:
         return None
     return f"{COOKIE}={marker or 'not-open:'}; Path={path}; HttpOnly; SameSite=Strict"
 
 
-def task_key_of(detail: Any) -> TaskKey | None:
+def parse_task_key(detail: Any) -> TaskKey | None:
     """Return the task instance key in a HITL detail."""
     if not isinstance(detail, Mapping):
         return None
@@ -138,9 +138,9 @@ def task_key_of(detail: Any) -> TaskKey | None:
     return TaskKey(task["dag_id"], task["dag_run_id"], task["task_id"], task["map_index"], iteration)
 
 
-def _shown(detail: Any, requests: Mapping[TaskKey, OpenRequest]) -> str | None:
+def _find_marker(detail: Any, requests: Mapping[TaskKey, StoredRequest]) -> str | None:
     """Return a pending request's marker, or an empty string if *detail* is already outdated."""
-    task_key = task_key_of(detail)
+    task_key = parse_task_key(detail)
     request = requests.get(task_key) if task_key else None
     if request is None or detail.get("response_received"):
         return None
@@ -155,5 +155,5 @@ def _shown(detail: Any, requests: Mapping[TaskKey, OpenRequest]) -> str | None:
     # Python 3.10 cannot parse the Z.
     asked_at = datetime.fromisoformat(detail["created_at"].replace("Z", "+00:00"))
     if is_same_attempt and record.row and asked_at == record.row.created_at:
-        return mark(request)
+        return build_marker(request)
     return ""

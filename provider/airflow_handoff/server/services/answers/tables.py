@@ -10,7 +10,7 @@ from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import request_files
 
 
-def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answer | Refused:
+def validate_corrections(record: RequestRecord, state: RequestState, answer: Answer) -> Answer | Refused:
     """Validate an answer's patch, and drop the cells that equal the proposal.
 
     :raises ApiError: If a file of the request is missing, unless the answer is a rejection.
@@ -19,7 +19,7 @@ def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answe
         return answer
     review = request_files.read_table(record, state.table) if state.table else None
     missing_files = [
-        repr(file.name) for file in state.attachments if request_files.read(record, file) is None
+        repr(file.name) for file in state.attachments if request_files.read_file(record, file) is None
     ]
     if missing_files or (state.table and review is None):
         raise ApiError(
@@ -30,4 +30,4 @@ def checked(record: RequestRecord, state: RequestState, answer: Answer) -> Answe
         )
     if review is None:
         return answer
-    return review.normalized(state.question.form, answer)
+    return review.normalize_answer(state.question.form, answer)

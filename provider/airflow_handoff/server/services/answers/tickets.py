@@ -19,16 +19,16 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.tickets import Ticket
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.validation import Submission, is_late
-from airflow_handoff.server.services.request import OpenRequest, is_managed
+from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
 from airflow_handoff.server.services.users.access import Viewer
 
 log = logging.getLogger(__name__)
 
 #: Seconds for which a ticket outlasts the longest wait, so that a retry finds it.
-RETRY_WITHIN = 15.0
+RETRY_WINDOW_SECONDS = 15.0
 
 
-class Place:
+class QueuePlace:
     """The place of one answer in the queue of its request, during one HTTP request.
 
     As a context manager, it releases the ticket unless the client is told to retry.
@@ -44,17 +44,17 @@ class Place:
         write_limiter: contextlib.AbstractAsyncContextManager[Any],
     ) -> None:
         #: The answer. A retry has the arrival time of its first try.
-        self.given = submission
+        self.submission = submission
         #: Whether no other answer is waiting ahead of this one.
         self.is_first = True
         #: Its valid ticket, if it has one.
         self.ticket: Ticket | None = None
         self.max_wait = max_wait
-        self._turn = write_limiter
+        self._write_limiter = write_limiter
         self._record: RequestRecord | None = None
         self._is_renewed = False
 
-    async def __aenter__(self) -> Place:
+    async def __aenter__(self) -> QueuePlace:
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
@@ -64,59 +64,63 @@ class Place:
         if self.ticket is None or self._record is None or will_retry or is_cancelled:
             return
         try:
-            async with self._turn:
-                await run_in_threadpool(tickets.release, self._record, self._who, self.ticket.key)
+            async with self._write_limiter:
+                await run_in_threadpool(tickets.release_ticket, self._record, self._username, self.ticket.key)
         except Exception:
-            log.exception("Could not release a ticket for %s. It will expire.", self._record.coordinates)
+            log.exception("Could not release a ticket for %s. It will expire.", self._record.task_key)
 
-    async def look(self, request: OpenRequest) -> None:
-        """Call :meth:`read` in a thread."""
-        await run_in_threadpool(self.read, request)
+    async def refresh_position(self, request: StoredRequest) -> None:
+        """Call :meth:`read_position` in a thread."""
+        await run_in_threadpool(self.read_position, request)
 
-    def read(self, request: OpenRequest) -> None:
+    def read_position(self, request: StoredRequest) -> None:
         """Read the request's tickets, including one that an earlier try of this answer has taken."""
-        queued_tickets = tickets.read(request.record)
+        queued_tickets = tickets.read_tickets(request.record)
         self._record = request.record
-        self.ticket = next((ticket for ticket in queued_tickets if ticket.key == self._key), None)
+        self.ticket = next((ticket for ticket in queued_tickets if ticket.key == self._ticket_key), None)
         self.is_first = not queued_tickets or queued_tickets[0] == self.ticket
         if self.ticket is not None:
-            self.given = replace(self.given, arrived_at=self.ticket.arrived_at)
+            self.submission = replace(self.submission, arrived_at=self.ticket.arrived_at)
 
-    async def hold(self, request: OpenRequest) -> None:
+    async def hold_ticket(self, request: StoredRequest) -> None:
         """Take or renew a ticket before waiting, unless the answer is late or its user may not answer."""
         if self.ticket is not None and self._is_renewed:
             return
-        if self.ticket is not None or await run_in_threadpool(self._is_entitled, request):
-            async with self._turn:
-                await run_in_threadpool(self._write, request.record)
+        if self.ticket is not None or await run_in_threadpool(self._may_take_ticket, request):
+            async with self._write_limiter:
+                await run_in_threadpool(self._write_ticket, request.record)
 
-    def _is_entitled(self, request: OpenRequest) -> bool:
-        if is_late(request, self.given) or not is_managed(request.record):
+    def _may_take_ticket(self, request: StoredRequest) -> bool:
+        if is_late(request, self.submission) or not is_handled_by_handoff(request.record):
             return False
-        return Viewer(self.given.user).access(request).denial is None
+        return Viewer(self.submission.user).check_access(request).denial is None
 
-    def _write(self, record: RequestRecord) -> None:
-        now = tickets.now()
-        arrived_at = self.given.arrived_at
+    def _write_ticket(self, record: RequestRecord) -> None:
+        now = tickets.read_database_time()
+        arrived_at = self.submission.arrived_at
         waited_seconds = (datetime.now(timezone.utc) - arrived_at).total_seconds()
-        ticket = self.ticket or Ticket(now - waited_seconds, self._key, arrived_at)
-        tickets.write(record, self._who, ticket, expires=now + self.max_wait + RETRY_WITHIN)
+        ticket = self.ticket or Ticket(now - waited_seconds, self._ticket_key, arrived_at)
+        tickets.write_ticket(
+            record, self._username, ticket, expires=now + self.max_wait + RETRY_WINDOW_SECONDS
+        )
         self.ticket = ticket
         self._record = record
         self._is_renewed = True
 
     @property
-    def _who(self) -> str:
-        return str(self.given.user.get_name())
+    def _username(self) -> str:
+        return str(self.submission.user.get_name())
 
     @functools.cached_property
-    def _key(self) -> str:
+    def _ticket_key(self) -> str:
         """Identify the user and all that they sent, so that a retry after the deadline changes nothing."""
-        content = json.dumps([str(self.given.user.get_id()), self.given.values], sort_keys=True, default=str)
-        return hmac.new(_secret(), content.encode(), "sha256").hexdigest()[:32]
+        content = json.dumps(
+            [str(self.submission.user.get_id()), self.submission.values], sort_keys=True, default=str
+        )
+        return hmac.new(_read_shared_secret(), content.encode(), "sha256").hexdigest()[:32]
 
 
 @functools.cache
-def _secret() -> bytes:
+def _read_shared_secret() -> bytes:
     """Return a key that all API servers have. Without one, readers of the log could guess form values."""
     return str(conf.get("core", "fernet_key", fallback="")).encode()

@@ -11,36 +11,40 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log
-from airflow_handoff.hitl.approvers import open_to
-from airflow_handoff.hitl.delivery.links import required_actions_url
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
+from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.values import value_reasons
+from airflow_handoff.hitl.values import describe_schema_errors
 from airflow_handoff.hitl.verdict import (
     MAX_REASONS,
     Accepted,
     Counted,
     Decision,
     Refused,
-    allowed,
-    decide,
+    describe_allowed_answers,
+    evaluate_event,
     validate_answer,
 )
 from airflow_handoff.hitl.votes import describe_vote
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import shown_question, tables
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Denial, Viewer
-from airflow_handoff.server.services.users.identity import SignedUser, respondent
+from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 #: The HTTP status for each validation failure.
-STATUS = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
+_HTTP_STATUS_BY_CAUSE = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
 
-_TIMED_OUT = "This request has timed out."
-_ENDED = {"failed": "has failed", "success": "was marked a success", "skipped": "was skipped"}
+_TIMED_OUT_MESSAGE = "This request has timed out."
+_FINISHED_STATE_PHRASES = {
+    "failed": "has failed",
+    "success": "was marked a success",
+    "skipped": "was skipped",
+}
 
 
 @dataclass(frozen=True)
@@ -63,9 +67,9 @@ class Submission:
     receipt: entries.Callback | None = None
     arrived_at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
 
-    def respondent_of(self, request: OpenRequest) -> Respondent:
+    def identify_respondent(self, request: StoredRequest) -> Respondent:
         """Return the user as a respondent of *request*."""
-        return respondent(self.user, open_to(request.state) if request.state else ())
+        return to_respondent(self.user, list_assignees_and_delegates(request.state) if request.state else ())
 
     @property
     def values(self) -> dict[str, Any]:
@@ -83,9 +87,9 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     denial = access.denial
     # Without permission on the Dag, the user must not learn anything about the request.
     if denial is not None and denial.code in (None, "barred"):
-        raise _forbidden(denial)
+        raise _build_forbidden_error(denial)
     if _has_timed_out(request):
-        raise ApiError(409, _TIMED_OUT, code="late")
+        raise ApiError(409, _TIMED_OUT_MESSAGE, code="late")
     require_pending(request)
     if request.record.dag_gone and request.status is RequestStatus.OPEN:
         raise ApiError(
@@ -94,10 +98,10 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
             "pending and can be answered when the Dag file is restored.",
             code="dag_gone",
         )
-    if not _was_read(request, submission.expected):
-        raise asked_again(request)
+    if not _matches_markers(request, submission.expected):
+        raise build_outdated_error(request)
     if denial is not None:
-        raise _forbidden(denial)
+        raise _build_forbidden_error(denial)
     require_in_time(request, submission)
     if request.state is None:
         _validate_against_row(request, submission)
@@ -107,29 +111,33 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     answer = Answer(
         chosen_options=submission.chosen_options,
         params_input=dict(submission.params_input),
-        respondent=submission.respondent_of(request),
+        respondent=submission.identify_respondent(request),
         channel=submission.channel,
     )
-    checked_answer = tables.checked(request.record, state, answer)
+    checked_answer = tables.validate_corrections(request.record, state, answer)
     if isinstance(checked_answer, Refused):
         raise _convert_refusal(checked_answer, state)
-    decision = decide(state, checked_answer, now, admitted=True)
+    decision = evaluate_event(state, checked_answer, now, admitted=True)
     if isinstance(decision, Refused):
         raise _convert_refusal(decision, state)
     return decision
 
 
 def _convert_refusal(refusal: Refused, state: RequestState) -> ApiError:
-    status = STATUS[refusal.because]
+    status = _HTTP_STATUS_BY_CAUSE[refusal.cause]
     text = " ".join(refusal.reasons)
     if status == 400:
-        return ApiError(400, text, reasons=list(refusal.reasons), allowed=allowed(state.question))
-    if refusal.because == "voted":
-        text = sentence(text)
-    return ApiError(status, text, code=refusal.because)
+        return ApiError(
+            400, text, reasons=list(refusal.reasons), allowed=describe_allowed_answers(state.question)
+        )
+    if refusal.cause == "voted":
+        text = capitalize_first(text)
+    return ApiError(status, text, code=refusal.cause)
 
 
-def as_decided(request: OpenRequest, submission: Submission, decision: Decision | None) -> Submission:
+def apply_evaluated_patch(
+    request: StoredRequest, submission: Submission, decision: Decision | None
+) -> Submission:
     """Return the answer to store, which has a table's patch as it was evaluated."""
     if request.state is None or request.state.table is None or not isinstance(decision, Accepted | Counted):
         return submission
@@ -137,7 +145,7 @@ def as_decided(request: OpenRequest, submission: Submission, decision: Decision 
     return replace(submission, params_input={**submission.params_input, **patch})
 
 
-def is_late(request: OpenRequest, submission: Submission) -> bool:
+def is_late(request: StoredRequest, submission: Submission) -> bool:
     """Return whether an answer arrived after the deadline, which a running task may still move."""
     record = request.record
     deadline = None
@@ -148,18 +156,18 @@ def is_late(request: OpenRequest, submission: Submission) -> bool:
     return deadline is not None and submission.arrived_at > deadline
 
 
-def require_in_time(request: OpenRequest, submission: Submission) -> None:
+def require_in_time(request: StoredRequest, submission: Submission) -> None:
     """Raise if an answer arrived after a deadline that cannot move any more."""
     if is_late(request, submission) and (request.status is RequestStatus.OPEN or request.is_timing_out):
-        raise ApiError(409, f"{_TIMED_OUT} The answer arrived after the deadline.", code="late")
+        raise ApiError(409, f"{_TIMED_OUT_MESSAGE} The answer arrived after the deadline.", code="late")
 
 
-def _has_timed_out(request: OpenRequest) -> bool:
+def _has_timed_out(request: StoredRequest) -> bool:
     """Return whether the task has applied its timeout, which its state does not show."""
     record = request.record
     if request.status is not RequestStatus.OVER or record.row is None or record.row.responded_at:
         return False
-    outcomes = audit_log.read_audit(
+    outcomes = audit_log.read_entries(
         [keys.Event.OUTCOME],
         dag_ids=[record.dag_id],
         since=record.row.created_at,
@@ -170,28 +178,28 @@ def _has_timed_out(request: OpenRequest) -> bool:
     )
     return any(
         entry.details.ti_id == record.ti_id and entry.details.timedout
-        for entry in audit_log.only(outcomes, entries.Outcome)
+        for entry in audit_log.filter_by_kind(outcomes, entries.Outcome)
     )
 
 
-def _forbidden(denial: Denial) -> ApiError:
+def _build_forbidden_error(denial: Denial) -> ApiError:
     return ApiError(403, denial.reason, code=denial.code)
 
 
-def row_values(request: OpenRequest, submission: Submission) -> dict[str, Any]:
+def complete_row_values(request: StoredRequest, submission: Submission) -> dict[str, Any]:
     """Return a value for exactly the fields of the HITL row, as the standard provider requires."""
     return {
         name: submission.params_input.get(name, field.value) for name, field in request.question.form.items()
     }
 
 
-def _validate_against_row(request: OpenRequest, submission: Submission) -> None:
+def _validate_against_row(request: StoredRequest, submission: Submission) -> None:
     """Validate an answer to another provider or to a program, whose task would fail on an invalid one."""
     question = request.question
     # A program receives whatever was sent, so its form does not restrict the field names.
     values = submission.params_input
     if not request.record.non_python:
-        values = row_values(request, submission)
+        values = complete_row_values(request, submission)
     untyped_form = {name: FormField(name, has_default=True) for name in values}
     state = RequestState(
         approval_key="", kind="hitl", question=question.model_copy(update={"form": untyped_form})
@@ -201,18 +209,20 @@ def _validate_against_row(request: OpenRequest, submission: Submission) -> None:
         reasons = list(verdict.reasons)
     else:
         fields = [field for name, field in question.form.items() if name in values]
-        schema_errors = (text for field in fields for text in value_reasons(field, values[field.name]))
+        schema_errors = (
+            text for field in fields for text in describe_schema_errors(field, values[field.name])
+        )
         reasons = list(islice(schema_errors, MAX_REASONS))
     if reasons:
-        raise ApiError(400, " ".join(reasons), reasons=reasons, allowed=allowed(question))
+        raise ApiError(400, " ".join(reasons), reasons=reasons, allowed=describe_allowed_answers(question))
 
 
-def sentence(text: str) -> str:
+def capitalize_first(text: str) -> str:
     """Capitalize a reason."""
     return f"{text[:1].upper()}{text[1:]}"
 
 
-def require_pending(request: OpenRequest) -> None:
+def require_pending(request: StoredRequest) -> None:
     """Raise if the request is no longer pending or does not exist yet."""
     status = request.status
     row = request.record.row
@@ -224,7 +234,7 @@ def require_pending(request: OpenRequest) -> None:
         message = f"This request has already been answered by {answered_by} at {answered_at}."
         raise ApiError(409, message, code="answered", answered_by=answered_by, answered_at=answered_at)
     if status is RequestStatus.OVER:
-        raise ApiError(409, over(request))
+        raise ApiError(409, describe_finished_task(request))
     if status is RequestStatus.NOT_ASKED:
         if row is None:
             raise ApiError(404, f"Task {request.record.task_id} has not created a request yet.")
@@ -233,26 +243,26 @@ def require_pending(request: OpenRequest) -> None:
         )
 
 
-def require_answerable(request: OpenRequest) -> None:
+def require_answerable(request: StoredRequest) -> None:
     """Like :func:`require_pending`, but let the retry of a delayed answer replace Airflow's defaults."""
     if not request.has_defaults_applied:
         require_pending(request)
 
 
-def over(request: OpenRequest) -> str:
+def describe_finished_task(request: StoredRequest) -> str:
     """Explain that a request's task finished without an answer."""
     state = str(request.record.state)
-    phrase = _ENDED.get(state, f"is {state}")
+    phrase = _FINISHED_STATE_PHRASES.get(state, f"is {state}")
     return f"This request is no longer open: its task {phrase}."
 
 
-def asked_again(request: OpenRequest) -> ApiError:
+def build_outdated_error(request: StoredRequest) -> ApiError:
     """Return the error for an answer to an outdated question."""
     try:
         require_pending(request)
     except ApiError as error:
         return error
-    page_url = _page_of(request)
+    page_url = _build_request_url(request)
     return ApiError(
         409,
         "This request was corrected or asked again after you loaded it. "
@@ -264,17 +274,17 @@ def asked_again(request: OpenRequest) -> ApiError:
     )
 
 
-def _page_of(request: OpenRequest) -> str:
+def _build_request_url(request: StoredRequest) -> str:
     """Return the request's URL in the Airflow UI, or its path if there is no base URL."""
     record = request.record
-    base_url = apiserver.base_url()
+    base_url = apiserver.get_base_url()
     is_absolute = base_url.startswith(("http://", "https://"))
     if not is_absolute:
         base_url = "http://airflow.invalid"  # A placeholder that is removed below.
     region = None
     if record.region and record.iteration:
         region = record.region.query
-    url = required_actions_url(
+    url = build_required_actions_url(
         base_url,
         dag_id=record.dag_id,
         run_id=record.run_id,
@@ -285,7 +295,7 @@ def _page_of(request: OpenRequest) -> str:
     return url if is_absolute else url.removeprefix(base_url)
 
 
-def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
+def _matches_markers(request: StoredRequest, expected: Mapping[str, Any]) -> bool:
     """Return whether the markers sent by the client, if any, match the pending question."""
     record = request.record
     row = request.record.row
@@ -298,14 +308,14 @@ def _was_read(request: OpenRequest, expected: Mapping[str, Any]) -> bool:
     sent_markers = {name: value for name, value in expected.items() if value is not None}
     blanks = sent_markers.pop("blanks", None)
     asked_at = sent_markers.pop("asked_at", None)
-    if blanks is not None and not shown_question.shows(request, blanks):
+    if blanks is not None and not shown_question.matches_marker_spaces(request, blanks):
         return False
     if asked_at is not None and not _was_open_at(request, asked_at):
         return False
     return all(actual_markers[name] == value for name, value in sent_markers.items())
 
 
-def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
+def _was_open_at(request: StoredRequest, asked_at: datetime) -> bool:
     """Return whether the current question was pending at *asked_at*, an earlier ``created_at`` of its row.
 
     Each vote updates ``created_at``, so only the audit log shows whether one of them was a correction.
@@ -319,9 +329,9 @@ def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
     if state is None or not state.votes:
         return False
     earlier_vote_times = [vote.responded_at for vote in state.earlier if vote.responded_at]
-    if asked_at < max([keys.created_at([record.ti_id]), *earlier_vote_times]):
+    if asked_at < max([keys.decode_earliest_creation_time([record.ti_id]), *earlier_vote_times]):
         return False  # It is from an earlier attempt or round.
-    answers = audit_log.read_audit(
+    answers = audit_log.read_entries(
         [keys.Event.ANSWER],
         dag_ids=[record.dag_id],
         since=asked_at,
@@ -338,42 +348,42 @@ def _was_open_at(request: OpenRequest, asked_at: datetime) -> bool:
 
 
 @dataclass(frozen=True)
-class Obstacle:
+class Restriction:
     """The options that a user cannot choose, and the reason. Both are empty if there are none."""
 
-    why: str = ""
+    reason: str = ""
     options: tuple[str, ...] = ()
     #: The name of the delegator for whom the user would answer.
     on_behalf_of: str = ""
 
 
-def obstacle(request: OpenRequest, viewer: Viewer) -> Obstacle:
+def describe_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
     """Explain a user's access to a request. Blocks on the database."""
-    access = viewer.access(request)
+    access = viewer.check_access(request)
     now = datetime.now(timezone.utc)
     state = access.request.state
     denial = access.denial
     closed_options = access.closed_options
     if denial is not None and denial.code is None:
         dag_id = request.record.dag_id
-        return Obstacle(
+        return Restriction(
             f"You can view this request, but do not have permission to answer requests of Dag {dag_id}.",
             closed_options,
         )
     if denial is not None and denial.code == "not_assigned":
-        assignees = open_to(state, now) if state else request.question.assigned_users
+        assignees = list_assignees_and_delegates(state, now) if state else request.question.assigned_users
         names = ", ".join(assignee.name for assignee in assignees)
         if isinstance(viewer.user, SignedUser) or not request.can_refresh_assignees(now):
-            return Obstacle(f"You cannot answer this request. It is assigned to {names}.", closed_options)
-        return Obstacle(
+            return Restriction(f"You cannot answer this request. It is assigned to {names}.", closed_options)
+        return Restriction(
             f"This request is assigned to {names}. If you answer, your eligibility is checked again."
         )
     if denial is not None:
-        return Obstacle(sentence(denial.reason), closed_options)
+        return Restriction(capitalize_first(denial.reason), closed_options)
     return _describe_earlier_vote(access, closed_options)
 
 
-def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> Obstacle:
+def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> Restriction:
     """Explain what a user can still do if they or their delegator have voted."""
     state = access.request.state
     delegator = access.on_behalf_of
@@ -383,11 +393,11 @@ def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> O
         if not vote_description and delegator:
             vote_description = describe_vote(state, delegator)
     if not vote_description:
-        return Obstacle(on_behalf_of=delegator.name if delegator else "")
-    text = sentence(vote_description)
+        return Restriction(on_behalf_of=delegator.name if delegator else "")
+    text = capitalize_first(vote_description)
     # Until it is decided, voters may change their vote.
     if len(closed_options) != len(access.request.question.options):
         text += " You may still change your mind."
     if not closed_options:
         text += " You may also approve other values in the form."
-    return Obstacle(text, closed_options)
+    return Restriction(text, closed_options)

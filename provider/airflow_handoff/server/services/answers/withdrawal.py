@@ -12,23 +12,23 @@ from airflow_handoff._store import audit_log
 from airflow_handoff.hitl.state import WITHDRAWN
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services.answers.answer import wake
-from airflow_handoff.server.services.answers.validation import asked_again, require_pending
+from airflow_handoff.server.services.answers.answer import resume_without_answer
+from airflow_handoff.server.services.answers.validation import build_outdated_error, require_pending
 from airflow_handoff.server.services.audit import reading, recording
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users import identity
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
 
 
-def may_withdraw(request: OpenRequest, user: BaseUser) -> bool:
+def may_withdraw(request: StoredRequest, user: BaseUser) -> bool:
     """Return whether *user* triggered the pending request's Dag run and may edit its tasks."""
     record = request.record
-    requester = identity.requester_of(record)
+    requester = identity.identify_requester(record)
     is_requester = record.started_by == user.get_name()
     if requester.candidates:  # Accounts are more reliable than the name that Airflow recorded.
-        is_requester = requester.may_be(user)
+        is_requester = requester.has_candidate(user)
     return (
         is_requester
         and request.status is RequestStatus.OPEN
@@ -36,8 +36,8 @@ def may_withdraw(request: OpenRequest, user: BaseUser) -> bool:
     )
 
 
-async def withdraw(
-    request: OpenRequest, ti_id: str, note: str, user: BaseUser, airflow: AirflowClient
+async def withdraw_request(
+    request: StoredRequest, ti_id: str, note: str, user: BaseUser, airflow: AirflowClient
 ) -> None:
     """Withdraw a request and fail its task.
 
@@ -49,8 +49,8 @@ async def withdraw(
     require_pending(request)
     record = request.record
     if record.ti_id != ti_id:
-        raise asked_again(request)
-    if message := await run_in_threadpool(withdrawn, request):
+        raise build_outdated_error(request)
+    if message := await run_in_threadpool(describe_withdrawal, request):
         raise ApiError(409, message)
     if not await run_in_threadpool(may_withdraw, request, user):
         requester_name = record.started_by or "unknown"
@@ -59,12 +59,14 @@ async def withdraw(
         )
     username = str(user.get_name())
     event = {"error": f"{username} has withdrawn it.", "error_type": WITHDRAWN, "by": username, "note": note}
-    details = await run_in_threadpool(recording.closed, entries.Withdrawn(note=note, channel="page"), request)
+    details = await run_in_threadpool(
+        recording.complete_closing_details, entries.Withdrawn(note=note, channel="page"), request
+    )
     is_resumed = False
     if request.state is not None and request.state.notified:
-        is_resumed = await run_in_threadpool(wake, ti_id, event)
+        is_resumed = await run_in_threadpool(resume_without_answer, ti_id, event)
     if not is_resumed:
-        reply = await airflow.call(
+        reply = await airflow.call_api(
             *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
             str(record.map_index),
             query=record.region.query if record.region else {},
@@ -72,13 +74,13 @@ async def withdraw(
         )
         if reply.status != 200:
             raise ApiError(502, "Airflow could not stop the task. Check the API server log.")
-    await run_in_threadpool(audit_log.append, details, record, username)
+    await run_in_threadpool(audit_log.append_entry, details, record, username)
 
 
-def withdrawn(request: OpenRequest) -> str | None:
+def describe_withdrawal(request: StoredRequest) -> str | None:
     """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
-    for entry in reading.read_kind(request.task_key, entries.Withdrawn, limit=100):
+    for entry in reading.read_entries_by_kind(request.task_key, entries.Withdrawn, limit=100):
         if entry.details.ti_id == request.record.ti_id:
             note = f" Note: {entry.details.note}" if entry.details.note else ""
-            return f"{entry.who} withdrew this request.{note}"
+            return f"{entry.owner} withdrew this request.{note}"
     return None

@@ -11,73 +11,75 @@ from typing import Any
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.entries import ChangedValue
 from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff.hitl.fields import FieldType, display, type_of
+from airflow_handoff.hitl.fields import FieldType, display, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import Record
-from airflow_handoff.hitl.presentation.text import titled, visible
+from airflow_handoff.hitl.presentation.text import humanize_name, reveal_invisible
 from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.hitl.state import ShownTable
-from airflow_handoff.hitl.tables.correction import Correction, between
+from airflow_handoff.hitl.tables.correction import Correction, find_corrections
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import masking, snapshots
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 #: Longer lists are kept as a file, because the entry must also hold the answer.
-MAX_CHARS = 8_000
+MAX_CHANGES_CHARS = 8_000
 
 
-def add_to(details: entries.Answer, request: OpenRequest, values: Mapping[str, Any]) -> None:
+def record_changes(details: entries.Answer, request: StoredRequest, values: Mapping[str, Any]) -> None:
     """Add how submitted values differ from those that the form showed to an answer's entry. Masks secrets."""
     table = request.state.table if request.state else None
     form = request.question.form
-    shown_values = display.defaults(form)
+    shown_values = display.get_default_values(form)
     fields = {name: value for name, value in shown_values.items() if not (table and name in PATCH_FIELDS)}
     result = request.state.result if request.state else None
     cells: list[ChangedValue] = []
-    for correction in between(form, fields, values, masking.for_result(result)):
-        cells += _of_field(correction)
-    old_patch = Patch.of(shown_values)
-    new_patch = Patch.of({**shown_values, **values})
+    for correction in find_corrections(form, fields, values, masking.build_result_masker(result)):
+        cells += _split_field_correction(correction)
+    old_patch = Patch.from_form_values(shown_values)
+    new_patch = Patch.from_form_values({**shown_values, **values})
     if table and old_patch != new_patch and (review := request_files.read_table(request.record, table)):
         not_secret = result.not_secret if result else ()
-        for correction in review.changes(old_patch, new_patch):
-            cells += _masked(_of_table(review, correction, old_patch, new_patch), table, not_secret)
+        for correction in review.compare_patches(old_patch, new_patch):
+            cells += _mask_cells(
+                _split_table_correction(review, correction, old_patch, new_patch), table, not_secret
+            )
     serialized_cells = [cell.model_dump(mode="json", exclude_defaults=True) for cell in cells]
     text = json.dumps(serialized_cells)
-    if len(text) > MAX_CHARS:
-        details.changes_file = snapshots.stored_file(
-            request_files.keep(request.record, "changes.json", text.encode())
+    if len(text) > MAX_CHANGES_CHARS:
+        details.changes_file = snapshots.to_stored_file(
+            request_files.archive_file(request.record, "changes.json", text.encode())
         )
     elif serialized_cells:
         details.changes = [ChangedValue(**cell) for cell in serialized_cells]
 
 
-def recorded(entry: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
+def read_changes(entry: LogEntry[entries.Answer]) -> list[ChangedValue] | None:
     """Return the changes of an answer, or ``None`` if their file is missing."""
     if entry.details.changes_file is None:
         return entry.details.changes
-    content = request_files.read(entry.task_key, snapshots.as_file(entry.details.changes_file))
+    content = request_files.read_file(entry.task_key, snapshots.from_stored_file(entry.details.changes_file))
     if content is None:
         return None
     return [ChangedValue(**change) for change in entries.load_json(content)]
 
 
-def list_calculated(review: Review) -> list[ChangedValue]:
+def list_calculated_cells(review: Review) -> list[ChangedValue]:
     """Return the released cells that the task has calculated from corrections."""
     if review.table.patch is None:
         return []
-    return [_cell(correction) for correction in review.calculated()]
+    return [_to_changed_value(correction) for correction in review.find_calculated_cells()]
 
 
-def corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
+def read_corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
     """Read the corrections of an answer back from their cells."""
-    changes = recorded(entry) or ()
+    changes = read_changes(entry) or ()
     groups = groupby(changes, lambda cell: (cell.action, cell.field, cell.row, cell.row_label))
     for (action, field, row, row_label), group in groups:
         cells = list(group)
-        label = _label(field, row, row_label)
-        row_correction = Correction("changed", field, row, by=entry.who, label=label, row_label=row_label)
-        column_types = {cell.column or "": _type_of(cell) for cell in cells}
+        label = _build_row_label(field, row, row_label)
+        row_correction = Correction("changed", field, row, by=entry.owner, label=label, row_label=row_label)
+        column_types = {cell.column or "": _infer_cell_type(cell) for cell in cells}
         row_type = Record({}, members=column_types)
         match action:
             case "excluded":
@@ -100,7 +102,7 @@ def corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
                 )
             case _:
                 for cell in cells:
-                    cell_label = f"{label}, {titled(cell.column)}" if cell.column else label
+                    cell_label = f"{label}, {humanize_name(cell.column)}" if cell.column else label
                     yield replace(
                         row_correction,
                         column=cell.column,
@@ -112,22 +114,22 @@ def corrections(entry: LogEntry[entries.Answer]) -> Iterator[Correction]:
                     )
 
 
-def _label(field: str, row: int | str | None, row_label: str | None) -> str:
+def _build_row_label(field: str, row: int | str | None, row_label: str | None) -> str:
     if isinstance(row, str):
-        return visible(row)
+        return reveal_invisible(row)
     if not row:
-        return titled(field)
+        return humanize_name(field)
     row_name = row_label or f"row {row}"
-    return f"{titled(field)}, {row_name}"
+    return f"{humanize_name(field)}, {row_name}"
 
 
-def _type_of(cell: ChangedValue) -> FieldType:
+def _infer_cell_type(cell: ChangedValue) -> FieldType:
     if not cell.format:
-        return type_of({})
-    return type_of({"type": "string", "format": cell.format})
+        return resolve_schema_type({})
+    return resolve_schema_type({"type": "string", "format": cell.format})
 
 
-def _cell(correction: Correction) -> ChangedValue:
+def _to_changed_value(correction: Correction) -> ChangedValue:
     return ChangedValue(
         action=correction.action,
         field=correction.field,
@@ -140,47 +142,49 @@ def _cell(correction: Correction) -> ChangedValue:
     )
 
 
-def _masked(cells: list[ChangedValue], table: ShownTable, not_secret: Collection[str]) -> list[ChangedValue]:
+def _mask_cells(
+    cells: list[ChangedValue], table: ShownTable, not_secret: Collection[str]
+) -> list[ChangedValue]:
     """Mask what approvers have entered for one correction. The task has masked the other values."""
-    reason = masking.masked({"reason": cells[0].reason})["reason"]
+    reason = masking.mask_values({"reason": cells[0].reason})["reason"]
     for cell in cells:
         cell.reason = reason
         if cell.column is not None and cell.column in table.editable:
-            cell.before = masking.masked_cell(cell.column, cell.before, not_secret)
-            cell.after = masking.masked_cell(cell.column, cell.after, not_secret)
+            cell.before = masking.mask_cell(cell.column, cell.before, not_secret)
+            cell.after = masking.mask_cell(cell.column, cell.after, not_secret)
     return cells
 
 
-def _of_field(correction: Correction) -> Iterator[ChangedValue]:
+def _split_field_correction(correction: Correction) -> Iterator[ChangedValue]:
     """Yield one cell, or one for each column of an added or removed row."""
     if correction.action == "changed" or correction.column or not isinstance(correction.kind, Record):
-        yield _cell(replace(correction, action="changed"))
+        yield _to_changed_value(replace(correction, action="changed"))
         return
     before = correction.before or {}
     after = correction.after or {}
-    for name in correction.kind.names(before or after):
-        column_type = correction.kind.member(name)
-        yield _cell(
+    for name in correction.kind.list_keys(before or after):
+        column_type = correction.kind.get_member_type(name)
+        yield _to_changed_value(
             replace(correction, column=name, before=before.get(name), after=after.get(name), kind=column_type)
         )
 
 
-def _of_table(
+def _split_table_correction(
     review: Review, correction: Correction, old_patch: Patch, new_patch: Patch
 ) -> list[ChangedValue]:
     """Return a corrected cell, or the effect of an exclusion on each cell of the released rows."""
     if correction.column is not None:
-        return [_cell(correction)]
+        return [_to_changed_value(correction)]
     key = correction.key
     row_if_included: Mapping[str, Any] = {}
     if key in review.proposed:
         patch = new_patch if key in new_patch.excluded else old_patch
-        row_if_included = review.row(key, patch)
+        row_if_included = review.get_patched_row(key, patch)
     row_if_excluded = (review.before or {}).get(key, {})
     old_row = row_if_excluded if key in old_patch.excluded else row_if_included
     new_row = row_if_excluded if key in new_patch.excluded else row_if_included
     cells = [
-        _cell(
+        _to_changed_value(
             replace(
                 correction, column=name, before=old_row.get(name), after=new_row.get(name), kind=column_type
             )
@@ -189,7 +193,7 @@ def _of_table(
         if old_row.get(name) != new_row.get(name)
     ]
     if not cells:
-        cells = [_cell(replace(correction, before=None, after=None))]
+        cells = [_to_changed_value(replace(correction, before=None, after=None))]
     for cell in cells:
         cell.reason = correction.reason
     return cells

@@ -9,14 +9,14 @@ from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import dags, history
-from airflow_handoff._store.audit_log import Line, only
-from airflow_handoff._store.inbox import Filters
-from airflow_handoff.hitl.export import RECORDED, AuditSum, DecisionKind
-from airflow_handoff.hitl.presentation.markdown import as_text
+from airflow_handoff._store.audit_log import AnyLogEntry, filter_by_kind
+from airflow_handoff._store.inbox import RequestFilters
+from airflow_handoff.hitl.export import RECORDED_COLUMNS, AuditSum, DecisionKind
+from airflow_handoff.hitl.presentation.markdown import render_text
 from airflow_handoff.hitl.tables.amounts import plan_sums
 from airflow_handoff.hitl.tables.review import Review
 from airflow_handoff.hitl.tables.sums import describe_skipped, sum_column
@@ -35,7 +35,7 @@ _CONTENT_ERRORS = (ValueError, TypeError, LookupError, AttributeError, Arithmeti
 _MAX_PAGE_ROWS = 5_000
 
 
-class Row(reading.AuditFields, total=False):
+class DecisionRow(reading.AuditFields, total=False):
     """The fields of an :class:`AuditDecision`. It also has one for each field that is marked ``Exported``."""
 
     decision: DecisionKind
@@ -50,55 +50,61 @@ class Row(reading.AuditFields, total=False):
     truncated: bool
 
 
-def read(user: BaseUser, query: reading.AuditQuery) -> Audit:
+def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
     """List one page of decisions."""
-    log_entries, page = reading.select(user, query, effects.EVENTS)
+    log_entries, page = reading.read_visible_page(user, query, effects.EVENTS)
     page.user = str(user.get_name())
-    page.oldest = history.oldest_entry()
+    page.oldest = history.read_oldest_entry_time()
     restricted_dags: set[str] = set()
     if query.rows:
-        _, restricted_dags = reading.readable(user, {entry.dag_id or "" for entry in log_entries})
+        _, restricted_dags = reading.split_dags_by_permission(
+            user, {entry.dag_id or "" for entry in log_entries}
+        )
     row_count = 0
     page_entries = []
-    decisions = described(log_entries, effects.read(log_entries), restricted_dags, rows=query.rows)
+    decisions = iter_decision_rows(
+        log_entries, effects.read_effects(log_entries), restricted_dags, include_rows=query.rows
+    )
     for number, (entry, row) in enumerate(decisions, 1):
         page_entries.append(entry)
         if row is not None:
             page.entries.append(AuditDecision(**row))
             row_count += sum(len(table["rows"]) for table in row["tables"]) + len(row["changes"])
         if query.rows and row_count >= _MAX_PAGE_ROWS and number < len(log_entries):
-            page.next_cursor = reading.cursor_after(entry)
+            page.next_cursor = reading.build_next_cursor(entry)
             page.next_offset = None if query.cursor else query.offset + number
             break
-    page.incomplete = reading.unreadable_among(page_entries)
+    page.incomplete = reading.describe_unreadable_entries(page_entries)
     if query.cursor is None and not query.offset:
-        page.incomplete += gaps(user, query.filters)
+        page.incomplete += describe_gaps(user, query.filters)
     return page
 
 
-def gaps(user: BaseUser, filters: Filters) -> list[str]:
+def describe_gaps(user: BaseUser, filters: RequestFilters) -> list[str]:
     """Describe the decisions that the export cannot list. Filters by text and approver do not apply."""
     messages = []
     unrecorded_counts = history.count_unrecorded_answers(filters)
-    audited_dags = permitted_dags(user, {dag_id for dag_id, _ in unrecorded_counts}, ("GET", "AUDIT_LOG"))
+    audited_dags = filter_permitted_dags(
+        user, {dag_id for dag_id, _ in unrecorded_counts}, ("GET", "AUDIT_LOG")
+    )
     tasks = [
         f"{dag_id}/{task_id} ({count:,})"
         for (dag_id, task_id), count in unrecorded_counts.items()
         if dag_id in audited_dags
     ]
     if tasks:
-        task_names = reading.few(tasks, "tasks")
+        task_names = reading.abbreviate_names(tasks, "tasks")
         messages.append(
             f"Answers to {task_names} went to Airflow's own endpoint without passing through "
             f"Handoff, and may be missing. Airflow's audit log has them as {Event.AIRFLOW_ANSWER}."
         )
-    logged_dags = history.dags_with(effects.EVENTS, filters)
+    logged_dags = history.read_dags_with_events(effects.EVENTS, filters)
     missing_dags = logged_dags - dags.read_teams(logged_dags).keys()
     deleted_dags = [
         dag_id for dag_id in missing_dags if apiserver.may_access(user, "GET", "AUDIT_LOG", dag_id)
     ]
     if deleted_dags:
-        dag_names = reading.few(deleted_dags, "Dags")
+        dag_names = reading.abbreviate_names(deleted_dags, "Dags")
         messages.append(
             f"The decisions of deleted Dags are not listed: {dag_names}. `handoff backup` "
             "saves their audit log entries."
@@ -106,56 +112,58 @@ def gaps(user: BaseUser, filters: Filters) -> list[str]:
     return messages
 
 
-def described(
-    log_entries: Iterable[Line],
+def iter_decision_rows(
+    log_entries: Iterable[AnyLogEntry],
     effects_by_id: Mapping[int, Effect],
     restricted_dags: Container[str],
     *,
-    rows: bool,
-) -> Iterator[tuple[Line, Row | None]]:
+    include_rows: bool,
+) -> Iterator[tuple[AnyLogEntry, DecisionRow | None]]:
     """Yield each entry with its decision, if it is one. A damaged entry is yielded as unreadable.
 
     :param effects_by_id: The effects of the decisions.
     :param restricted_dags: The Dags whose other answers the caller cannot see.
-    :param rows: Whether to add the released rows, once per request.
+    :param include_rows: Whether to add the released rows, once per request.
     """
-    to_plain_text = functools.cache(as_text)
+    to_plain_text = functools.cache(render_text)
     for entry in log_entries:
         effect = effects_by_id.get(entry.id, Effect())
-        kind = "answer" if effect.voter else effects.kind_of(entry.details)
+        kind = "answer" if effect.voter else effects.classify_decision(entry.details)
         if kind is None:
             yield entry, None
             continue
-        has_rows = rows and (effect.is_last or entry.dag_id in restricted_dags)
+        has_rows = include_rows and (effect.is_last or entry.dag_id in restricted_dags)
         try:
-            row = _row(entry, effect, to_plain_text, has_rows=has_rows)
+            row = _build_row(entry, effect, to_plain_text, has_rows=has_rows)
         except _CONTENT_ERRORS:
             log.exception("Could not export the audit log entry %s", entry.id)
             entry = _mark_unreadable(entry)
-            row = _row(entry, Effect(effect.counted, effect.outcome), to_plain_text, has_rows=False)
+            row = _build_row(entry, Effect(effect.counted, effect.outcome), to_plain_text, has_rows=False)
             kind = "unreadable"
         row["decision"] = kind
         yield entry, row
 
 
-def _mark_unreadable(entry: Line) -> Line:
+def _mark_unreadable(entry: AnyLogEntry) -> AnyLogEntry:
     entry_copy = copy.copy(entry)
     details = entries.Unreadable(ti_id=entry.details.ti_id, problem="Its values or rows are damaged.")
     object.__setattr__(entry_copy, "details", details)
     return entry_copy
 
 
-def _row(entry: Line, effect: Effect, to_plain_text: Callable[[str], str], *, has_rows: bool) -> Row:
-    copied_fields = {name: getattr(entry.details, name, None) for name in RECORDED}
-    row = cast("Row", {**reading.fields_of(entry), **copied_fields})
+def _build_row(
+    entry: AnyLogEntry, effect: Effect, to_plain_text: Callable[[str], str], *, has_rows: bool
+) -> DecisionRow:
+    copied_fields = {name: getattr(entry.details, name, None) for name in RECORDED_COLUMNS}
+    row = cast("Row", {**reading.extract_audit_fields(entry), **copied_fields})
     row["counted"] = effect.counted
     row["outcome"] = effect.outcome
-    _people_and_notes(row, entry, effect)
+    _add_users_and_comment(row, entry, effect)
 
     own_snapshot = None
     if isinstance(entry.details, entries.Decision):
-        own_snapshot = snapshots.in_entry(entry.details)
-    released_snapshot, lacks_release = _release(entry, own_snapshot, effect)
+        own_snapshot = snapshots.get_entry_snapshot(entry.details)
+    released_snapshot, lacks_release = _find_released_snapshot(entry, own_snapshot, effect)
     first_snapshot = own_snapshot or released_snapshot
     last_snapshot = released_snapshot or own_snapshot
 
@@ -163,12 +171,12 @@ def _row(entry: Line, effect: Effect, to_plain_text: Callable[[str], str], *, ha
     row["body"] = None
     if first_snapshot:
         row["subject"] = first_snapshot.subject
-        row["body"] = to_plain_text(snapshots.description(first_snapshot)) or None
+        row["body"] = to_plain_text(snapshots.get_description(first_snapshot)) or None
     if last_snapshot and last_snapshot.values:
         row["values"] = last_snapshot.values
     else:
-        row["values"] = _submitted(row["params_input"], own_snapshot)
-    files = snapshots.files_in(last_snapshot, is_released=released_snapshot is not None)
+        row["values"] = _mask_submitted_values(row["params_input"], own_snapshot)
+    files = snapshots.list_files(last_snapshot, is_released=released_snapshot is not None)
     row["files"] = [vars(file) for file in files]
 
     snapshot_with_rows = released_snapshot if has_rows else None
@@ -178,7 +186,7 @@ def _row(entry: Line, effect: Effect, to_plain_text: Callable[[str], str], *, ha
     return row
 
 
-def _people_and_notes(row: Row, entry: Line, effect: Effect) -> None:
+def _add_users_and_comment(row: DecisionRow, entry: AnyLogEntry, effect: Effect) -> None:
     """Set the fields in which a decision differs from the plain entry."""
     details = entry.details
     # Airflow may record a display name, which could not be compared with the approver's username.
@@ -195,8 +203,8 @@ def _people_and_notes(row: Row, entry: Line, effect: Effect) -> None:
         row["comment"] = f"This {entry.event} entry cannot be read. {details.problem}"
 
 
-def _release(
-    entry: Line, own_snapshot: entries.Snapshot | None, effect: Effect
+def _find_released_snapshot(
+    entry: AnyLogEntry, own_snapshot: entries.Snapshot | None, effect: Effect
 ) -> tuple[entries.Snapshot | None, bool]:
     """Return the snapshot with the values that a decision released, and whether it was lost."""
     if effect.released is None:
@@ -216,30 +224,34 @@ def _release(
     return own_snapshot, False
 
 
-def _submitted(values: Mapping[str, Any], own_snapshot: entries.Snapshot | None) -> dict[str, Any]:
+def _mask_submitted_values(
+    values: Mapping[str, Any], own_snapshot: entries.Snapshot | None
+) -> dict[str, Any]:
     """Return what the user sent, for an entry that has no other values."""
     if not values or (own_snapshot and own_snapshot.table):
         return {}
-    return masking.masked(values)
+    return masking.mask_values(values)
 
 
-def _add_rows_and_changes(row: Row, entry: Line, snapshot: entries.Snapshot | None) -> bool:
+def _add_rows_and_changes(row: DecisionRow, entry: AnyLogEntry, snapshot: entries.Snapshot | None) -> bool:
     """Add the released rows and the changed cells, and return whether all their files are still stored."""
-    change_lists = [corrected_cells.recorded(answer) for answer in only([entry], entries.Answer)]
-    tables = snapshots.released(entry.task_key, snapshot) if snapshot else []
+    change_lists = [
+        corrected_cells.read_changes(answer) for answer in filter_by_kind([entry], entries.Answer)
+    ]
+    tables = snapshots.read_released_tables(entry.task_key, snapshot) if snapshot else []
     row["tables"] = [vars(table) for table in tables or ()]
     if snapshot and snapshot.table and tables:
-        review = request_files.read_table(entry.task_key, snapshots.shown_table(snapshot.table))
+        review = request_files.read_table(entry.task_key, snapshots.to_shown_table(snapshot.table))
         if review is None:
             change_lists.append(None)
         else:
-            change_lists.append(corrected_cells.list_calculated(review))
-            row["tables"][0]["sums"] = [vars(total) for total in _sum_release(review)]
+            change_lists.append(corrected_cells.list_calculated_cells(review))
+            row["tables"][0]["sums"] = [vars(total) for total in _sum_released_rows(review)]
     row["changes"] = [vars(change) for changes in change_lists for change in changes or ()]
     return tables is not None and None not in change_lists
 
 
-def _sum_release(review: Review) -> Iterator[AuditSum]:
+def _sum_released_rows(review: Review) -> Iterator[AuditSum]:
     plan = plan_sums(review)
     for column in plan.summed:
         total = sum_column(column, review.released.values())

@@ -8,16 +8,16 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
-from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema.entries import AboutRequest, Outcome, Requester, Snapshot, Unreadable
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import audit_log, history, inbox
-from airflow_handoff._store.audit_log import D, Line, LogEntry
+from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.question import APPROVED
+from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.server.services.audit import reading
-from airflow_handoff.server.services.lists.inbox import READ, is_pending
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.lists.inbox import READ_PERMISSION, is_pending
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 #: Counting stops here, because an exact count would scan the whole audit log.
 MAX_COUNT = 200
 #: The number of requests that an export finds at a time.
-_BATCH = 10_000
+_KEYS_PER_QUERY = 10_000
 #: The number of those whose entries it holds in memory. More would cause full garbage collections.
-_ENTRY_BATCH = 50
+_REQUESTS_PER_BATCH = 50
 _CLOCK_SLACK = timedelta(seconds=1)
 
 
 @dataclass(frozen=True)
-class Attempt:
+class RecordedAttempt:
     """The record of one task attempt's request.
 
     :param entries: Its audit log entries, oldest first.
@@ -40,9 +40,9 @@ class Attempt:
     """
 
     ti_id: str
-    at: datetime
-    entries: Sequence[Line]
-    request: OpenRequest | None = None
+    last_activity_at: datetime
+    entries: Sequence[AnyLogEntry]
+    request: StoredRequest | None = None
 
     @property
     def task_key(self) -> TaskKey:
@@ -51,24 +51,24 @@ class Attempt:
             return self.request.task_key
         entry = self.entries[-1]
         recorded_iteration = next(
-            (details.iteration for details in self._described if details.iteration), None
+            (details.iteration for details in self._request_details if details.iteration), None
         )
         return entry.task_key._replace(iteration=entry.iteration or recorded_iteration)
 
     @property
     def outcome(self) -> Outcome | None:
         """The outcome that the task reported."""
-        return next((entry.details for entry in reversed(self.of_kind(Outcome))), None)
+        return next((entry.details for entry in reversed(self.filter_entries(Outcome))), None)
 
     @property
     def is_released(self) -> bool:
         """Whether its result was approved."""
-        return self.outcome is not None and self.outcome.outcome in APPROVED
+        return self.outcome is not None and self.outcome.outcome in APPROVED_OUTCOMES
 
     @property
     def snapshots(self) -> list[Snapshot]:
         """The recorded copies of its question, latest first."""
-        return [details.question for details in self._described if details.question]
+        return [details.question for details in self._request_details if details.question]
 
     @property
     def question(self) -> Snapshot | None:
@@ -78,127 +78,139 @@ class Attempt:
     @property
     def requester(self) -> Requester | None:
         """Who triggered the run, if that was recorded."""
-        return next((details.requester for details in self._described if details.requester), None)
+        return next((details.requester for details in self._request_details if details.requester), None)
 
     @property
-    def _described(self) -> list[AboutRequest]:
-        return [entry.details for entry in reversed(self.of_kind(AboutRequest))]
+    def _request_details(self) -> list[AboutRequest]:
+        return [entry.details for entry in reversed(self.filter_entries(AboutRequest))]
 
-    def of_kind(self, kind: type[D]) -> list[LogEntry[D]]:
+    def filter_entries(self, kind: type[D]) -> list[LogEntry[D]]:
         """Return the entries of one kind."""
-        return audit_log.only(self.entries, kind)
+        return audit_log.filter_by_kind(self.entries, kind)
 
 
-class Page(NamedTuple):
+class HistoryPage(NamedTuple):
     """One page of the history. If it is capped, there are more than *total* requests."""
 
-    attempts: list[Attempt]
+    attempts: list[RecordedAttempt]
     total: int
-    capped: bool
+    is_capped: bool
 
 
-def listed(user: BaseUser, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int) -> Page:
+def list_closed_requests(
+    user: BaseUser, filters: inbox.RequestFilters, order: inbox.Order, limit: int, offset: int
+) -> HistoryPage:
     """List the closed requests that *user* may read."""
     count_limit = max(MAX_COUNT, offset + limit)
-    keys = _closed(filters, order, count_limit + 1)
+    keys = _read_closed_keys(filters, order, count_limit + 1)
     dag_ids = {key.dag_id for key in keys}
-    if permitted_dags(user, dag_ids, READ) != dag_ids:
+    if filter_permitted_dags(user, dag_ids, READ_PERMISSION) != dag_ids:
         # Listing all Dags with requests is expensive, so it is done only for users with restricted access.
-        readable_filters = replace(filters, dag_ids=permitted_dags(user, history.dag_ids(), READ))
-        keys = _closed(readable_filters, order, count_limit + 1)
+        readable_filters = replace(
+            filters, dag_ids=filter_permitted_dags(user, history.read_dag_ids(), READ_PERMISSION)
+        )
+        keys = _read_closed_keys(readable_filters, order, count_limit + 1)
     page = keys[offset : offset + limit]
-    entries = _by_attempt(history.entries(page))
-    records = inbox.load([str(key.ti_id) for key in page if key.ti_id])
+    entries = _group_by_attempt(history.read_attempt_entries(page))
+    records = inbox.load_records([str(key.ti_id) for key in page if key.ti_id])
     attempts = []
     for key in page:
         ti_id = str(key.ti_id)
-        request = OpenRequest.leniently(records[ti_id]) if ti_id in records else None
+        request = StoredRequest.from_record_ignoring_errors(records[ti_id]) if ti_id in records else None
         if request or entries[ti_id]:
-            attempts.append(Attempt(ti_id, key.at, entries[ti_id], request))
-    return Page(attempts, min(len(keys), count_limit), len(keys) > count_limit)
+            attempts.append(RecordedAttempt(ti_id, key.last_activity_at, entries[ti_id], request))
+    return HistoryPage(attempts, min(len(keys), count_limit), len(keys) > count_limit)
 
 
-class Batch(NamedTuple):
+class ExportBatch(NamedTuple):
     """Some requests to export.
 
     :param requests: The Dag ID and the entries of each.
-    :param related: All entries of their task instances, oldest first.
+    :param task_entries: All entries of their task instances, oldest first.
     """
 
-    requests: list[tuple[str, list[Line]]]
-    related: list[Line]
+    requests: list[tuple[str, list[AnyLogEntry]]]
+    task_entries: list[AnyLogEntry]
 
 
-def exported(user: BaseUser, filters: inbox.Filters) -> Iterator[Batch]:
-    """Yield the requests that :func:`listed` lists."""
+def iter_export_batches(user: BaseUser, filters: inbox.RequestFilters) -> Iterator[ExportBatch]:
+    """Yield the requests that :func:`list_closed_requests` lists."""
     # The attempt, Dag, run and task IDs of the exported requests that the next query returns again.
     exported_ids = set[tuple[object, ...]]()
     while True:
-        keys = _closed(filters, "oldest", _BATCH + len(exported_ids))
+        keys = _read_closed_keys(filters, "oldest", _KEYS_PER_QUERY + len(exported_ids))
         keys = [key for key in keys if key[:4] not in exported_ids]
         if not keys:
             return
-        readable_dags = permitted_dags(user, {key.dag_id for key in keys}, READ)
+        readable_dags = filter_permitted_dags(user, {key.dag_id for key in keys}, READ_PERMISSION)
         readable_keys = [key for key in keys if key.dag_id in readable_dags]
-        for start in range(0, len(readable_keys), _ENTRY_BATCH):
-            yield _batch_of(readable_keys[start : start + _ENTRY_BATCH])
-        if len(keys) < _BATCH:
+        for start in range(0, len(readable_keys), _REQUESTS_PER_BATCH):
+            yield _read_batch(readable_keys[start : start + _REQUESTS_PER_BATCH])
+        if len(keys) < _KEYS_PER_QUERY:
             return
         # The next batch starts at the same time, which other requests may share.
-        last_time = keys[-1].at
+        last_time = keys[-1].last_activity_at
         if last_time != filters.since:
             exported_ids.clear()
-        exported_ids |= {key[:4] for key in keys if key.at == last_time}
+        exported_ids |= {key[:4] for key in keys if key.last_activity_at == last_time}
         filters = replace(filters, since=last_time)
 
 
-def _batch_of(keys: Sequence[history.Key]) -> Batch:
-    task_entries = audit_log.read_of_tasks((key.task for key in keys), history.EVENTS)
+def _read_batch(keys: Sequence[history.ClosedRequestKey]) -> ExportBatch:
+    task_entries = audit_log.read_task_entries((key.task for key in keys), history.EVENTS)
     by_task = defaultdict(list)
     for entry in task_entries:
         by_task[entry.task].append(entry)
-    return Batch([(key.dag_id, _entries_of(key, by_task[key.task])) for key in keys], task_entries)
+    return ExportBatch(
+        [(key.dag_id, _filter_request_entries(key, by_task[key.task])) for key in keys], task_entries
+    )
 
 
-def _entries_of(key: history.Key, task_entries: Sequence[Line]) -> list[Line]:
-    by_attempt = _by_attempt(task_entries)
+def _filter_request_entries(
+    key: history.ClosedRequestKey, task_entries: Sequence[AnyLogEntry]
+) -> list[AnyLogEntry]:
+    by_attempt = _group_by_attempt(task_entries)
     own_entries = by_attempt[str(key.ti_id)]
     if len(own_entries) == len(task_entries):
         return own_entries
-    request_details = [line.details for line in audit_log.only(own_entries, AboutRequest)]
+    request_details = [line.details for line in audit_log.filter_by_kind(own_entries, AboutRequest)]
     # A retry takes over the answers of the attempts before it.
     ids = {str(key.ti_id), *(ti_id for details in request_details for ti_id in details.attempts)}
     is_in_loop = any(details.iteration for details in request_details)
     if key.has_row and not is_in_loop and not any(entry.event == Event.ANSWER for entry in own_entries):
         # Before Airflow 3.4, a cleared task keeps its row under a new ID. Entries of version 1 have no ID.
-        ids |= {_attempt_of(entry) for entry in task_entries if entry.when >= key.at - _CLOCK_SLACK}
+        ids |= {
+            _get_attempt_id(entry)
+            for entry in task_entries
+            if entry.logged_at >= key.last_activity_at - _CLOCK_SLACK
+        }
     # An unreadable entry may have lost its ID.
     try_numbers = {entry.try_number for entry in own_entries}
     return [
         entry
         for entry in task_entries
-        if _attempt_of(entry) in ids or (_is_damaged(entry) and entry.try_number in try_numbers)
+        if _get_attempt_id(entry) in ids or (_is_damaged(entry) and entry.try_number in try_numbers)
     ]
 
 
-def _attempt_of(entry: Line) -> str:
+def _get_attempt_id(entry: AnyLogEntry) -> str:
     return entry.details.ti_id or ""
 
 
-def _is_damaged(entry: Line) -> bool:
+def _is_damaged(entry: AnyLogEntry) -> bool:
     return isinstance(entry.details, Unreadable) and entry.details.ti_id is None
 
 
-def recorded(user: BaseUser, task_key: TaskKey) -> list[Attempt]:
+def read_recorded_attempts(user: BaseUser, task_key: TaskKey) -> list[RecordedAttempt]:
     """Return all recorded attempts of a task instance that *user* may read, latest first."""
-    if not permitted_dags(user, [task_key.dag_id], READ):
+    if not filter_permitted_dags(user, [task_key.dag_id], READ_PERMISSION):
         return []
     # After a run is deleted, only the entries themselves record their iteration.
-    entries = _by_attempt(
+    entries = _group_by_attempt(
         reading.read_entries(task_key._replace(iteration=None), *history.EVENTS, limit=5_000)
     )
     attempts = [
-        Attempt(ti_id, attempt_entries[-1].when, attempt_entries)
+        RecordedAttempt(ti_id, attempt_entries[-1].logged_at, attempt_entries)
         for ti_id, attempt_entries in reversed(entries.items())
     ]
     if not isinstance(task_key.iteration, int):
@@ -206,14 +218,18 @@ def recorded(user: BaseUser, task_key: TaskKey) -> list[Attempt]:
     return [attempt for attempt in attempts if attempt.task_key.iteration in (None, task_key.iteration)]
 
 
-def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[history.Key]:
+def _read_closed_keys(
+    filters: inbox.RequestFilters, order: inbox.Order, limit: int
+) -> list[history.ClosedRequestKey]:
     """Return up to *limit* keys, excluding requests that reopen once their latest vote is counted."""
     fetch_limit = limit
     while True:
-        keys = history.keys(filters, order, fetch_limit)
-        active_records = inbox.load([str(key.ti_id) for key in keys if key.is_active])
+        keys = history.read_keys(filters, order, fetch_limit)
+        active_records = inbox.load_records([str(key.ti_id) for key in keys if key.is_active])
         pending_ids = {
-            ti_id for ti_id, record in active_records.items() if is_pending(OpenRequest.leniently(record))
+            ti_id
+            for ti_id, record in active_records.items()
+            if is_pending(StoredRequest.from_record_ignoring_errors(record))
         }
         closed_keys = [key for key in keys if str(key.ti_id) not in pending_ids]
         if len(closed_keys) >= limit or len(keys) < fetch_limit:
@@ -221,8 +237,8 @@ def _closed(filters: inbox.Filters, order: inbox.Order, limit: int) -> list[hist
         fetch_limit *= 2
 
 
-def _by_attempt(entries: Iterable[Line]) -> defaultdict[str, list[Line]]:
+def _group_by_attempt(entries: Iterable[AnyLogEntry]) -> defaultdict[str, list[AnyLogEntry]]:
     grouped = defaultdict(list)
     for entry in entries:
-        grouped[_attempt_of(entry)].append(entry)
+        grouped[_get_attempt_id(entry)].append(entry)
     return grouped

@@ -11,17 +11,17 @@ from airflow_handoff.hitl.state import ShownResult
 from airflow_handoff.hitl.tables.correction import Redact
 
 
-def masked(values: Mapping[str, Any], not_secret: Collection[str] = ()) -> dict[str, Any]:
+def mask_values(values: Mapping[str, Any], not_secret: Collection[str] = ()) -> dict[str, Any]:
     """Mask known secrets, and the values of fields with sensitive names that are not in *not_secret*."""
-    return dict(secrets.redacted_on_server(values, not_secret))
+    return dict(secrets.redact_on_server(values, not_secret))
 
 
-def for_result(result: ShownResult | None) -> Redact:
+def build_result_masker(result: ShownResult | None) -> Redact:
     """Return a function that masks the form values of a request with this result."""
     not_secret = result.not_secret if result else ()
-    return functools.partial(masked, not_secret=not_secret)
+    return functools.partial(mask_values, not_secret=not_secret)
 
 
-def masked_cell(column: str, value: Any, not_secret: Collection[str]) -> Any:
+def mask_cell(column: str, value: Any, not_secret: Collection[str]) -> Any:
     """Mask a cell of a table."""
-    return masked({column: value}, not_secret)[column]
+    return mask_values({column: value}, not_secret)[column]

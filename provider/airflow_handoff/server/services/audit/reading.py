@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any, TypedDict
 from pydantic import BaseModel, Field, field_validator
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log, dags, history
-from airflow_handoff._store.audit_log import D, Line, LogEntry
-from airflow_handoff._store.inbox import Filters
+from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
+from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
@@ -88,56 +88,58 @@ class AuditQuery(BaseModel):
         return value
 
     @property
-    def filters(self) -> Filters:
+    def filters(self) -> RequestFilters:
         """The conditions that the history also has."""
-        return Filters(
+        return RequestFilters(
             dag_ids=None if self.dag_id is None else [self.dag_id],
             dag=self.dag_id_contains,
             run_id=self.run_id or "",
             task_id=self.task_id or "",
-            since=_utc(self.since, "since"),
-            until=_utc(self.until, "until"),
+            since=_convert_to_utc(self.since, "since"),
+            until=_convert_to_utc(self.until, "until"),
         )
 
 
-def read_entries(task_key: TaskKey, *events: str, limit: int, **filters: Any) -> list[Line]:
+def read_entries(task_key: TaskKey, *events: str, limit: int, **filters: Any) -> list[AnyLogEntry]:
     """Read a task instance's audit log entries. Blocks on the database."""
     task_filters: Any = {name: value for name, value in task_key._asdict().items() if name != "dag_id"}
-    return audit_log.read_audit(events, dag_ids=[task_key.dag_id], limit=limit, **task_filters, **filters)
+    return audit_log.read_entries(events, dag_ids=[task_key.dag_id], limit=limit, **task_filters, **filters)
 
 
-def read_kind(task_key: TaskKey, kind: type[D], *, limit: int, **filters: Any) -> list[LogEntry[D]]:
+def read_entries_by_kind(
+    task_key: TaskKey, kind: type[D], *, limit: int, **filters: Any
+) -> list[LogEntry[D]]:
     """Like :func:`read_entries`, for the readable entries of one kind."""
-    return audit_log.only(read_entries(task_key, kind.event, limit=limit, **filters), kind)
+    return audit_log.filter_by_kind(read_entries(task_key, kind.event, limit=limit, **filters), kind)
 
 
-def respondent_of(entry: Line) -> Respondent:
+def get_respondent(entry: AnyLogEntry) -> Respondent:
     """Return who gave an answer, as its request refers to them."""
     details = entry.details
     if isinstance(details, entries.Answer) and details.respondent:
         return Respondent(id=details.respondent.id, name=details.respondent.name)
-    return Respondent.of(entry.who or "")
+    return Respondent.from_value(entry.owner or "")
 
 
-def unreadable(entry: LogEntry[entries.Unreadable]) -> str:
+def describe_unreadable_entry(entry: LogEntry[entries.Unreadable]) -> str:
     """Explain why an entry cannot be shown."""
     return f"The audit log entry {entry.id} ({entry.event}) cannot be read. {entry.details.problem}"
 
 
-def read(user: BaseUser, query: AuditQuery) -> Audit:
+def read_answers(user: BaseUser, query: AuditQuery) -> Audit:
     """List answers."""
-    log_entries, page = select(user, query, (ANSWER,))
-    page.entries = [AuditEntry(**fields_of(entry)) for entry in log_entries]
-    page.incomplete = unreadable_among(log_entries)
+    log_entries, page = read_visible_page(user, query, (ANSWER,))
+    page.entries = [AuditEntry(**extract_audit_fields(entry)) for entry in log_entries]
+    page.incomplete = describe_unreadable_entries(log_entries)
     return page
 
 
-def read_stored(user: BaseUser, dag_id: str | None, cursor: int, limit: int) -> StoredEntries:
+def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int) -> StoredEntries:
     """List entries of every kind as they are stored, for a backup.
 
     :raises ApiError: If the user may not read one of them, because the backup would be incomplete.
     """
-    rows = audit_log.read_stored(dag_id, cursor, limit + 1)
+    rows = audit_log.read_raw_entries(dag_id, cursor, limit + 1)
     page = rows[:limit]
     # Unlike ``permitted_dags``, this also covers deleted Dags.
     for checked_dag_id in {dag_id, *(row["dag_id"] for row in page)}:
@@ -148,23 +150,25 @@ def read_stored(user: BaseUser, dag_id: str | None, cursor: int, limit: int) -> 
     return StoredEntries(entries=[StoredEntry(**row) for row in page], next_cursor=next_cursor)
 
 
-def select(user: BaseUser, query: AuditQuery, events: Sequence[str]) -> tuple[list[Line], Audit]:
+def read_visible_page(
+    user: BaseUser, query: AuditQuery, events: Sequence[str]
+) -> tuple[list[AnyLogEntry], Audit]:
     """Read a page of entries. Without audit log permission on a Dag, callers see only their own.
 
     :returns: The entries, and a response to add them to.
     """
     username = str(user.get_name())
-    after = _position(query.cursor)
-    since = _utc(query.since, "since")
-    until = _utc(query.until, "until")
+    after = _parse_cursor(query.cursor)
+    since = _convert_to_utc(query.since, "since")
+    until = _convert_to_utc(query.until, "until")
     if since and until and until < since:
         raise ApiError(400, "until must not be earlier than since.")
     if query.search and not apiserver.may_access(user, "GET", "HITL_DETAIL", query.dag_id):
         raise ApiError(403, "Searching requires permission to read requests.")
     read_page = functools.partial(
-        audit_log.read_audit,
+        audit_log.read_entries,
         events,
-        where=history.entry_conditions(Filters(dag=query.dag_id_contains, text=query.search)),
+        where=history.build_entry_conditions(RequestFilters(dag=query.dag_id_contains, text=query.search)),
         run_id=query.run_id,
         task_id=query.task_id,
         iteration=query.iteration,
@@ -177,23 +181,29 @@ def select(user: BaseUser, query: AuditQuery, events: Sequence[str]) -> tuple[li
     if after and query.dag_id is None:
         # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
         log_entries = read_page(dag_ids=None)
-        dag_ids, restricted_dags = readable(user, {entry.dag_id or "" for entry in log_entries})
+        dag_ids, restricted_dags = split_dags_by_permission(
+            user, {entry.dag_id or "" for entry in log_entries}
+        )
     else:
         candidate_dags = {query.dag_id} if query.dag_id is not None else audit_log.read_audited_dags(events)
-        dag_ids, restricted_dags = readable(user, candidate_dags)
+        dag_ids, restricted_dags = split_dags_by_permission(user, candidate_dags)
         may_read_any = bool(dag_ids or restricted_dags)
         if query.dag_id is not None and not may_read_any and not _may_back_up_deleted_dag(user, query):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
         log_entries = read_page(dag_ids=sorted(dag_ids), own=(username, sorted(restricted_dags)))
     page = log_entries[: query.limit]
     response = Audit(
-        entries=[], full=query.full, next_offset=None, next_cursor=None, withheld=withheld(restricted_dags)
+        entries=[],
+        full=query.full,
+        next_offset=None,
+        next_cursor=None,
+        withheld=describe_restricted_dags(restricted_dags),
     )
     if len(log_entries) > query.limit:
-        response.next_cursor = cursor_after(page[-1])
+        response.next_cursor = build_next_cursor(page[-1])
         if not after:
             response.next_offset = query.offset + query.limit
-    return visible(page, username, dag_ids, restricted_dags), response
+    return filter_visible_entries(page, username, dag_ids, restricted_dags), response
 
 
 def _may_back_up_deleted_dag(user: BaseUser, query: AuditQuery) -> bool:
@@ -202,60 +212,63 @@ def _may_back_up_deleted_dag(user: BaseUser, query: AuditQuery) -> bool:
         return False
     if not apiserver.may_access(user, "GET", "AUDIT_LOG", query.dag_id):
         return False
-    return bool(audit_log.read_stored(query.dag_id, after_id=0, limit=1))
+    return bool(audit_log.read_raw_entries(query.dag_id, after_id=0, limit=1))
 
 
-def visible(
-    log_entries: Iterable[Line], username: str, audited_dags: Container[str], restricted_dags: Container[str]
-) -> list[Line]:
+def filter_visible_entries(
+    log_entries: Iterable[AnyLogEntry],
+    username: str,
+    audited_dags: Container[str],
+    restricted_dags: Container[str],
+) -> list[AnyLogEntry]:
     """Return all entries of *audited_dags*, and only the user's own entries of *restricted_dags*."""
     return [
         entry
         for entry in log_entries
         if entry.dag_id in audited_dags
-        or (entry.dag_id in restricted_dags and entry.who == username and entry.event != _OUTCOME)
+        or (entry.dag_id in restricted_dags and entry.owner == username and entry.event != _OUTCOME)
     ]
 
 
-def cursor_after(entry: Line) -> str:
+def build_next_cursor(entry: AnyLogEntry) -> str:
     """Return the cursor of the page that follows an entry."""
-    return f"{(entry.when - _EPOCH) // _MICROSECOND}-{entry.id}"
+    return f"{(entry.logged_at - _EPOCH) // _MICROSECOND}-{entry.id}"
 
 
-def _position(cursor: str | None) -> tuple[datetime, int] | None:
+def _parse_cursor(cursor: str | None) -> tuple[datetime, int] | None:
     if cursor is None:
         return None
     microseconds, entry_id = map(int, cursor.split("-"))
     return _EPOCH + microseconds * _MICROSECOND, entry_id
 
 
-def readable(user: BaseUser, dag_ids: set[str]) -> tuple[set[str], set[str]]:
+def split_dags_by_permission(user: BaseUser, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     """Split the readable Dags into those with and without audit log permission."""
-    audited_dags = permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
-    restricted_dags = permitted_dags(user, dag_ids - audited_dags)
+    audited_dags = filter_permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
+    restricted_dags = filter_permitted_dags(user, dag_ids - audited_dags)
     if audited_dags != dag_ids:
         require_session(user)
     return audited_dags, restricted_dags
 
 
-def withheld(dag_ids: set[str]) -> str | None:
+def describe_restricted_dags(dag_ids: set[str]) -> str | None:
     """Name the Dags for which a user sees only their own answers."""
     if not dag_ids:
         return None
-    names = few(dag_ids, "Dags")
+    names = abbreviate_names(dag_ids, "Dags")
     return f"Showing only your own answers for {names}. Other answers require permission to read audit logs."
 
 
-def unreadable_among(log_entries: Iterable[Line]) -> list[str]:
+def describe_unreadable_entries(log_entries: Iterable[AnyLogEntry]) -> list[str]:
     """Describe the unreadable entries in one sentence, if there are any."""
-    unreadable_entries = audit_log.only(log_entries, entries.Unreadable)
+    unreadable_entries = audit_log.filter_by_kind(log_entries, entries.Unreadable)
     if len(unreadable_entries) <= 1:
-        return [unreadable(entry) for entry in unreadable_entries]
-    entry_ids = few((str(entry.id) for entry in unreadable_entries), "entries")
+        return [describe_unreadable_entry(entry) for entry in unreadable_entries]
+    entry_ids = abbreviate_names((str(entry.id) for entry in unreadable_entries), "entries")
     return [f"The audit log entries {entry_ids} cannot be read."]
 
 
-def few(names: Iterable[str], noun: str) -> str:
+def abbreviate_names(names: Iterable[str], noun: str) -> str:
     """List the first five names, and count the others."""
     sorted_names = sorted(names)
     text = ", ".join(sorted_names[:5])
@@ -264,7 +277,7 @@ def few(names: Iterable[str], noun: str) -> str:
     return text
 
 
-def _utc(timestamp: datetime | None, name: str) -> datetime | None:
+def _convert_to_utc(timestamp: datetime | None, name: str) -> datetime | None:
     if timestamp is None:
         return None
     if timestamp.tzinfo is None:
@@ -276,15 +289,15 @@ def _utc(timestamp: datetime | None, name: str) -> datetime | None:
     return max(timestamp, _EPOCH)
 
 
-def fields_of(entry: Line) -> AuditFields:
+def extract_audit_fields(entry: AnyLogEntry) -> AuditFields:
     """Return the fields of an :class:`AuditEntry`. An unreadable entry has only Airflow's own columns."""
     details = entry.details if isinstance(entry.details, entries.Decision) else _NO_ANSWER
     answer = details if isinstance(details, entries.Answer) else _NO_ANSWER
-    snapshot = snapshots.in_entry(details)
+    snapshot = snapshots.get_entry_snapshot(details)
     return {
         "id": entry.id,
-        "when": entry.when,
-        "who": entry.who,
+        "when": entry.logged_at,
+        "who": entry.owner,
         "dag_id": entry.dag_id or "",
         "run_id": entry.run_id,
         "task_id": entry.task_id,
@@ -299,5 +312,5 @@ def fields_of(entry: Line) -> AuditFields:
         "digest": details.digest,
         "for_whom": answer.on_behalf_of.name if answer.on_behalf_of else None,
         "requester": details.requester.name if details.requester else None,
-        "question": snapshots.as_json(snapshot) if snapshot else None,
+        "question": snapshots.serialize_snapshot(snapshot) if snapshot else None,
     }

@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from pydantic_core import to_jsonable_python
 
 from airflow_handoff._schema import entries
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log, dags, records, requesters
-from airflow_handoff._store.audit_log import Line
+from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
-from airflow_handoff.hitl.approvers import MayAnswer, eligibility
+from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, comment_in, without_comment
+from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, drop_comment, extract_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
 from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser, Log
@@ -32,28 +32,28 @@ _MAX_ENTRIES = 5_000
 C = TypeVar("C", bound=entries.Closing)
 
 
-def answer_details(
-    request: OpenRequest, submission: Submission, decision: Decision | None, *, is_delayed: bool = False
+def build_answer_details(
+    request: StoredRequest, submission: Submission, decision: Decision | None, *, is_delayed: bool = False
 ) -> entries.Answer:
     """Build the details of an answer's entry, which must be enough to recover the vote after a retry."""
     state = request.state
-    user = submission.respondent_of(request)
+    user = submission.identify_respondent(request)
     values = {} if submission.receipt else submission.params_input
     # Validation normalizes the values, for example to the decimal places of the current one.
     normalized_values = values
     if values and isinstance(decision, Accepted | Counted):
         normalized_values = decision.answer.params_input
     has_comment_field = state is not None and COMMENT in state.question.form
-    form_values = dict(values) if has_comment_field else without_comment(values)
+    form_values = dict(values) if has_comment_field else drop_comment(values)
     details = entries.Answer(
         channel=submission.channel,
         digest=request.digest,
         approval_key=state.approval_key if state else request.record.task_id,
         chosen_options=list(submission.chosen_options),
         params_input=form_values,
-        comment=comment_in(values),
+        comment=extract_comment(values),
         level=state.level if state else 0,
-        respondent=_user(user),
+        respondent=_to_entry_user(user),
         expects_outcome=state is not None,
     )
     if submission.receipt:
@@ -62,64 +62,68 @@ def answer_details(
         )
     if is_delayed:  # It can be saved after the deadline, so an auditor also needs its arrival.
         details.arrived_at = submission.arrived_at
-    if delegator := _delegator(state, user, decision):
-        details.on_behalf_of = _user(delegator)
+    if delegator := _find_delegator(state, user, decision):
+        details.on_behalf_of = _to_entry_user(delegator)
     if isinstance(decision, Counted):
         details.level = decision.vote.level
-        details.changed = _changed_fields(decision, state.result if state else None)
+        details.changed = _mask_changed_fields(decision, state.result if state else None)
     is_rejection = tuple(submission.chosen_options) == (REJECT,)
-    if settings.switch("audit_snapshots") and not is_rejection and not (state and state.callback):
-        corrected_cells.add_to(details, request, normalized_values)
-    _add_context(details, request.record, _snapshot(request, request.question, normalized_values))
+    if settings.get_boolean("audit_snapshots") and not is_rejection and not (state and state.callback):
+        corrected_cells.record_changes(details, request, normalized_values)
+    _add_context(
+        details, request.record, _build_snapshot_if_enabled(request, request.question, normalized_values)
+    )
     return details
 
 
-def _user(user: Respondent) -> entries.User:
+def _to_entry_user(user: Respondent) -> entries.User:
     return entries.User(id=user.id, name=user.name)
 
 
-def _delegator(state: RequestState | None, user: Respondent, decision: Decision | None) -> Respondent | None:
+def _find_delegator(
+    state: RequestState | None, user: Respondent, decision: Decision | None
+) -> Respondent | None:
     if isinstance(decision, Counted):
         return decision.vote.on_behalf_of
     if state is None:
         return None
-    user_eligibility = eligibility(state, user, datetime.now(timezone.utc), admitted=True)
-    if isinstance(user_eligibility, MayAnswer):
+    user_eligibility = evaluate_eligibility(state, user, datetime.now(timezone.utc), admitted=True)
+    if isinstance(user_eligibility, Eligible):
         return user_eligibility.on_behalf_of
     return None
 
 
-def _changed_fields(decision: Counted, result: ShownResult | None) -> dict[str, Any]:
+def _mask_changed_fields(decision: Counted, result: ShownResult | None) -> dict[str, Any]:
     # The values before a correction are part of the question, so they count as a snapshot.
-    if not settings.switch("audit_snapshots"):
+    if not settings.get_boolean("audit_snapshots"):
         return {}
-    mask_secrets = masking.for_result(result)
+    mask_secrets = masking.build_result_masker(result)
     changed_fields = mask_secrets(to_jsonable_python(decision.vote.changed))
     # Two copies of a long list would displace the rest on MySQL.
-    if len(json.dumps(changed_fields)) > corrected_cells.MAX_CHARS:
+    if len(json.dumps(changed_fields)) > corrected_cells.MAX_CHANGES_CHARS:
         return {}
     return dict(changed_fields)
 
 
 def record_request(record: RequestRecord) -> None:
     """Record a new request. Reopening it after a vote or an invalid answer adds no entry."""
-    if record.row is None or _last_event(record) == Event.REQUESTED:
+    if record.row is None or _read_last_event(record) == Event.REQUESTED:
         return
-    request = OpenRequest(record, None)
+    request = StoredRequest(record, None)
     details = entries.Requested()
-    _add_context(details, record, _snapshot(request, request.question, {}))
-    audit_log.append(details, record, "handoff")
+    _add_context(details, record, _build_snapshot_if_enabled(request, request.question, {}))
+    audit_log.append_entry(details, record, "handoff")
 
 
 def record_outcome(record: RequestRecord, xcom_value: object) -> None:
     """Record how a request ended, from the outcome XCom that its task pushed."""
-    outcome = unwrapped(xcom_value)
+    outcome = strip_envelopes(xcom_value)
     # A custom XCom backend may push only a reference, and then the task also pushes a summary.
     if not isinstance(outcome, Mapping) or not {"outcome", "approval_key"} <= set(outcome):
         return
-    if _last_event(record) == Event.OUTCOME:
+    if _read_last_event(record) == Event.OUTCOME:
         return
-    request = OpenRequest.leniently(record)
+    request = StoredRequest.from_record_ignoring_errors(record)
     digest = outcome.get("digest") or None
     kind = outcome.get("kind") or None
     if request.state is not None:
@@ -136,18 +140,18 @@ def record_outcome(record: RequestRecord, xcom_value: object) -> None:
         chosen_options=(outcome.get("answer") or {}).get("chosen_options"),
     )
     snapshot = None
-    if settings.switch("audit_snapshots"):
-        snapshot = _outcome_snapshot(request, details, outcome)
+    if settings.get_boolean("audit_snapshots"):
+        snapshot = _build_outcome_snapshot(request, details, outcome)
     _add_context(details, record, snapshot)
-    audit_log.append(details, record, "handoff")
+    audit_log.append_entry(details, record, "handoff")
 
 
-def _outcome_snapshot(
-    request: OpenRequest, details: entries.Outcome, outcome: Mapping[str, Any]
+def _build_outcome_snapshot(
+    request: StoredRequest, details: entries.Outcome, outcome: Mapping[str, Any]
 ) -> entries.Snapshot | None:
     """Return the question with the values that the task has released."""
     record = request.record
-    shown_result, attachments = _shown(request.state)
+    shown_result, attachments = _get_result_and_attachments(request.state)
     if outcome.get("attachments"):
         attachments = [File(**attachment) for attachment in outcome["attachments"]]
     corrected_result = None
@@ -155,10 +159,10 @@ def _outcome_snapshot(
         corrected_result = ShownResult.model_validate(outcome["result"])
     if "subject" in outcome:  # approve_if creates no HITL row.
         question = Question(subject=outcome["subject"], options=())
-    elif request.state is None and (answer_snapshot := _last_question(record, details)):
+    elif request.state is None and (answer_snapshot := _read_deciding_snapshot(record, details)):
         # A retry has recovered the answers, and so has neither a state nor, on Airflow 3.4, a row.
         if corrected_result:
-            return snapshots.with_result(record, answer_snapshot, corrected_result)
+            return snapshots.rebuild_with_result(record, answer_snapshot, corrected_result)
         return answer_snapshot
     elif request.state or record.row:
         question = request.question
@@ -169,7 +173,7 @@ def _outcome_snapshot(
     values = {} if details.kind == "callback" else _get_submitted_values(record, outcome)
     if corrected_result:  # The task has applied the corrections.
         question = question.filled_in(values)
-    return snapshots.of(record, question, values, corrected_result or shown_result, attachments)
+    return snapshots.build_snapshot(record, question, values, corrected_result or shown_result, attachments)
 
 
 def _get_submitted_values(record: RequestRecord, outcome: Mapping[str, Any]) -> dict[str, Any]:
@@ -181,18 +185,18 @@ def _get_submitted_values(record: RequestRecord, outcome: Mapping[str, Any]) -> 
     return values
 
 
-def _last_question(record: RequestRecord, details: entries.Outcome) -> entries.Snapshot | None:
+def _read_deciding_snapshot(record: RequestRecord, details: entries.Outcome) -> entries.Snapshot | None:
     """Return the snapshot in the entry of the deciding answer."""
     if not details.voters:
         return None
-    answers = reading.read_kind(record.coordinates, entries.Answer, limit=_MAX_ENTRIES)
-    entry = effects.entry_of(details.voters[-1], answers)
+    answers = reading.read_entries_by_kind(record.task_key, entries.Answer, limit=_MAX_ENTRIES)
+    entry = effects.find_vote_entry(details.voters[-1], answers)
     return entry.details.question if entry else None
 
 
-def closed(details: C, request: OpenRequest) -> C:
+def complete_closing_details(details: C, request: StoredRequest) -> C:
     """Complete the details of an entry with which a user closes a request without answering it."""
-    state = request.once_counted().state
+    state = request.apply_pending_vote().state
     details.approval_key = state.approval_key if state else None
     votes = state.votes if state else ()
     details.voters = [
@@ -202,44 +206,48 @@ def closed(details: C, request: OpenRequest) -> C:
     ]
     snapshot = None
     if state or request.record.row:
-        snapshot = _snapshot(OpenRequest(request.record, state), request.question, {})
+        snapshot = _build_snapshot_if_enabled(StoredRequest(request.record, state), request.question, {})
     _add_context(details, request.record, snapshot)
     return details
 
 
-def mark_entry(ti_id: str, user: BaseUser | None) -> Log | None:
+def build_mark_entry(ti_id: str, user: BaseUser | None) -> Log | None:
     """Build the entry for Mark Success, from the task instance as it is before the transaction."""
     if (record := records.read_attempt(ti_id)) is None or record.state == "success":
         return None
-    request = OpenRequest.leniently(record)
-    details = closed(entries.Marked(channel="airflow"), request)
+    request = StoredRequest.from_record_ignoring_errors(record)
+    details = complete_closing_details(entries.Marked(channel="airflow"), request)
     if request.state is None and details.question:  # Once the task has ended, only the log has its result.
-        for entry in audit_log.only(_own_entries(record), entries.AboutRequest):
+        for entry in audit_log.filter_by_kind(_read_attempt_entries(record), entries.AboutRequest):
             details.question = entry.details.question or details.question
     username = str(user.get_name()) if user else ""
-    return audit_log.entry(details, record, username)
+    return audit_log.build_entry(details, record, username)
 
 
-def _own_entries(record: RequestRecord) -> list[Line]:
-    log_entries = reading.read_entries(record.coordinates, Event.REQUESTED, Event.OUTCOME, limit=_MAX_ENTRIES)
+def _read_attempt_entries(record: RequestRecord) -> list[AnyLogEntry]:
+    log_entries = reading.read_entries(record.task_key, Event.REQUESTED, Event.OUTCOME, limit=_MAX_ENTRIES)
     return [entry for entry in log_entries if entry.details.ti_id == record.ti_id]
 
 
-def _last_event(record: RequestRecord) -> str | None:
-    log_entries = _own_entries(record)
+def _read_last_event(record: RequestRecord) -> str | None:
+    log_entries = _read_attempt_entries(record)
     return log_entries[-1].event if log_entries else None
 
 
-def _shown(state: RequestState | None) -> tuple[ShownResult | None, Sequence[File]]:
+def _get_result_and_attachments(state: RequestState | None) -> tuple[ShownResult | None, Sequence[File]]:
     if state is None:
         return None, ()
     return state.result, state.attachments
 
 
-def _snapshot(request: OpenRequest, question: Question, values: Mapping[str, Any]) -> entries.Snapshot | None:
-    if not settings.switch("audit_snapshots"):
+def _build_snapshot_if_enabled(
+    request: StoredRequest, question: Question, values: Mapping[str, Any]
+) -> entries.Snapshot | None:
+    if not settings.get_boolean("audit_snapshots"):
         return None
-    return snapshots.of(request.record, question, values, *_shown(request.state))
+    return snapshots.build_snapshot(
+        request.record, question, values, *_get_result_and_attachments(request.state)
+    )
 
 
 def _add_context(
@@ -248,7 +256,7 @@ def _add_context(
     """Add what makes an entry readable after its run is deleted."""
     account: Mapping[str, str] = {}
     if record.started_by:
-        account = requesters.recorded(record) or {}
+        account = requesters.read_requester(record) or {}
     details.requester = entries.Requester(
         id=account.get("id"),
         name=record.started_by,
@@ -262,6 +270,6 @@ def _add_context(
     details.bundle_version = record.bundle_version
     is_answer = isinstance(details, entries.Answer)
     if record.try_number > 1 and not is_answer:
-        details.attempts = [attempt.id for attempt in attempts.read(record).current]
+        details.attempts = [attempt.id for attempt in attempts.read_attempts(record).current]
     if snapshot is not None:
-        details.question = snapshot if is_answer else snapshots.searchable(record, snapshot)
+        details.question = snapshot if is_answer else snapshots.add_search_cells(record, snapshot)

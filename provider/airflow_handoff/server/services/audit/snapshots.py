@@ -12,13 +12,13 @@ from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.hitl.export import AuditTable
 from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.fields.containers import ListOf, Record
-from airflow_handoff.hitl.fields.schema import type_of
+from airflow_handoff.hitl.fields.containers import ListType, Record
+from airflow_handoff.hitl.fields.schema import resolve_schema_type
 from airflow_handoff.hitl.files import File
-from airflow_handoff.hitl.presentation.result import by_field
-from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, FormField, Question, field_name
+from airflow_handoff.hitl.presentation.result import split_into_fields
+from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, FormField, Question, to_field_name
 from airflow_handoff.hitl.state import ShownResult, ShownTable
-from airflow_handoff.hitl.values import shortened
+from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import masking
 
@@ -30,7 +30,7 @@ MAX_VALUES_CHARS = 16_000
 _MAX_SNAPSHOT_BYTES = 45_000
 
 
-def of(
+def build_snapshot(
     record: RequestRecord,
     question: Question,
     values: Mapping[str, Any],
@@ -41,17 +41,19 @@ def of(
 
     :param values: The submitted form values.
     """
-    form, types = _values_of(record, question, values, result)
-    masked_fields = masking.masked({"subject": question.subject, "body": _audited_body(record, question)})
-    mask_secrets = masking.for_result(result)
+    form, types = _collect_values_and_schemas(record, question, values, result)
+    masked_fields = masking.mask_values(
+        {"subject": question.subject, "body": _strip_callback_data(record, question)}
+    )
+    mask_secrets = masking.build_result_masker(result)
     masked_fields["values"] = mask_secrets(form)
     table = result.table if result else None
-    snapshot = of_files(table, attachments)
-    snapshot.subject = shortened(masked_fields["subject"], MAX_SUBJECT_CHARS)
-    snapshot.body = shortened(masked_fields["body"], MAX_BODY_CHARS)
-    snapshot.values = _fitted(masked_fields["values"])
+    snapshot = build_file_snapshot(table, attachments)
+    snapshot.subject = shorten_text(masked_fields["subject"], MAX_SUBJECT_CHARS)
+    snapshot.body = shorten_text(masked_fields["body"], MAX_BODY_CHARS)
+    snapshot.values = _truncate_values(masked_fields["values"])
     if result is not None and result.attached:
-        snapshot.attached_values = stored_file(result.attached.file)
+        snapshot.attached_values = to_stored_file(result.attached.file)
     if result is not None and result.value is None:
         snapshot.truncated = True
         return snapshot
@@ -59,33 +61,35 @@ def of(
         snapshot.body_is_result = not result.is_private
     if isinstance(snapshot.values, str):
         content = json.dumps({"values": masked_fields["values"], "types": types}).encode()
-        snapshot.file = stored_file(request_files.keep(record, "values.json", content))
-        snapshot.values = _fitted(_counted(masked_fields["values"]))
+        snapshot.file = to_stored_file(request_files.archive_file(record, "values.json", content))
+        snapshot.values = _truncate_values(_replace_rows_with_counts(masked_fields["values"]))
         # Earlier releases ignore the file, and must still see that the entry is not complete.
         snapshot.truncated = True
     elif result is not None:
         snapshot.types = types
-    if _lacks_text(snapshot):
+    if _has_shortened_text(snapshot):
         snapshot.truncated = True
     return snapshot
 
 
-def with_result(record: RequestRecord, snapshot: Snapshot, result: ShownResult) -> Snapshot:
+def rebuild_with_result(record: RequestRecord, snapshot: Snapshot, result: ShownResult) -> Snapshot:
     """Return an answer's snapshot with the result that the task has made of that answer."""
-    full_snapshot = complete(record, snapshot)
+    full_snapshot = load_full_snapshot(record, snapshot)
     values = full_snapshot.values if isinstance(full_snapshot.values, dict) else {}
     types = full_snapshot.types or {}
-    result_values, _ = by_field(result, {})
+    result_values, _ = split_into_fields(result, {})
     form = {
         name: FormField(name, types.get(name, {}), has_default=True, value=value)
         for name, value in values.items()
         if name not in result_values
     }
     question = Question(subject=snapshot.subject, body=snapshot.body, options=(), form=form)
-    return of(record, question, {}, result, [as_file(file) for file in snapshot.attachments])
+    return build_snapshot(
+        record, question, {}, result, [from_stored_file(file) for file in snapshot.attachments]
+    )
 
 
-def _values_of(
+def _collect_values_and_schemas(
     record: RequestRecord, question: Question, values: Mapping[str, Any], result: ShownResult | None
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the value and the schema of each field of the result and the form."""
@@ -96,8 +100,8 @@ def _values_of(
     if result is None:
         return form, {name: field.schema for name, field in fields.items()}
     changed_values = {name: value for name, value in form.items() if value != fields[name].value}
-    result_values, result_schemas = by_field(result, changed_values)
-    correction_fields = {field_name(key) for key in result.edited if key in result_values}
+    result_values, result_schemas = split_into_fields(result, changed_values)
+    correction_fields = {to_field_name(key) for key in result.edited if key in result_values}
     if result.table:
         correction_fields.update(PATCH_FIELDS)
     all_values = dict(result_values)
@@ -112,65 +116,65 @@ def _values_of(
     return all_values, schemas
 
 
-def of_files(table: ShownTable | None, attachments: Sequence[File]) -> Snapshot:
+def build_file_snapshot(table: ShownTable | None, attachments: Sequence[File]) -> Snapshot:
     """Return a snapshot that only lists a request's files."""
     snapshot = Snapshot(subject="")
     if attachments:
-        snapshot.attachments = [stored_file(file) for file in attachments]
+        snapshot.attachments = [to_stored_file(file) for file in attachments]
     if table:
         table_fields = table.model_dump(mode="json", exclude={"preview", "preview_rows", "changes"})
         snapshot.table = StoredTable.model_validate(table_fields)
     return snapshot
 
 
-def stored_file(file: File) -> StoredFile:
+def to_stored_file(file: File) -> StoredFile:
     """Convert the description of a file for an entry."""
     return StoredFile(name=file.name, size=file.size, sha256=file.sha256)
 
 
-def as_file(stored: StoredFile) -> File:
-    """Reverse :func:`stored_file`."""
+def from_stored_file(stored: StoredFile) -> File:
+    """Reverse :func:`to_stored_file`."""
     return File(name=stored.name, size=stored.size, sha256=stored.sha256)
 
 
-def shown_table(table: StoredTable) -> ShownTable:
+def to_shown_table(table: StoredTable) -> ShownTable:
     """Return a snapshot's table as its request described it, without the preview."""
     return ShownTable.model_validate(table.model_dump())
 
 
-def _fitted(values: Mapping[str, Any]) -> Any:
+def _truncate_values(values: Mapping[str, Any]) -> Any:
     text = json.dumps(values, ensure_ascii=False)
     if len(text) <= MAX_VALUES_CHARS:
         return values
-    return shortened(text, MAX_VALUES_CHARS)
+    return shorten_text(text, MAX_VALUES_CHARS)
 
 
-def _counted(value: Any) -> Any:
+def _replace_rows_with_counts(value: Any) -> Any:
     """Replace each list of rows with their number."""
     if isinstance(value, Mapping):
-        return {name: _counted(member) for name, member in value.items()}
-    if _is_rows(value):
+        return {name: _replace_rows_with_counts(member) for name, member in value.items()}
+    if _is_row_list(value):
         return f"{len(value):,} rows"
     return value
 
 
-def _is_rows(value: Any) -> bool:
+def _is_row_list(value: Any) -> bool:
     return bool(value) and isinstance(value, list) and all(isinstance(row, dict) for row in value)
 
 
-def _lacks_text(snapshot: Snapshot) -> bool:
+def _has_shortened_text(snapshot: Snapshot) -> bool:
     """Return whether the subject or the body was shortened, which makes it longer than its limit."""
-    return len(snapshot.subject) > MAX_SUBJECT_CHARS or len(description(snapshot)) > MAX_BODY_CHARS
+    return len(snapshot.subject) > MAX_SUBJECT_CHARS or len(get_description(snapshot)) > MAX_BODY_CHARS
 
 
-def searchable(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
+def add_search_cells(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
     """Add the first values of the rows that only a file has, column by column, for the history's search."""
     if not (snapshot.file or snapshot.table):
         return snapshot
-    key_columns = shown_table(snapshot.table).key_columns if snapshot.table else ()
-    available_chars = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(as_json(snapshot))))
+    key_columns = to_shown_table(snapshot.table).key_columns if snapshot.table else ()
+    available_chars = max(0, _MAX_SNAPSHOT_BYTES - len(json.dumps(serialize_snapshot(snapshot))))
     cells: dict[str, None] = {}
-    for cell in _cells(released(record, snapshot) or (), key_columns):
+    for cell in _iter_cell_texts(read_released_tables(record, snapshot) or (), key_columns):
         cells[cell] = None
         if 2 * len(cells) > available_chars:  # Each needs at least one character and a space.
             break
@@ -184,22 +188,22 @@ def searchable(record: RequestRecord, snapshot: Snapshot) -> Snapshot:
     return searchable_snapshot
 
 
-def _cells(tables: Sequence[AuditTable], keys: Sequence[str]) -> Iterator[str]:
+def _iter_cell_texts(tables: Sequence[AuditTable], keys: Sequence[str]) -> Iterator[str]:
     for table in tables:
         for name in sorted(table.columns, key=lambda name: name not in keys):
             yield from (str(row[name]) for row in table.rows if row.get(name) is not None)
 
 
-def as_json(snapshot: Snapshot) -> dict[str, Any]:
+def serialize_snapshot(snapshot: Snapshot) -> dict[str, Any]:
     """Return a snapshot as the API shows it."""
     fields = snapshot.model_dump(exclude_unset=True, exclude={"cells"})
     # Earlier releases did not mark a shortened subject.
-    if _lacks_text(snapshot):
+    if _has_shortened_text(snapshot):
         fields["truncated"] = True
     return fields
 
 
-def in_entry(details: AboutRequest) -> Snapshot | None:
+def get_entry_snapshot(details: AboutRequest) -> Snapshot | None:
     """Return an entry's snapshot. For a callback, its values are what the audit log has of the request."""
     if details.question is None or not (isinstance(details, Answer) and details.is_callback):
         return details.question
@@ -214,20 +218,20 @@ def in_entry(details: AboutRequest) -> Snapshot | None:
 
 def is_truncated(snapshot: Snapshot) -> bool:
     """Return whether part of a request is in neither its snapshot nor a file."""
-    return _lacks_text(snapshot) or (snapshot.truncated and snapshot.file is None)
+    return _has_shortened_text(snapshot) or (snapshot.truncated and snapshot.file is None)
 
 
-def complete(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
+def load_full_snapshot(source: RequestRecord | TaskKey, snapshot: Snapshot) -> Snapshot:
     """Return a snapshot with the values that it keeps in a file, if that is still stored."""
     if snapshot.file is None:
         return snapshot
-    content = request_files.read(source, as_file(snapshot.file))
+    content = request_files.read_file(source, from_stored_file(snapshot.file))
     if content is None:
         return snapshot
-    return _with_values(snapshot, content)
+    return _replace_values(snapshot, content)
 
 
-def _with_values(snapshot: Snapshot, content: bytes) -> Snapshot:
+def _replace_values(snapshot: Snapshot, content: bytes) -> Snapshot:
     file_fields = load_json(content)
     full_snapshot = snapshot.model_copy()
     full_snapshot.values = file_fields["values"]
@@ -236,15 +240,15 @@ def _with_values(snapshot: Snapshot, content: bytes) -> Snapshot:
     return full_snapshot
 
 
-def row_files(snapshot: Snapshot) -> dict[str, File]:
+def get_row_files(snapshot: Snapshot) -> dict[str, File]:
     """Return the ``proposed``, ``before`` and ``released`` files of a snapshot's table."""
     if (table := snapshot.table) is None:
         return {}
     files_by_role = {"proposed": table.proposed, "before": table.before, "released": table.released}
-    return {name: as_file(file) for name, file in files_by_role.items() if file}
+    return {name: from_stored_file(file) for name, file in files_by_role.items() if file}
 
 
-def files_in(snapshot: Snapshot | None, *, is_released: bool = True) -> list[File]:
+def list_files(snapshot: Snapshot | None, *, is_released: bool = True) -> list[File]:
     """List the files of a snapshot.
 
     :param is_released: Whether to include the corrected rows and their patch.
@@ -256,42 +260,43 @@ def files_in(snapshot: Snapshot | None, *, is_released: bool = True) -> list[Fil
         files += [table.proposed, table.before]
         if is_released:
             files += [table.released, table.patch]
-    return [as_file(file) for file in (*files, snapshot.file) if file]
+    return [from_stored_file(file) for file in (*files, snapshot.file) if file]
 
 
-def released(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditTable] | None:
+def read_released_tables(source: RequestRecord | TaskKey, snapshot: Snapshot) -> list[AuditTable] | None:
     """Return every list of rows in a snapshot, its table first, or ``None`` if a file is missing."""
-    tables = tables_in(snapshot) if snapshot.file is None else []
+    tables = find_tables(snapshot) if snapshot.file is None else []
     for file in filter(None, (snapshot.file, snapshot.attached_values)):
-        if (content := request_files.read(source, as_file(file))) is None:
+        if (content := request_files.read_file(source, from_stored_file(file))) is None:
             return None
-        tables += tables_in(_with_values(snapshot, content))
+        tables += find_tables(_replace_values(snapshot, content))
     if snapshot.table is None:
         return tables
-    content = request_files.read(source, as_file(snapshot.table.released))
+    content = request_files.read_file(source, from_stored_file(snapshot.table.released))
     if content is None:
         return None
-    return [_as_table(snapshot.table, content), *tables]
+    return [_parse_table(snapshot.table, content), *tables]
 
 
-def tables_of_file(snapshot: Snapshot, file: File, content: bytes) -> list[AuditTable]:
+def parse_file_tables(snapshot: Snapshot, file: File, content: bytes) -> list[AuditTable]:
     """Return the lists of rows in one of a snapshot's files."""
-    if snapshot.table and file in row_files(snapshot).values():
-        return [_as_table(snapshot.table, content)]
-    if stored_file(file) in (snapshot.file, snapshot.attached_values):
-        return tables_in(_with_values(snapshot, content))
+    if snapshot.table and file in get_row_files(snapshot).values():
+        return [_parse_table(snapshot.table, content)]
+    if to_stored_file(file) in (snapshot.file, snapshot.attached_values):
+        return find_tables(_replace_values(snapshot, content))
     return []
 
 
-def _as_table(table: StoredTable, content: bytes) -> AuditTable:
+def _parse_table(table: StoredTable, content: bytes) -> AuditTable:
     columns = {
-        name: type_of(schema).schema.get("format") for name, schema in json.loads(table.columns).items()
+        name: resolve_schema_type(schema).schema.get("format")
+        for name, schema in json.loads(table.columns).items()
     }
     # Validation would copy every row.
     return AuditTable.model_construct(field=table.field or "result", columns=columns, rows=load_json(content))
 
 
-def tables_in(snapshot: Snapshot) -> list[AuditTable]:
+def find_tables(snapshot: Snapshot) -> list[AuditTable]:
     """Return every list of rows in the values of a snapshot."""
 
     def find_nested_tables(value: Any, schema: Mapping[str, Any], *path: str) -> Iterator[AuditTable]:
@@ -301,36 +306,39 @@ def tables_in(snapshot: Snapshot) -> list[AuditTable]:
                 if not isinstance(item_schema, Mapping):
                     item_schema = {}
                 yield from find_nested_tables(item, item_schema, *path, name)
-        elif _is_rows(value):
-            list_type = type_of(schema)
+        elif _is_row_list(value):
+            list_type = resolve_schema_type(schema)
             row_type = Record({}, members={})
-            if isinstance(list_type, ListOf) and isinstance(list_type.item, Record):
-                row_type = list_type.item
-            columns = {name: row_type.member(name).schema.get("format") for name in row_type.names(*value)}
+            if isinstance(list_type, ListType) and isinstance(list_type.item_type, Record):
+                row_type = list_type.item_type
+            columns = {
+                name: row_type.get_member_type(name).schema.get("format")
+                for name in row_type.list_keys(*value)
+            }
             yield AuditTable(field=".".join(path), columns=columns, rows=value)
 
     return list(find_nested_tables(snapshot.values, {"properties": snapshot.types or {}}))
 
 
-def description(snapshot: Snapshot) -> str:
+def get_description(snapshot: Snapshot) -> str:
     """Return a snapshot's body, unless the values repeat it."""
     if snapshot.body_is_result:
         return ""
     return snapshot.body or ""
 
 
-def values_as_markdown(snapshot: Snapshot, formats: Formats) -> str:
+def render_values_as_markdown(snapshot: Snapshot, formats: Formats) -> str:
     """Format a snapshot's values. Truncated values are JSON text."""
     values = snapshot.values or {}
     types = snapshot.types or {}
     if not isinstance(values, Mapping):
         values = {"beginning_of_the_values": values}
-    return display.as_markdown(
+    return display.format_as_markdown(
         {name: FormField(name, schema) for name, schema in types.items()}, values, formats
     )
 
 
-def _audited_body(record: RequestRecord, question: Question) -> str:
+def _strip_callback_data(record: RequestRecord, question: Question) -> str:
     """Return the body without a callback's payload or progress message, which are never audited."""
     body = question.body or ""
     is_waiting = callback.RECEIVED in question.options
@@ -345,5 +353,5 @@ def _audited_body(record: RequestRecord, question: Question) -> str:
 
 
 def _is_callback(record: RequestRecord) -> bool:
-    task = dags.read_dag(record.dag_id, record.dag_version_id).get(record.task_id)
+    task = dags.read_serialized_tasks(record.dag_id, record.dag_version_id).get(record.task_id)
     return task is None or dags.is_callback(task)

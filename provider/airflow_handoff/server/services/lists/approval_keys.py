@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._schema import keys
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import dags, records
 from airflow_handoff.hitl.guards import graph
 from airflow_handoff.server.known_dags import KNOWN_DAGS
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from uuid import UUID
 
 #: The template field that holds the key.
-MARK = "approval_key"
+_KEY_FIELD = "approval_key"
 #: A version changes if all of its runs are deleted. Lists need the keys too often to check its hash.
 _CACHE_SECONDS = 30
 
@@ -26,24 +26,24 @@ class DagVersionNotFound(LookupError):
     """Raised when the database has no serialized Dag for a version."""
 
 
-def of_dag(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
+def read_approval_keys(dag_id: str, dag_version_id: str | None) -> Mapping[str, str]:
     """Map Handoff task IDs to their unrendered approval keys. Defaults to the latest Dag version."""
     if dag_version_id is None:
-        return _read(dags.read_dag(dag_id))
-    return _of_version(dag_id, dag_version_id, time.monotonic() // _CACHE_SECONDS)
+        return _extract_approval_keys(dags.read_serialized_tasks(dag_id))
+    return _read_cached_keys(dag_id, dag_version_id, time.monotonic() // _CACHE_SECONDS)
 
 
 @lru_cache(maxsize=512)
-def _of_version(dag_id: str, dag_version_id: str, _period: float) -> Mapping[str, str]:
-    return _read(dags.read_dag(dag_id, dag_version_id))
+def _read_cached_keys(dag_id: str, dag_version_id: str, _period: float) -> Mapping[str, str]:
+    return _extract_approval_keys(dags.read_serialized_tasks(dag_id, dag_version_id))
 
 
-def _read(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
+def _extract_approval_keys(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, str]:
     keys_by_task = {}
     for task_id, task in tasks.items():
         if graph.is_request(task):
-            partial_kwargs = unwrapped(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
-            key = unwrapped(task.get(MARK) or partial_kwargs.get(MARK))
+            partial_kwargs = strip_envelopes(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
+            key = strip_envelopes(task.get(_KEY_FIELD) or partial_kwargs.get(_KEY_FIELD))
             keys_by_task[task_id] = key if key and isinstance(key, str) else task_id
     return keys_by_task
 
@@ -58,26 +58,28 @@ def read_graph(
     :raises UnreadableDag: If it has approvals, and a format that this release does not know.
     """
     if not dag_version_id:
-        return _graph(dag_id, None)
-    return _graph_of_version(dag_id, str(dag_version_id), dag_hash or dags.read_hash(str(dag_version_id)))
+        return _load_graph(dag_id, None)
+    return _load_cached_graph(
+        dag_id, str(dag_version_id), dag_hash or dags.read_version_hash(str(dag_version_id))
+    )
 
 
-def _graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
-    if not (serialized := dags.read_serialized(dag_id, dag_version_id)):
+def _load_graph(dag_id: str, dag_version_id: str | None, _dag_hash: str | None = None) -> graph.Graph | None:
+    if not (serialized := dags.read_serialized_dag(dag_id, dag_version_id)):
         raise DagVersionNotFound(f"Dag {dag_id} has no serialized version {dag_version_id}.")
-    dag_graph = graph.read(serialized)
+    dag_graph = graph.read_graph(serialized)
     if dag_graph is not None:
         KNOWN_DAGS.add(dag_id)
     return dag_graph
 
 
-_graph_of_version = lru_cache(maxsize=4096)(_graph)
+_load_cached_graph = lru_cache(maxsize=4096)(_load_graph)
 
 
 def is_handoff_task(ti: Any) -> bool:
     """Return whether one of Airflow's task instance objects is a Handoff request, pending or not."""
-    if keys.STATE in (unwrapped(ti.next_kwargs) or ()):
+    if keys.STATE in (strip_envelopes(ti.next_kwargs) or ()):
         return True
-    if ti.task_id in of_dag(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id)):
+    if ti.task_id in read_approval_keys(ti.dag_id, ti.dag_version_id and str(ti.dag_version_id)):
         return True
     return ti.custom_operator_name in records.NON_PYTHON_OPERATORS and ti.hitl_detail is not None

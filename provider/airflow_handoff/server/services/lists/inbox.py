@@ -10,11 +10,11 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store import inbox
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.cache import LruCache
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import require_session
 
@@ -23,28 +23,28 @@ if TYPE_CHECKING:
 
 View = Literal["mine", "votes", "all", "asked", "history"]
 VIEWS: tuple[View, ...] = ("mine", "votes", "all", "asked", "history")
-READ: Final = ("GET", "HITL_DETAIL")
-ANSWER: Final = ("PUT", "HITL_DETAIL")
+READ_PERMISSION: Final = ("GET", "HITL_DETAIL")
+ANSWER_PERMISSION: Final = ("PUT", "HITL_DETAIL")
 #: Views that depend on votes stop counting here, because they must read each request's state.
 MAX_COUNT = 500
 #: The lifetime in seconds and the size of the cache for the navigation badge.
-REMEMBERED = 10.0
-READERS = 4_096
+CACHE_SECONDS = 10.0
+MAX_CACHED_USERS = 4_096
 
 
-class Listed(NamedTuple):
+class RequestPage(NamedTuple):
     """One page of a list. If it is capped, there are more than *total* requests."""
 
-    requests: tuple[OpenRequest, ...]
+    requests: tuple[StoredRequest, ...]
     total: int
-    capped: bool = False
+    is_capped: bool = False
     #: The key of the page's last request, as it was when the list was sorted.
-    last: inbox.Key | None = None
+    last_key: inbox.RequestKey | None = None
 
 
-def listed(
-    user: BaseUser, view: View, filters: inbox.Filters, order: inbox.Order, limit: int, offset: int
-) -> Listed:
+def list_requests(
+    user: BaseUser, view: View, filters: inbox.RequestFilters, order: inbox.Order, limit: int, offset: int
+) -> RequestPage:
     """List the requests that *user* may read. Blocks on the database.
 
     :param view: ``mine`` (waiting for the user), ``votes`` (those that already have votes), ``all``
@@ -52,92 +52,99 @@ def listed(
     """
     is_personal = view in ("mine", "votes")
     if view == "asked":
-        filters = dataclasses.replace(filters, started_by=apiserver.names(user))
-    keys = inbox.keys(filters, order, active=view != "asked", with_votes=view == "votes")
+        filters = dataclasses.replace(filters, started_by=apiserver.list_recorded_names(user))
+    keys = inbox.read_keys(filters, order, active=view != "asked", with_votes=view == "votes")
     listed_dags = {key.dag_id for key in keys}
-    permissions = (READ, ANSWER) if is_personal else (READ,)
-    dag_ids = permitted_dags(user, listed_dags, *permissions)
+    permissions = (READ_PERMISSION, ANSWER_PERMISSION) if is_personal else (READ_PERMISSION,)
+    dag_ids = filter_permitted_dags(user, listed_dags, *permissions)
     if dag_ids != listed_dags:
         require_session(user)
     keys = [key for key in keys if key.dag_id in dag_ids]
     resumed_requests = {}
     if view != "asked":
-        resumed_requests = _still_pending(keys)
+        resumed_requests = _load_resumed_pending(keys)
         keys = [key for key in keys if key.is_open or key.ti_id in resumed_requests]
     count_limit = len(keys)
     if is_personal:
         count_limit = max(MAX_COUNT, offset + limit)
         viewer = Viewer(user)
         viewer.assume_permission(dag_ids)
-        answerable_keys = _waiting_for(viewer, keys, resumed_requests, with_votes=view == "votes")
+        answerable_keys = _iter_answerable_keys(viewer, keys, resumed_requests, with_votes=view == "votes")
         keys = list(islice(answerable_keys, count_limit + 1))
     page = keys[offset : offset + limit]
-    records = inbox.load([key.ti_id for key in page])
-    requests = tuple(OpenRequest.leniently(record) for record in records.values())
+    records = inbox.load_records([key.ti_id for key in page])
+    requests = tuple(StoredRequest.from_record_ignoring_errors(record) for record in records.values())
     last_key = page[-1] if page else None
-    return Listed(requests, total=min(len(keys), count_limit), capped=len(keys) > count_limit, last=last_key)
+    return RequestPage(
+        requests, total=min(len(keys), count_limit), is_capped=len(keys) > count_limit, last_key=last_key
+    )
 
 
-def is_pending(request: OpenRequest) -> bool:
+def is_pending(request: StoredRequest) -> bool:
     """Return whether a request is open, or will be once its task has processed a vote or a timer."""
     if (status := request.status) is RequestStatus.BUSY:
         return request.state is not None
     return status is RequestStatus.OPEN or request.vote_being_counted is not None
 
 
-def _still_pending(keys: Sequence[inbox.Key]) -> dict[str, OpenRequest]:
+def _load_resumed_pending(keys: Sequence[inbox.RequestKey]) -> dict[str, StoredRequest]:
     """Return the pending requests whose task has been resumed. In a paused Dag, they stay in that state."""
-    records = inbox.load([key.ti_id for key in keys if not key.is_open])
-    requests = {ti_id: OpenRequest.leniently(record) for ti_id, record in records.items()}
-    return {ti_id: request.once_counted() for ti_id, request in requests.items() if is_pending(request)}
+    records = inbox.load_records([key.ti_id for key in keys if not key.is_open])
+    requests = {ti_id: StoredRequest.from_record_ignoring_errors(record) for ti_id, record in records.items()}
+    return {ti_id: request.apply_pending_vote() for ti_id, request in requests.items() if is_pending(request)}
 
 
-def _waiting_for(
-    viewer: Viewer, keys: Sequence[inbox.Key], resumed_requests: dict[str, OpenRequest], with_votes: bool
-) -> Iterator[inbox.Key]:
+def _iter_answerable_keys(
+    viewer: Viewer,
+    keys: Sequence[inbox.RequestKey],
+    resumed_requests: dict[str, StoredRequest],
+    with_votes: bool,
+) -> Iterator[inbox.RequestKey]:
     """Yield the requests that the user may answer and has not voted on."""
 
     def may_concern_user(assignees_json: str) -> bool:
         # The row lacks a delegation that was made while the task was running, or directly in the Variable.
-        assignees = [Respondent.of(assignee) for assignee in json.loads(assignees_json) or ()]
+        assignees = [Respondent.from_value(assignee) for assignee in json.loads(assignees_json) or ()]
         names = {name.lower() for assignee in assignees for name in assignee.known_by}
         delegates = [
-            Respondent.of(delegation.receiver)
+            Respondent.from_value(delegation.receiver)
             for delegation in viewer.delegations
             if names & set(map(str.lower, delegation.delegator_names))
         ]
-        _, is_admitted = viewer.admission((*assignees, *delegates))
+        _, is_admitted = viewer.check_assignment((*assignees, *delegates))
         return is_admitted
 
     # Only these requests are loaded.
     candidates = set(filter(may_concern_user, {key.assignees for key in keys}))
     candidate_keys = (key for key in keys if key.assignees in candidates)
     while batch := list(islice(candidate_keys, MAX_COUNT + 1)):
-        records = inbox.load([key.ti_id for key in batch])
+        records = inbox.load_records([key.ti_id for key in batch])
         for key in batch:
             if key.ti_id not in records:
                 continue
-            request = resumed_requests.get(key.ti_id) or OpenRequest.leniently(records[key.ti_id])
+            request = resumed_requests.get(key.ti_id) or StoredRequest.from_record_ignoring_errors(
+                records[key.ti_id]
+            )
             if with_votes and not (request.state and request.state.votes):
                 continue
-            access = viewer.access(request)
+            access = viewer.check_access(request)
             if access.denial is None and not access.has_voted:
                 yield key
 
 
 #: The cached timestamp and count for each user ID.
-_counted: LruCache[str, tuple[float, int]] = LruCache(READERS)
+_count_cache: LruCache[str, tuple[float, int]] = LruCache(MAX_CACHED_USERS)
 
 
-def number_for(user: BaseUser, *, is_fresh: bool = False) -> int:
+def count_answerable_requests(user: BaseUser, *, is_fresh: bool = False) -> int:
     """Return the number of requests that wait for *user*, cached for some seconds unless *is_fresh*."""
     user_id = str(user.get_id())
     now = time.monotonic()
-    cache_entry = _counted.get(user_id)
+    cache_entry = _count_cache.get(user_id)
     if cache_entry is not None and not is_fresh:
         counted_at, count = cache_entry
-        if now - counted_at <= REMEMBERED:
+        if now - counted_at <= CACHE_SECONDS:
             return count
-    count = listed(user, "mine", inbox.Filters(), "oldest", limit=0, offset=0).total
-    _counted.put(user_id, (now, count))
+    count = list_requests(user, "mine", inbox.RequestFilters(), "oldest", limit=0, offset=0).total
+    _count_cache.put(user_id, (now, count))
     return count

@@ -14,28 +14,28 @@ from pydantic_core import to_json
 from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._airflow.permissions import permitted_dags
+from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store import inbox, records
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.compat.suspension import resume_delay
+from airflow_handoff.compat.suspension import get_resume_delay
 from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
-from airflow_handoff.hitl.approvers import open_to
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import describe_vote, progress
+from airflow_handoff.hitl.votes import compute_progress, describe_vote
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
 from airflow_handoff.server.services.answers import shown_question
-from airflow_handoff.server.services.lists.inbox import ANSWER, READ, is_pending
-from airflow_handoff.server.services.lists.inbox import listed as list_inbox_requests
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.lists.inbox import ANSWER_PERMISSION, READ_PERMISSION, is_pending
+from airflow_handoff.server.services.lists.inbox import list_requests as list_inbox_requests
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.access import Access, Viewer
 from airflow_handoff.server.services.users.identity import require_session
 from airflow_handoff.server.services.users.respondents import (
-    unknown_users,
-    unknown_warning,
+    describe_unknown_user,
+    find_unknown_users,
 )
 
 if TYPE_CHECKING:
@@ -52,23 +52,29 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _MICROSECOND = timedelta(microseconds=1)
 
 
-def _filter(name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API.") -> dict[str, Any]:
+def _document_filter(
+    name: str, schema: Mapping[str, Any], text: str = "Same as in Airflow's API."
+) -> dict[str, Any]:
     return {"name": name, "in": "query", "required": False, "schema": schema, "description": text}
 
 
-FILTERS = [
-    _filter("dag_id", {"type": "string"}, "Filter by Dag ID."),
-    _filter("run_id", {"type": "string"}, "Filter by run ID."),
-    _filter("limit", {"type": "integer", "default": 50, "minimum": 0}, "Airflow returns at most 100."),
-    _filter("offset", {"type": "integer", "default": 0, "minimum": 0}),
-    _filter("response_received", {"type": "boolean"}, "Use false for pending requests."),
-    _filter("map_index", {"type": "integer"}),
-    *(_filter(name, {"type": "string"}) for name in (*_TEXT_FILTERS, *_TIME_FILTERS)),
-    *(_filter(name, {"type": "array", "items": {"type": "string"}}) for name in _LIST_FILTERS),
+OPENAPI_FILTERS = [
+    _document_filter("dag_id", {"type": "string"}, "Filter by Dag ID."),
+    _document_filter("run_id", {"type": "string"}, "Filter by run ID."),
+    _document_filter(
+        "limit", {"type": "integer", "default": 50, "minimum": 0}, "Airflow returns at most 100."
+    ),
+    _document_filter("offset", {"type": "integer", "default": 0, "minimum": 0}),
+    _document_filter("response_received", {"type": "boolean"}, "Use false for pending requests."),
+    _document_filter("map_index", {"type": "integer"}),
+    *(_document_filter(name, {"type": "string"}) for name in (*_TEXT_FILTERS, *_TIME_FILTERS)),
+    *(_document_filter(name, {"type": "array", "items": {"type": "string"}}) for name in _LIST_FILTERS),
 ]
 
 
-async def listed(filters: Sequence[tuple[str, str]], user: BaseUser, airflow: AirflowClient) -> Requests:
+async def list_hitl_details(
+    filters: Sequence[tuple[str, str]], user: BaseUser, airflow: AirflowClient
+) -> Requests:
     """List the requests that the caller may read."""
     for name, value in filters:
         if name in ("map_index", "limit", "offset") and len(value) > _MAX_DIGITS:
@@ -86,8 +92,8 @@ async def listed(filters: Sequence[tuple[str, str]], user: BaseUser, airflow: Ai
         "hitlDetails",
     )
     query = [(name, value) for name, value in filters if name not in path_filters]
-    page = _content(await airflow.call(*path, query=query))
-    await run_in_threadpool(_enrich, page["hitl_details"], user)
+    page = _parse_airflow_response(await airflow.call_api(*path, query=query))
+    await run_in_threadpool(_add_handoff_fields, page["hitl_details"], user)
     return Requests(hitl_details=page["hitl_details"], total_entries=page["total_entries"])
 
 
@@ -97,11 +103,11 @@ class _Query(BaseModel):
     task_id: str = Field("", max_length=1000)
     limit: int = Field(100, ge=1, le=1000)
 
-    def filters_for(self, user: BaseUser) -> inbox.Filters:
-        if not apiserver.may_access(user, *READ, self.dag_id or None):
+    def build_authorized_filters(self, user: BaseUser) -> inbox.RequestFilters:
+        if not apiserver.may_access(user, *READ_PERMISSION, self.dag_id or None):
             raise ApiError(403, "You do not have permission to read these requests.")
         dag_ids = [self.dag_id] if self.dag_id else None
-        return inbox.Filters(dag_ids, run_id=self.run_id, task_id=self.task_id)
+        return inbox.RequestFilters(dag_ids, run_id=self.run_id, task_id=self.task_id)
 
 
 class PendingQuery(_Query):
@@ -119,51 +125,56 @@ class InboxQuery(_Query):
     )
 
 
-def oldest(user: BaseUser, query: InboxQuery) -> bytes:
+def render_inbox_page(user: BaseUser, query: InboxQuery) -> bytes:
     """Return a page of the inbox as the JSON of ``PendingRequests``. Blocks on the database."""
-    filters = query.filters_for(user)
+    filters = query.build_authorized_filters(user)
     cursor = None
     if query.cursor:
         microseconds, ti_id = query.cursor.split("-")
         filters = replace(filters, after=(_EPOCH + int(microseconds) * _MICROSECOND, str(UUID(ti_id))))
     page = list_inbox_requests(user, "mine" if query.mine else "all", filters, "oldest", query.limit, 0)
-    if (page.capped or page.total > query.limit) and page.last:
-        cursor = f"{(page.last.created_at - _EPOCH) // _MICROSECOND}-{UUID(page.last.ti_id).hex}"
-    return _page(page.requests, _Viewer(user), cursor)
+    if (page.is_capped or page.total > query.limit) and page.last_key:
+        cursor = f"{(page.last_key.created_at - _EPOCH) // _MICROSECOND}-{UUID(page.last_key.ti_id).hex}"
+    return _serialize_page(page.requests, _ListViewer(user), cursor)
 
 
-def pending(user: BaseUser, query: PendingQuery) -> bytes:
+def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
     """Return a page of pending requests as the JSON of ``PendingRequests``. Blocks on the database.
 
     Each request is serialized immediately, because holding thousands of them as objects is slow.
     """
-    filters = query.filters_for(user)
+    filters = query.build_authorized_filters(user)
     after_ti_id = str(query.cursor) if query.cursor else None
-    dags_by_attempt = inbox.ids_after(filters, after_ti_id, query.limit)
-    readable_dags = permitted_dags(user, set(dags_by_attempt.values()), READ)
-    answerable_dags = permitted_dags(user, readable_dags, ANSWER)
+    dags_by_attempt = inbox.read_id_page(filters, after_ti_id, query.limit)
+    readable_dags = filter_permitted_dags(user, set(dags_by_attempt.values()), READ_PERMISSION)
+    answerable_dags = filter_permitted_dags(user, readable_dags, ANSWER_PERMISSION)
     if answerable_dags != set(dags_by_attempt.values()):
         require_session(user)
-    request_records = inbox.stream(
+    request_records = inbox.stream_records(
         [ti_id for ti_id, dag_id in dags_by_attempt.items() if dag_id in readable_dags]
     )
-    viewer = _Viewer(user)
+    viewer = _ListViewer(user)
     viewer.assume_permission(answerable_dags)
     next_cursor = None
     if len(dags_by_attempt) == query.limit:
         next_cursor = list(dags_by_attempt)[-1]
-    return _page(map(OpenRequest.leniently, request_records), viewer, next_cursor)
+    return _serialize_page(
+        map(StoredRequest.from_record_ignoring_errors, request_records), viewer, next_cursor
+    )
 
 
-def _page(requests: Iterable[OpenRequest], viewer: _Viewer, cursor: str | None) -> bytes:
+def _serialize_page(requests: Iterable[StoredRequest], viewer: _ListViewer, cursor: str | None) -> bytes:
     items = (
-        to_json(_detail(request.record) | _additions(request.once_counted(), viewer), inf_nan_mode="null")
+        to_json(
+            _build_hitl_detail(request.record) | _build_handoff_fields(request.apply_pending_vote(), viewer),
+            inf_nan_mode="null",
+        )
         for request in filter(is_pending, requests)
     )
     return b'{"hitl_details":[%b],"next_cursor":%b}' % (b",".join(items), to_json(cursor))
 
 
-def _detail(record: records.RequestRecord) -> dict[str, Any]:
+def _build_hitl_detail(record: records.RequestRecord) -> dict[str, Any]:
     """Return the fields of Airflow's HITL detail that describe a pending request."""
     row = cast("records.RequestRow", record.row)
     task = {name: getattr(record, name) for name in ("dag_id", "task_id", "map_index", "state", "try_number")}
@@ -181,16 +192,16 @@ def _detail(record: records.RequestRecord) -> dict[str, Any]:
     }
 
 
-class _Viewer(Viewer):
+class _ListViewer(Viewer):
     """The caller, with lookups that are shared by all requests in one response."""
 
     def __init__(self, user: BaseUser) -> None:
         super().__init__(user)
-        self.resume_delay = resume_delay()
-        self.unknown_users = functools.cache(unknown_users)
+        self.resume_delay = get_resume_delay()
+        self.find_unknown_users = functools.cache(find_unknown_users)
 
 
-async def shown(
+async def read_hitl_detail(
     task_key: TaskKey, try_number: int | None, user: BaseUser, airflow: AirflowClient
 ) -> dict[str, Any]:
     """Return one request that the caller may read, or an earlier try of it."""
@@ -209,17 +220,17 @@ async def shown(
     if try_number is not None and HAS_ANSWER_HISTORY:
         path += ["tries", str(try_number)]
     query = record.region.query if record and record.region else {}
-    detail = _content(await airflow.call(*path, query=query))
+    detail = _parse_airflow_response(await airflow.call_api(*path, query=query))
     is_latest = try_number in (None, (detail.get("task_instance") or {}).get("try_number"))
     if not is_latest and not HAS_ANSWER_HISTORY:
         raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
     if is_latest:
-        await run_in_threadpool(_enrich, [detail], user)
+        await run_in_threadpool(_add_handoff_fields, [detail], user)
     return {"handoff": None, **detail}
 
 
-def _content(reply: BufferedResponse) -> dict[str, Any]:
-    body = reply.json()
+def _parse_airflow_response(reply: BufferedResponse) -> dict[str, Any]:
+    body = reply.parse_json()
     if reply.status == 200 and isinstance(body, dict):
         return body
     detail = body.get("detail") if isinstance(body, dict) else None
@@ -230,33 +241,37 @@ def _content(reply: BufferedResponse) -> dict[str, Any]:
     raise ApiError(reply.status, "Airflow did not accept the request.", reasons=detail)
 
 
-def _enrich(details: list[dict[str, Any]], user: BaseUser) -> None:
+def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser) -> None:
     """Add the ``handoff`` and ``mine`` fields to Airflow's HITL details."""
-    task_keys = [shown_question.task_key_of(detail) for detail in details]
+    task_keys = [shown_question.parse_task_key(detail) for detail in details]
     records_by_key = {
-        record.coordinates: record for record in records.read_requests([key for key in task_keys if key])
+        record.task_key: record for record in records.read_requests([key for key in task_keys if key])
     }
-    viewer = _Viewer(user)
+    viewer = _ListViewer(user)
     for task_key, detail in zip(task_keys, details, strict=True):
         if task_key is not None and task_key in records_by_key:
-            detail.update(_additions(OpenRequest.leniently(records_by_key[task_key]), viewer))
+            detail.update(
+                _build_handoff_fields(
+                    StoredRequest.from_record_ignoring_errors(records_by_key[task_key]), viewer
+                )
+            )
         else:
             detail.update(handoff=None, mine=False)
 
 
-def _additions(request: OpenRequest, viewer: _Viewer) -> dict[str, Any]:
-    access = viewer.access(request)
-    facts = _facts(request.state, access, viewer) if request.state else None
+def _build_handoff_fields(request: StoredRequest, viewer: _ListViewer) -> dict[str, Any]:
+    access = viewer.check_access(request)
+    facts = _build_facts(request.state, access, viewer) if request.state else None
     return {"handoff": facts, "mine": access.denial is None}
 
 
-def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts:
+def _build_facts(state: RequestState, access: Access, viewer: _ListViewer) -> HandoffFacts:
     """Build the ``handoff`` field of a request."""
     now = datetime.now(timezone.utc)
-    assignees = open_to(state, now)
-    vote_progress = progress(state, now)
+    assignees = list_assignees_and_delegates(state, now)
+    vote_progress = compute_progress(state, now)
     suspended_at = access.request.record.updated_at
-    unknown_assignees = viewer.unknown_users(tuple(assignees))
+    unknown_assignees = viewer.find_unknown_users(tuple(assignees))
     answerable_at = None
     if suspended_at is not None:
         answerable_at = suspended_at + viewer.resume_delay
@@ -272,9 +287,9 @@ def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts
         expires_at=state.deadline,
         answerable_at=answerable_at,
         mine=access.denial is None,
-        assigned=_people(assignees),
+        assigned=_to_api_users(assignees),
         assigned_checked=unknown_assignees is not None,
-        warnings=[unknown_warning(user) for user in unknown_assignees or ()],
+        warnings=[describe_unknown_user(user) for user in unknown_assignees or ()],
         votes=[
             Vote(
                 by=vote.respondent.name if vote.respondent else None,
@@ -303,5 +318,5 @@ def _facts(state: RequestState, access: Access, viewer: _Viewer) -> HandoffFacts
     )
 
 
-def _people(users: Iterable[Respondent]) -> list[Person]:
+def _to_api_users(users: Iterable[Respondent]) -> list[Person]:
     return [Person(id=user.id, name=user.name) for user in users]

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import formats, keys
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import dags, records, xcoms
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Interrupt, RunError, RunStatus
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.lists import approval_keys
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.identity import require_session
 
 if TYPE_CHECKING:
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
 RETURN_VALUE = "return_value"
 #: The maximum size, in characters, of the result in a run's status.
-MAX_RESULT = 1 << 20
+MAX_RESULT_CHARS = 1 << 20
 
 
-class Run(NamedTuple):
+class RunPath(NamedTuple):
     """A Dag run in a URL. The Dag ID may be omitted if the run ID is unique."""
 
     dag_id: str | None
@@ -39,7 +39,7 @@ class RequestPath(NamedTuple):
     :param iteration: The loop iteration. Defaults to the latest.
     """
 
-    run: Run
+    run: RunPath
     key: str
     map_index: int | None
     iteration: int | None
@@ -49,15 +49,15 @@ class RequestPath(NamedTuple):
 Outcome = Mapping[str, Any]
 
 
-class Asked(NamedTuple):
+class RunRequest(NamedTuple):
     """A request of a run, with its approval key and its outcome, which is empty until it is decided."""
 
-    request: OpenRequest
+    request: StoredRequest
     key: str
     outcome: Outcome
 
 
-def _find_run(user: BaseUser, run_path: Run) -> records.RunRecord:
+def _find_run(user: BaseUser, run_path: RunPath) -> records.RunRecord:
     dag_id, run_id = run_path
     if dag_id is not None and not apiserver.may_access(user, "GET", "RUN", dag_id):
         raise ApiError(403, f"You may not read the runs of {dag_id}.")
@@ -75,37 +75,37 @@ def _find_run(user: BaseUser, run_path: Run) -> records.RunRecord:
     return runs[0]
 
 
-def find_by_key(user: BaseUser, path: RequestPath) -> OpenRequest:
+def find_request_by_key(user: BaseUser, path: RequestPath) -> StoredRequest:
     """Find a request by approval key. Blocks on the database."""
     run = _find_run(user, path.run)
     if not apiserver.may_access(user, "PUT", "HITL_DETAIL", run.dag_id):
         raise ApiError(403, f"You may not answer requests of {run.dag_id}.")
-    requests = _requests_with_key(run, path.key)
+    requests = _find_requests_by_key(run, path.key)
     if path.iteration is not None:
         requests = [request for request in requests if request.record.iteration == path.iteration]
         if not requests:
             raise ApiError(404, f"Request {path.key} does not exist in iteration {path.iteration}.")
     # In a loop, use the latest iteration.
     latest = {(request.record.task_id, request.record.map_index): request for request in requests}
-    return _only_instance(list(latest.values()), path.key, path.map_index)
+    return _pick_single_instance(list(latest.values()), path.key, path.map_index)
 
 
-def _requests_with_key(run: records.RunRecord, key: str) -> list[OpenRequest]:
+def _find_requests_by_key(run: records.RunRecord, key: str) -> list[StoredRequest]:
     """Return at least one request. If several tasks share a key, the task ID selects one."""
-    run_requests = asked_in(run)
+    run_requests = read_run_requests(run)
     by_key = [run_request.request for run_request in run_requests if run_request.key == key]
     by_task = [
         run_request.request for run_request in run_requests if run_request.request.record.task_id == key
     ]
     if by_key or by_task:
         return by_key or by_task
-    if key in approval_keys.of_dag(run.dag_id, None).values():
+    if key in approval_keys.read_approval_keys(run.dag_id, None).values():
         raise ApiError(404, f"Request {key} has not been created yet.")
     keys = ", ".join(sorted({run_request.key for run_request in run_requests})) or "none"
     raise ApiError(404, f"This run has no request {key}. Existing requests: {keys}.")
 
 
-def _only_instance(requests: list[OpenRequest], key: str, map_index: int | None) -> OpenRequest:
+def _pick_single_instance(requests: list[StoredRequest], key: str, map_index: int | None) -> StoredRequest:
     matches = [request for request in requests if map_index in (None, request.record.map_index)]
     indexes = sorted(request.record.map_index for request in matches or requests)
     if not matches and indexes == [-1]:
@@ -122,32 +122,37 @@ def _only_instance(requests: list[OpenRequest], key: str, map_index: int | None)
     return matches[0]
 
 
-def asked_in(run: records.RunRecord) -> list[Asked]:
+def read_run_requests(run: records.RunRecord) -> list[RunRequest]:
     """List a run's requests in order of creation. Blocks on the database."""
-    requests = [OpenRequest.leniently(record) for record in records.read_run_requests(run.dag_id, run.run_id)]
-    outcomes = outcomes_of([request for request in requests if request.status is not RequestStatus.OPEN])
+    requests = [
+        StoredRequest.from_record_ignoring_errors(record)
+        for record in records.read_run_requests(run.dag_id, run.run_id)
+    ]
+    outcomes = read_outcomes([request for request in requests if request.status is not RequestStatus.OPEN])
     run_requests = []
     for request in requests:
         record = request.record
         outcome = outcomes.get(request.record.ti_id, {})
         key = request.state.approval_key if request.state else outcome.get("approval_key")
         if not isinstance(key, str):
-            key = approval_keys.of_dag(record.dag_id, record.dag_version_id).get(record.task_id, "")
+            key = approval_keys.read_approval_keys(record.dag_id, record.dag_version_id).get(
+                record.task_id, ""
+            )
             if not key or "{{" in key or "{%" in key:
                 key = record.task_id
-        run_requests.append(Asked(request, key, outcome))
+        run_requests.append(RunRequest(request, key, outcome))
     return run_requests
 
 
-def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
+def read_outcomes(requests: Sequence[StoredRequest]) -> dict[str, Outcome]:
     """Read the outcomes of the latest attempts of *requests*, by attempt; blocks on the database."""
-    remaining_records = {request.record.coordinates: request.record for request in requests}
+    remaining_records = {request.record.task_key: request.record for request in requests}
     outcomes: dict[str, Outcome] = {}
     for name in (keys.XCom.OUTCOME, keys.XCom.OUTCOME_SUMMARY):
-        for task_key, value in xcoms.read_xcoms_of(remaining_records.values(), name).items():
-            outcome = unwrapped(value)
+        for task_key, value in xcoms.read_task_xcoms(remaining_records.values(), name).items():
+            outcome = strip_envelopes(value)
             record = remaining_records[task_key]
-            formats.OUTCOME.check(outcome)
+            formats.OUTCOME.check_version(outcome)
             # With a custom XCom backend, the value may be only a reference.
             if isinstance(outcome, Mapping) and isinstance(outcome.get("outcome"), str):
                 del remaining_records[task_key]
@@ -156,22 +161,22 @@ def outcomes_of(requests: Sequence[OpenRequest]) -> dict[str, Outcome]:
     return outcomes
 
 
-def status(user: BaseUser, run_path: Run) -> RunStatus:
+def read_run_status(user: BaseUser, run_path: RunPath) -> RunStatus:
     """Describe the state of a run; blocks on the database."""
     run = _find_run(user, run_path)
-    run_requests = asked_in(run)
+    run_requests = read_run_requests(run)
     interrupts = [
-        _interrupt(run_request) for run_request in run_requests if _awaits_answer(run_request.request)
+        _build_interrupt(run_request) for run_request in run_requests if _awaits_answer(run_request.request)
     ]
     run_status = "Interrupted" if interrupts else "Running"
     error = None
     result_fields: dict[str, Any] = {"result": None}
     if run.state == "success":
         run_status = "Completed"
-        result_fields = _result(user, run)
+        result_fields = _read_result_fields(user, run)
     elif run.state == "failed":
         run_status = "Failed"
-        error = _error(run_requests)
+        error = _build_run_error(run_requests)
     outcomes = [run_request.outcome["outcome"] for run_request in run_requests if run_request.outcome]
     return RunStatus(
         dag_id=run.dag_id,
@@ -185,7 +190,7 @@ def status(user: BaseUser, run_path: Run) -> RunStatus:
     )
 
 
-def _awaits_answer(request: OpenRequest) -> bool:
+def _awaits_answer(request: StoredRequest) -> bool:
     """Return whether a request is open, or its task has resumed without an answer, as for a reminder."""
     record = request.record
     if request.status is not RequestStatus.BUSY or request.state is None or record.row is None:
@@ -194,10 +199,10 @@ def _awaits_answer(request: OpenRequest) -> bool:
     has_same_row = record.state == "scheduled" or (
         record.queued_at and record.row.created_at < record.queued_at
     )
-    return bool(has_same_row) and withdrawal.withdrawn(request) is None
+    return bool(has_same_row) and withdrawal.describe_withdrawal(request) is None
 
 
-def _interrupt(run_request: Asked) -> Interrupt:
+def _build_interrupt(run_request: RunRequest) -> Interrupt:
     record = run_request.request.record
     state = run_request.request.state
     assert record.row is not None  # noqa: S101 - it is open
@@ -213,7 +218,7 @@ def _interrupt(run_request: Asked) -> Interrupt:
     )
 
 
-def _error(run_requests: Iterable[Asked]) -> RunError:
+def _build_run_error(run_requests: Iterable[RunRequest]) -> RunError:
     for request, _, outcome in run_requests:
         if isinstance(outcome.get("code"), str):
             task_fields = {
@@ -223,24 +228,24 @@ def _error(run_requests: Iterable[Asked]) -> RunError:
     return RunError(code="TaskFailed")
 
 
-def _result(user: BaseUser, run: records.RunRecord) -> dict[str, Any]:
+def _read_result_fields(user: BaseUser, run: records.RunRecord) -> dict[str, Any]:
     """Return the ``result`` field, and ``result_omitted`` if the result is too large."""
     if not apiserver.may_access(user, "GET", "XCOM", run.dag_id):
         return {"result": None}
     version = records.read_run_version(run.dag_id, run.run_id)
-    tasks = dags.read_dag(run.dag_id, version)
+    tasks = dags.read_serialized_tasks(run.dag_id, version)
     leaves = sorted(task_id for task_id, task in tasks.items() if not task.get("downstream_task_ids"))
-    size = xcoms.xcom_size(run.dag_id, run.run_id, RETURN_VALUE, leaves)
-    if size > MAX_RESULT:
+    size = xcoms.measure_xcom_chars(run.dag_id, run.run_id, RETURN_VALUE, leaves)
+    if size > MAX_RESULT_CHARS:
         # Each client that polls would make an API server worker load it.
-        text = f"The result has {size} characters, more than {MAX_RESULT}: read the XComs of "
+        text = f"The result has {size} characters, more than {MAX_RESULT_CHARS}: read the XComs of "
         text += f"{', '.join(leaves[:5])} individually through Airflow's REST API."
         return {"result": None, "result_omitted": text}
-    values = xcoms.read_xcoms(run.dag_id, run.run_id, RETURN_VALUE, task_ids=leaves)
+    values = xcoms.read_run_xcoms(run.dag_id, run.run_id, RETURN_VALUE, task_ids=leaves)
     result: dict[str, Any] = {}
     for task_id in leaves:
         values_by_index = {
-            task_key.map_index: unwrapped(value)
+            task_key.map_index: strip_envelopes(value)
             for task_key, value in values.items()
             if task_key.task_id == task_id
         }

@@ -12,9 +12,9 @@ from airflow_handoff._schema import entries, keys
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.attempts import Attempt
-from airflow_handoff._store.audit_log import Line, LogEntry
+from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
 from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
-from airflow_handoff.hitl.question import COMMENT, SEEN, Respondent
+from airflow_handoff.hitl.question import COMMENT, SEEN_KEY, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.server.services.audit import reading
 
@@ -23,117 +23,123 @@ MAX_ENTRIES = 5_000
 _CLOCK_SLACK = timedelta(seconds=1)
 
 
-def entries_of(record: RequestRecord, *events: str, of: Sequence[Attempt] | None = None) -> list[Line]:
+def read_attempt_entries(
+    record: RequestRecord, *events: str, from_attempts: Sequence[Attempt] | None = None
+) -> list[AnyLogEntry]:
     """Read the audit log entries of some attempts, by default all of this task instance.
 
     :raises FormatTooNew: If a later release wrote one of them.
     """
-    if of is None:
-        of = attempts.read(record).all
-    ids = {attempt.id for attempt in of}
-    try_numbers = {attempt.try_number for attempt in of}
-    since = keys.created_at(ids)
+    if from_attempts is None:
+        from_attempts = attempts.read_attempts(record).all
+    ids = {attempt.id for attempt in from_attempts}
+    try_numbers = {attempt.try_number for attempt in from_attempts}
+    since = keys.decode_earliest_creation_time(ids)
 
-    def belongs_to_attempts(entry: Line) -> bool:
+    def belongs_to_attempts(entry: AnyLogEntry) -> bool:
         if entry.details.ti_id is not None:
             return entry.details.ti_id in ids
-        return entry.try_number in try_numbers and entry.when >= since  # Format version 1
+        return entry.try_number in try_numbers and entry.logged_at >= since  # Format version 1
 
-    log_entries = reading.read_entries(record.coordinates, *events, limit=MAX_ENTRIES)
-    audit_log.require_supported(log_entries)
+    log_entries = reading.read_entries(record.task_key, *events, limit=MAX_ENTRIES)
+    audit_log.require_supported_format(log_entries)
     return list(filter(belongs_to_attempts, log_entries))
 
 
 def describe_attempts(record: RequestRecord) -> AttemptsInfo:
     """Describe the attempts since the last clear."""
-    ids = [attempt.id for attempt in attempts.read(record).current]
-    queued_entries = early_callbacks(record.coordinates, record)
+    ids = [attempt.id for attempt in attempts.read_attempts(record).current]
+    queued_entries = read_early_callbacks(record.task_key, record)
     return AttemptsInfo(
         ids=ids,
-        log_complete=audit_log.reaches_back_to(keys.created_at(ids) + _CLOCK_SLACK),
+        log_complete=audit_log.is_complete_since(keys.decode_earliest_creation_time(ids) + _CLOCK_SLACK),
         callbacks={entry.details.idempotency or "": entry.details.content_sha256 for entry in queued_entries},
     )
 
 
-def early_callbacks(task_key: TaskKey, record: RequestRecord | None) -> list[LogEntry[entries.Callback]]:
+def read_early_callbacks(task_key: TaskKey, record: RequestRecord | None) -> list[LogEntry[entries.Callback]]:
     """Read the early callbacks of this run that no attempt before the last clear has used."""
     log_entries = reading.read_entries(task_key._replace(iteration=None), Event.CALLBACK, limit=MAX_ENTRIES)
-    audit_log.require_supported(log_entries)
+    audit_log.require_supported_format(log_entries)
     queued_entries = [
         entry
-        for entry in audit_log.only(log_entries, entries.Callback)
+        for entry in audit_log.filter_by_kind(log_entries, entries.Callback)
         if entry.details.held and entry.details.iteration in (None, task_key.iteration)
     ]
     if not queued_entries:
         return []
-    since = last_started_over(task_key, record)
-    return [entry for entry in queued_entries if entry.when >= since]
+    since = read_last_reset_time(task_key, record)
+    return [entry for entry in queued_entries if entry.logged_at >= since]
 
 
-def last_started_over(task_key: TaskKey, record: RequestRecord | None) -> datetime:
+def read_last_reset_time(task_key: TaskKey, record: RequestRecord | None) -> datetime:
     """Return when the run was created, or when the last attempt before a clear ended."""
-    cleared_attempts = attempts.read(record).cleared if record else ()
+    cleared_attempts = attempts.read_attempts(record).cleared if record else ()
     end_dates = [
         attempt.end_date
         for attempt in cleared_attempts
         if attempt.end_date and attempt.try_number and attempt.state != "upstream_failed"
     ]
-    return max([attempts.run_created_at(task_key.dag_id, task_key.run_id), *end_dates])
+    return max([attempts.read_run_creation_time(task_key.dag_id, task_key.run_id), *end_dates])
 
 
-def threads(record: RequestRecord) -> list[Any]:
+def read_notification_threads(record: RequestRecord) -> list[Any]:
     """Return the notification threads of the previous attempt, if it was cleared while pending."""
-    all_attempts = attempts.read(record).all
+    all_attempts = attempts.read_attempts(record).all
     if len(all_attempts) < 2:
         return []
     state = RequestState.from_kwargs(all_attempts[-2].next_kwargs)
     return list(state.threads.items()) if state else []
 
 
-def reassignments(record: RequestRecord) -> list[Any]:
+def read_reassignments(record: RequestRecord) -> list[Any]:
     """Return the reassignments as ``[from, to]``, oldest first. They survive a clear."""
-    log_entries = audit_log.only(entries_of(record, Event.REASSIGNED), entries.Reassigned)
+    log_entries = audit_log.filter_by_kind(read_attempt_entries(record, Event.REASSIGNED), entries.Reassigned)
     return [
         [entry.details.delegator, entry.details.receiver] for entry in log_entries if entry.details.receiver
     ]
 
 
-def once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
+def read_once_results(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     """Return the ``name`` of each ``once()`` call that ran, with its ``value`` if that is available."""
     results = []
-    log_entries = entries_of(record, Event.ONCE, of=_current(record, after_try))
-    for once in (entry.details for entry in audit_log.only(log_entries, entries.Once)):
+    log_entries = read_attempt_entries(
+        record, Event.ONCE, from_attempts=_read_attempts_since_clear(record, after_try)
+    )
+    for once in (entry.details for entry in audit_log.filter_by_kind(log_entries, entries.Once)):
         result: dict[str, Any] = {"name": once.name}
         if once.has_plain_value:
             result["value"] = once.value
         if once.encrypted is not None:
             with contextlib.suppress(ValueError):
-                result["value"] = audit_log.decrypt(once.encrypted)
+                result["value"] = audit_log.decrypt_value(once.encrypted)
         results.append(result)
     return results
 
 
-def answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
+def recover_answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     """Return the answers since the last clear, oldest first. The one in the HITL row has ``stands``."""
-    current_attempts = _current(record, after_try)
+    current_attempts = _read_attempts_since_clear(record, after_try)
     recovered_answers = list[dict[str, Any]]()
-    for entry in entries_of(record, Event.ANSWER, Event.OUTCOME, of=current_attempts):
+    for entry in read_attempt_entries(record, Event.ANSWER, Event.OUTCOME, from_attempts=current_attempts):
         match entry.details:
             case entries.Answer(chosen_options=list()) as answer:
-                recovered_answers.append(_from_entry(entry, answer))
+                recovered_answers.append(_build_answer_from_entry(entry, answer))
             case entries.Outcome(kind="approval", outcome="timed_out" | "withdrawn"):
                 recovered_answers.clear()
             case entries.Unreadable():  # It may have replaced or cancelled the earlier votes.
                 recovered_answers.clear()
-    row = attempts.latest_row(record, current_attempts) if current_attempts else None
+    row = attempts.read_latest_row(record, current_attempts) if current_attempts else None
     if (
         row
         and row.responded_by
         and row.responded_at
-        and row.responded_at >= keys.created_at([current_attempts[0].id])
+        and row.responded_at >= keys.decode_earliest_creation_time([current_attempts[0].id])
     ):
-        row_answer = _from_row(row)
-        if recovered_answers and _choice(recovered_answers[-1]) == _choice(row_answer):
+        row_answer = _build_answer_from_row(row)
+        if recovered_answers and _get_user_and_options(recovered_answers[-1]) == _get_user_and_options(
+            row_answer
+        ):
             # Unlike the audit log, the row has a callback's payload.
             recovered_answers[-1].update(
                 {name: row_answer[name] for name in ("stands", "params_input", "responded_at")}
@@ -146,16 +152,16 @@ def answers(record: RequestRecord, after_try: int) -> list[dict[str, Any]]:
     return [answer for answer in recovered_answers if answer["params_input"] is not None]
 
 
-def _current(record: RequestRecord, after_try: int) -> list[Attempt]:
-    return [attempt for attempt in attempts.read(record).current if attempt.try_number > after_try]
+def _read_attempts_since_clear(record: RequestRecord, after_try: int) -> list[Attempt]:
+    return [attempt for attempt in attempts.read_attempts(record).current if attempt.try_number > after_try]
 
 
-def _choice(answer: dict[str, Any]) -> tuple[str, list[str]]:
+def _get_user_and_options(answer: dict[str, Any]) -> tuple[str, list[str]]:
     return answer["respondent"]["id"], answer["chosen_options"]
 
 
-def _from_entry(entry: Line, answer: entries.Answer) -> dict[str, Any]:
-    respondent = answer.respondent.model_dump() if answer.respondent else entry.who
+def _build_answer_from_entry(entry: AnyLogEntry, answer: entries.Answer) -> dict[str, Any]:
+    respondent = answer.respondent.model_dump() if answer.respondent else entry.owner
     params_input = None
     if "params_input" not in answer.omitted:
         params_input = answer.params_input or {}
@@ -166,16 +172,16 @@ def _from_entry(entry: Line, answer: entries.Answer) -> dict[str, Any]:
         "digest": answer.digest,
         "on_behalf_of": answer.on_behalf_of and answer.on_behalf_of.model_dump(),
         "params_input": params_input,
-        "respondent": Respondent.of(respondent).model_dump(),
-        "responded_at": (answer.responded_at or entry.when).isoformat(),
+        "respondent": Respondent.from_value(respondent).model_dump(),
+        "responded_at": (answer.responded_at or entry.logged_at).isoformat(),
         "level": answer.level or 0,
     }
 
 
-def _from_row(row: RequestRow) -> dict[str, Any]:
+def _build_answer_from_row(row: RequestRow) -> dict[str, Any]:
     # The row does not show whether its comment field is declared. The task returns the text to such a field.
     is_text = isinstance(row.params_input.get(COMMENT), str)
-    omitted_fields = (SEEN, COMMENT) if is_text else (SEEN,)
+    omitted_fields = (SEEN_KEY, COMMENT) if is_text else (SEEN_KEY,)
     return {
         "stands": True,
         "chosen_options": list(row.chosen_options),
@@ -183,7 +189,7 @@ def _from_row(row: RequestRow) -> dict[str, Any]:
             name: value for name, value in row.params_input.items() if name not in omitted_fields
         },
         "comment": row.params_input[COMMENT] if is_text else None,
-        "respondent": Respondent.of(row.responded_by).model_dump(),
+        "respondent": Respondent.from_value(row.responded_by).model_dump(),
         "responded_at": row.responded_at and row.responded_at.isoformat(),
         "asked": {"subject": row.subject, "body": row.body, "options": list(row.options)},
     }

@@ -9,18 +9,18 @@ from datetime import datetime, timezone
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import accounts, apiserver
-from airflow_handoff.hitl.approvers import MayNot, eligibility, open_to
+from airflow_handoff.hitl.approvers import Ineligible, evaluate_eligibility, list_assignees_and_delegates
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import closed_options
-from airflow_handoff.server.services.request import OpenRequest
-from airflow_handoff.server.services.users.identity import SignedUser, account_of, respondent
+from airflow_handoff.hitl.verdict import list_closed_options
+from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.users.identity import SignedUser, resolve_account, to_respondent
 from airflow_handoff.server.services.users.respondents import (
     Delegations,
-    link_denial,
+    apply_current_rules,
+    find_link_denial,
     may_answer,
     read_delegations,
-    with_live_rules,
 )
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class Access:
     :param on_behalf_of: The delegator for whom the user would answer.
     """
 
-    request: OpenRequest
+    request: StoredRequest
     respondent: Respondent
     denial: Denial | None = None
     on_behalf_of: Respondent | None = None
@@ -57,7 +57,7 @@ class Access:
         state = self.request.state
         if state is None:
             return False
-        return bool(state.vote_of(self.respondent) or state.vote_of(self.on_behalf_of or self.respondent))
+        return bool(state.find_vote(self.respondent) or state.find_vote(self.on_behalf_of or self.respondent))
 
     @property
     def closed_options(self) -> tuple[str, ...]:
@@ -67,7 +67,7 @@ class Access:
         state = self.request.state
         if state is None:
             return ()
-        return closed_options(state, self.respondent, self.on_behalf_of)
+        return list_closed_options(state, self.respondent, self.on_behalf_of)
 
 
 class Viewer:
@@ -79,43 +79,48 @@ class Viewer:
     def __init__(self, user: BaseUser | SignedUser) -> None:
         self.user = user
         self._dag_denials: dict[str, Denial | None] = {}
-        self._admitted: dict[tuple[Respondent, ...], tuple[Respondent, bool]] = {}
+        self._assignment_cache: dict[tuple[Respondent, ...], tuple[Respondent, bool]] = {}
 
     @functools.cached_property
     def delegations(self) -> Delegations:
         """All current delegations."""
         return read_delegations()
 
-    def access(self, request: OpenRequest) -> Access:
+    def check_access(self, request: StoredRequest) -> Access:
         """Return whether the user may answer, whatever the answer is."""
         has_assignees = request.state is not None and bool(request.state.question.assigned_users)
         delegations = self.delegations if has_assignees else ()
-        request = with_live_rules(request, self.user, delegations)
+        request = apply_current_rules(request, self.user, delegations)
         state = request.state
         now = datetime.now(timezone.utc)
-        assignees = open_to(state, now) if state else ()
-        approver, is_admitted = self.admission(assignees)
-        if denial := self.dag_denial(request.record.dag_id):
+        assignees = list_assignees_and_delegates(state, now) if state else ()
+        approver, is_admitted = self.check_assignment(assignees)
+        if denial := self.find_dag_denial(request.record.dag_id):
             return Access(request, approver, denial)
         if state is None:
-            return Access(request, approver, self._row_denial(request))
-        user_eligibility = eligibility(state, approver, now, admitted=is_admitted)
-        if isinstance(user_eligibility, MayNot):
-            return Access(request, approver, Denial(user_eligibility.reason, user_eligibility.because))
-        return Access(request, approver, self._inherited_vote(state, approver), user_eligibility.on_behalf_of)
+            return Access(request, approver, self._find_row_denial(request))
+        user_eligibility = evaluate_eligibility(state, approver, now, admitted=is_admitted)
+        if isinstance(user_eligibility, Ineligible):
+            return Access(request, approver, Denial(user_eligibility.reason, user_eligibility.cause))
+        return Access(
+            request,
+            approver,
+            self._find_inherited_vote_denial(state, approver),
+            user_eligibility.on_behalf_of,
+        )
 
-    def admission(self, assignees: Iterable[Respondent]) -> tuple[Respondent, bool]:
+    def check_assignment(self, assignees: Iterable[Respondent]) -> tuple[Respondent, bool]:
         """Return the user as these assignees refer to them, and whether the auth manager admits them."""
         key = tuple(assignees)
-        if key not in self._admitted:
-            self._admitted[key] = respondent(self.user, key), may_answer(self.user, key)
-        return self._admitted[key]
+        if key not in self._assignment_cache:
+            self._assignment_cache[key] = to_respondent(self.user, key), may_answer(self.user, key)
+        return self._assignment_cache[key]
 
     def assume_permission(self, dag_ids: Iterable[str]) -> None:
         """Record Dags for which the caller has already checked the permission to answer."""
         self._dag_denials.update(dict.fromkeys(dag_ids))
 
-    def dag_denial(self, dag_id: str) -> Denial | None:
+    def find_dag_denial(self, dag_id: str) -> Denial | None:
         """Return why the user may not answer any request of a Dag."""
         if accounts.is_deactivated(self.user):
             return Denial("Your account is deactivated.", None)
@@ -125,30 +130,30 @@ class Viewer:
 
     def _look_up_dag_denial(self, dag_id: str) -> Denial | None:
         if isinstance(self.user, SignedUser):
-            reason = link_denial(self.user, dag_id)
+            reason = find_link_denial(self.user, dag_id)
             return Denial(reason, "barred") if reason else None
         if apiserver.may_access(self.user, "PUT", "HITL_DETAIL", dag_id):
             return None
         return Denial(f"You may not answer requests of the Dag {dag_id}.", None)
 
-    def _row_denial(self, request: OpenRequest) -> Denial | None:
+    def _find_row_denial(self, request: StoredRequest) -> Denial | None:
         """Apply Airflow's rule, which compares only IDs, to another provider's or a program's request."""
         assignee_ids = []
         if request.record.row:
             assignee_ids = [assignee["id"] for assignee in request.record.row.assignees]
         if isinstance(self.user, SignedUser) or (
-            assignee_ids and not apiserver.admits(self.user, assignee_ids)
+            assignee_ids and not apiserver.is_authorized_assignee(self.user, assignee_ids)
         ):
             return Denial(f"{self.user.get_name()} is not assigned to this request.", "not_assigned")
         return None
 
-    def _inherited_vote(self, state: RequestState, approver: Respondent) -> Denial | None:
+    def _find_inherited_vote_denial(self, state: RequestState, approver: Respondent) -> Denial | None:
         """Keep a new account from changing the vote of a deleted account with the same name."""
-        vote = state.vote_of(approver)
+        vote = state.find_vote(approver)
         if (
             vote is None
             or vote.responded_at is None
-            or not accounts.is_newer(account_of(self.user), vote.responded_at)
+            or not accounts.is_created_after(resolve_account(self.user), vote.responded_at)
         ):
             return None
         return Denial(

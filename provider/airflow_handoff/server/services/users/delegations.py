@@ -17,22 +17,26 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import answers, audit_log, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation
-from airflow_handoff.hitl.approvers import open_to, turns
+from airflow_handoff.hitl.approvers import find_eligible_users, list_assignees_and_delegates
 from airflow_handoff.hitl.delegation import Delegated
 from airflow_handoff.hitl.delivery import revocations
 from airflow_handoff.hitl.question import Respondent
-from airflow_handoff.hitl.state import NOTIFY, Delegation, RequestState
+from airflow_handoff.hitl.state import NOTIFY_KEY, Delegation, RequestState
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.services.answers.answer import POLL_INTERVAL, RUNNING_WAIT, wake
+from airflow_handoff.server.services.answers.answer import (
+    POLL_SECONDS,
+    RUNNING_WAIT_SECONDS,
+    resume_without_answer,
+)
 from airflow_handoff.server.services.answers.validation import require_pending
-from airflow_handoff.server.services.request import OpenRequest, RequestStatus
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
 from airflow_handoff.server.services.users.access import Viewer
-from airflow_handoff.server.services.users.identity import respondent
+from airflow_handoff.server.services.users.identity import to_respondent
 from airflow_handoff.server.services.users.respondents import (
-    unknown_users,
-    with_live_rules,
-    without_inherited,
+    apply_current_rules,
+    drop_inherited_delegations,
+    find_unknown_users,
 )
 
 if TYPE_CHECKING:
@@ -41,17 +45,21 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-def listed() -> list[Delegated]:
+def list_delegations() -> list[Delegated]:
     """Return the current and scheduled delegations."""
-    return _holding(variables.stored(delegation.VARIABLE))
+    return _parse_unexpired(variables.read_from_database(delegation.VARIABLE))
 
 
-def _holding(variable_value: str | None) -> list[Delegated]:
+def _parse_unexpired(variable_value: str | None) -> list[Delegated]:
     now = datetime.now(timezone.utc)
-    return [grant for grant in without_inherited(delegation.read(variable_value)) if grant.until > now]
+    return [
+        grant
+        for grant in drop_inherited_delegations(delegation.parse_delegations(variable_value))
+        if grant.until > now
+    ]
 
 
-def delegate(
+def create_delegation(
     user: BaseUser, delegator: str | None, receiver: str, until: datetime, start: datetime | None = None
 ) -> tuple[Delegated, int]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
@@ -62,26 +70,26 @@ def delegate(
     :returns: The delegation, and the number of pending requests that were updated.
     """
     now = datetime.now(timezone.utc)
-    approver = respondent(user)
+    approver = to_respondent(user)
     delegator, delegator_id = _resolve_delegator(user, delegator)
-    receiver = identity.as_in_account(receiver)
-    until = _aware(until)
-    start = max(_aware(start or now), now)
+    receiver = identity.normalize_username(receiver)
+    until = _assume_utc(until)
+    start = max(_assume_utc(start or now), now)
     if until <= start:
         expected = "in the future" if start == now else "after start"
         raise ApiError(400, f"until must be {expected}, got {until.isoformat()}.")
-    receiving_user = Respondent.of(receiver)
-    if unknown_users([receiving_user]):
+    receiving_user = Respondent.from_value(receiver)
+    if find_unknown_users([receiving_user]):
         raise ApiError(400, f"Unknown user {receiver}. Check the username.")
     if receiver in (delegator, delegator_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
-    delegator_account = user if delegator_id else identity.find_account(Respondent.of(delegator))
+    delegator_account = user if delegator_id else identity.find_account(Respondent.from_value(delegator))
     if not _may_answer(delegator_account, None):
         raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
     if not _may_answer(identity.find_account(receiving_user), None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
-    email = accounts.email_of(delegator_account) or None
-    first_logins.record([delegator, receiver])
+    email = accounts.get_trusted_email(delegator_account) or None
+    first_logins.record_accounts([delegator, receiver])
     new_delegation = Delegated(
         delegator=delegator,
         delegator_id=delegator_id,
@@ -101,7 +109,7 @@ def delegate(
             or grant.until <= start
             or (grant.start or now) >= until
         ]
-        if len(retained) >= delegation.MOST:
+        if len(retained) >= delegation.MAX_DELEGATIONS:
             raise ApiError(409, f"The limit of {len(retained)} delegations is reached. End one first.")
         if sum(grant.delegator == delegator for grant in retained) >= delegation.MAX_PER_USER:
             raise ApiError(
@@ -111,32 +119,34 @@ def delegate(
 
     omitted_fields = None if new_delegation.start else {"start"}
     fields = new_delegation.model_dump(mode="json", by_alias=True, exclude=omitted_fields)
-    updated_records = _change(approver, add_delegation, entries.Delegation.model_validate(fields))
+    updated_records = _update_delegations(approver, add_delegation, entries.Delegation.model_validate(fields))
     if new_delegation.start is None:
         _notify_delegate(new_delegation, updated_records)
     return new_delegation, len(updated_records)
 
 
-def _aware(timestamp: datetime) -> datetime:
+def _assume_utc(timestamp: datetime) -> datetime:
     return timestamp.replace(tzinfo=timestamp.tzinfo or timezone.utc)
 
 
 def _notify_delegate(new_delegation: Delegated, updated_records: Sequence[RequestRecord]) -> None:
     """Send one notification for all pending requests: that of the most urgent one, which counts the rest."""
     now = datetime.now(timezone.utc)
-    receiver = Respondent.of(new_delegation.receiver)
+    receiver = Respondent.from_value(new_delegation.receiver)
     pending_requests = []
-    for request in map(OpenRequest.leniently, updated_records):
+    for request in map(StoredRequest.from_record_ignoring_errors, updated_records):
         if (state := request.state) is not None:
-            state = state.model_copy(update={"delegations": new_delegation.within(state)})
+            state = state.model_copy(update={"delegations": new_delegation.match_assignees(state)})
             slots = (
-                slot for voter, slot in turns(state, now).items() if slot and voter.is_one_of([receiver])
+                slot
+                for voter, slot in find_eligible_users(state, now).items()
+                if slot and voter.is_one_of([receiver])
             )
-            if any(state.vote_of(slot) is None for slot in slots):
+            if any(state.find_vote(slot) is None for slot in slots):
                 pending_requests.append((state, request.record.ti_id))
     note = ""
     if len(pending_requests) > 1:
-        inbox_url = f"{apiserver.base_url().rstrip('/')}/handoff/inbox"
+        inbox_url = f"{apiserver.get_base_url().rstrip('/')}/handoff/inbox"
         note = (
             f"You now answer {len(pending_requests)} pending requests for {new_delegation.delegator}. "
             f"See all of them at {inbox_url}"
@@ -151,17 +161,19 @@ def _notify_delegate(new_delegation: Delegated, updated_records: Sequence[Reques
             return
 
 
-def concerning(user: BaseUser) -> tuple[list[Delegated], list[Delegated]]:
+def list_user_delegations(user: BaseUser) -> tuple[list[Delegated], list[Delegated]]:
     """Return the current and scheduled delegations from *user* and those to them, earliest first."""
-    approver = respondent(user)
+    approver = to_respondent(user)
     now = datetime.now(timezone.utc)
-    delegations = sorted(listed(), key=lambda grant: (grant.start or now, grant.until))
+    delegations = sorted(list_delegations(), key=lambda grant: (grant.start or now, grant.until))
     outgoing = [grant for grant in delegations if grant.delegator in approver.known_by]
     incoming = [grant for grant in delegations if grant.receiver in approver.known_by]
     return outgoing, incoming
 
 
-def end(user: BaseUser, delegator: str | None, receiver: str, until: datetime | None = None) -> int:
+def end_delegation(
+    user: BaseUser, delegator: str | None, receiver: str, until: datetime | None = None
+) -> int:
     """End the delegations between two users, and return how many open requests that changed.
 
     :param until: End only the one with this expiry.
@@ -179,16 +191,16 @@ def end(user: BaseUser, delegator: str | None, receiver: str, until: datetime | 
         return retained
 
     details = entries.Delegation(delegator=delegator, receiver=receiver, ended=datetime.now(timezone.utc))
-    return len(_change(respondent(user), remove_delegation, details))
+    return len(_update_delegations(to_respondent(user), remove_delegation, details))
 
 
-def reassignable(request: OpenRequest, user: BaseUser) -> tuple[list[Respondent], list[Respondent]]:
+def list_reassignable(request: StoredRequest, user: BaseUser) -> tuple[list[Respondent], list[Respondent]]:
     """Return the assignments that *user* may reassign, as their own and those of other users.
 
     Reassigning another user, even a deactivated one, requires permission to edit Variables, which also allows
     creating any delegation.
     """
-    access = Viewer(user).access(request)
+    access = Viewer(user).check_access(request)
     if (state := access.request.state) is None or request.status is not RequestStatus.OPEN:
         return [], []
     assignees = state.question.assigned_users
@@ -203,24 +215,24 @@ def reassignable(request: OpenRequest, user: BaseUser) -> tuple[list[Respondent]
     return own_assignments, [assignee for assignee in assignees if assignee not in own_assignments]
 
 
-def reassign(
-    request: OpenRequest, user: BaseUser, delegator: str | None, receiver: str, note: str
+def reassign_request(
+    request: StoredRequest, user: BaseUser, delegator: str | None, receiver: str, note: str
 ) -> Delegation:
     """Reassign a request from *delegator*, which defaults to the caller, to *receiver*.
 
     This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
     """
     require_pending(request)
-    receiver = identity.as_in_account(receiver)
+    receiver = identity.normalize_username(receiver)
     state = request.state
     record = request.record
-    caller = respondent(user)
-    new_assignee = Respondent.of(receiver)
+    caller = to_respondent(user)
+    new_assignee = Respondent.from_value(receiver)
     if state is None or not state.question.assigned_users:
         raise ApiError(
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
-    own_assignments, other_assignments = reassignable(request, user)
+    own_assignments, other_assignments = list_reassignable(request, user)
     candidates = own_assignments
     if delegator:
         candidates = [
@@ -234,19 +246,21 @@ def reassign(
             "user requires permission to edit Variables.",
         )
     assignee = candidates[0]
-    current_state = with_live_rules(request, user).state or state
-    if objection := _against(current_state, record.dag_id, new_assignee):
+    current_state = apply_current_rules(request, user).state or state
+    if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):
         raise ApiError(400, objection)
     reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
     reassignments = (
         *(earlier for earlier in state.reassignments if earlier.delegator != assignee.id),
         reassignment,
     )
-    users = open_to(state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc))
-    kwargs = RequestState.amended(record.next_kwargs, reassignments=reassignments)
+    users = list_assignees_and_delegates(
+        state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc)
+    )
+    kwargs = RequestState.amend_kwargs(record.next_kwargs, reassignments=reassignments)
     detail = f"{new_assignee.name} for {assignee.name}, reassigned by {caller.name}"
     details = entries.Reassigned(detail=detail, note=note, delegator=assignee.id, receiver=receiver)
-    if not answers.reassign(
+    if not answers.store_assignees(
         record, kwargs, [assignee.model_dump() for assignee in users], caller.name, details
     ):
         raise ApiError(409, "This request has changed. Reload it and try again.")
@@ -259,20 +273,20 @@ def _notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
 
     Notifiers are Dag code, so they must run in the task.
     """
-    event = {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY: True, "note": note}
-    return bool(state.notified) and wake(ti_id, event)
+    event = {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY_KEY: True, "note": note}
+    return bool(state.notified) and resume_without_answer(ti_id, event)
 
 
 def can_verify_user(name: str) -> bool:
     """Return whether the auth manager supports checking that a user exists."""
-    return unknown_users([Respondent.of(name)]) is not None
+    return find_unknown_users([Respondent.from_value(name)]) is not None
 
 
-def _against(state: RequestState, dag_id: str, user: Respondent) -> str | None:
+def _find_reassignment_problem(state: RequestState, dag_id: str, user: Respondent) -> str | None:
     """Return why the request cannot be reassigned to *user*, or ``None``."""
     if user.is_one_of(state.question.assigned_users):
         return f"{user.name} is already assigned. Choose another user."
-    if unknown_users([user]):
+    if find_unknown_users([user]):
         return f"Unknown user {user.name}. Check the username."
     if state.policy and (reason := state.policy.excludes(user)):
         return reason
@@ -293,23 +307,23 @@ def _may_answer(account: BaseUser | None, dag_id: str | None) -> bool:
 
 def _resolve_delegator(user: BaseUser, delegator: str | None) -> tuple[str, str | None]:
     """Return the delegator's name, and their ID if the delegator is the caller."""
-    approver = respondent(user)
+    approver = to_respondent(user)
     if delegator:
-        delegator = identity.as_in_account(delegator)
+        delegator = identity.normalize_username(delegator)
     if not delegator or delegator in approver.known_by:
         name = approver.name if approver.name in approver.known_by else approver.id
         return name, approver.id
-    _check_variables(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
+    _require_self_or_variable_editor(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
     return delegator, None
 
 
-def _check_variables(user: BaseUser, approver: str, variable_name: str, action: str) -> None:
+def _require_self_or_variable_editor(user: BaseUser, approver: str, variable_name: str, action: str) -> None:
     """Require that the caller is *approver* or has permission to edit Variables."""
-    if approver not in respondent(user).known_by and not apiserver.may_edit_variable(user, variable_name):
+    if approver not in to_respondent(user).known_by and not apiserver.may_edit_variable(user, variable_name):
         raise ApiError(403, f"Only {approver}, or a user with permission to edit Variables, can {action}.")
 
 
-def _sentence(delegations: Sequence[Delegation]) -> str:
+def _describe_delegations(delegations: Sequence[Delegation]) -> str:
     descriptions = [
         f"{grant.receiver} for {grant.delegator} until {grant.until.isoformat()}" for grant in delegations
     ]
@@ -323,20 +337,23 @@ def revoke_links(user: BaseUser, approver: str) -> tuple[datetime, int]:
 
     :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
     """
-    caller = respondent(user)
+    caller = to_respondent(user)
     now = datetime.now(timezone.utc)
-    _check_variables(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
-    entry = audit_log.entry(entries.LinksRevoked(person=approver, ended=now), None, caller.name)
-    variables.change(
+    _require_self_or_variable_editor(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
+    entry = audit_log.build_entry(entries.LinksRevoked(person=approver, ended=now), None, caller.name)
+    variables.update_variable(
         revocations.VARIABLE,
         lambda variable_value: revocations.add_revocation(variable_value, approver, now),
         entry,
     )
-    states = (OpenRequest.leniently(record).state for record in answers.pending([approver]))
+    states = (
+        StoredRequest.from_record_ignoring_errors(record).state
+        for record in answers.iter_pending_requests([approver])
+    )
     return now, sum(state.signed_links for state in states if state)
 
 
-def _change(
+def _update_delegations(
     caller: Respondent,
     apply_change: Callable[[list[Delegated]], list[Delegated]],
     details: entries.Delegation,
@@ -345,21 +362,25 @@ def _change(
     affected: set[Delegated] = set()
 
     def compute_value(variable_value: str | None) -> str:
-        before = _holding(variable_value)
+        before = _parse_unexpired(variable_value)
         after = apply_change(before)
         affected.update(set(before) ^ set(after))
-        return delegation.written(after)
+        return delegation.serialize_delegations(after)
 
-    variables.change(delegation.VARIABLE, compute_value, audit_log.entry(details, None, caller.name))
+    variables.update_variable(
+        delegation.VARIABLE, compute_value, audit_log.build_entry(details, None, caller.name)
+    )
     names = {name for grant in affected for name in grant.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
     changed_at = datetime.now(timezone.utc)
-    while any(_is_suspending(record, changed_at) for record in answers.pending(names, running=True)):
-        time.sleep(POLL_INTERVAL)
-    active_delegations = listed()
+    while any(
+        _is_suspending(record, changed_at) for record in answers.iter_pending_requests(names, running=True)
+    ):
+        time.sleep(POLL_SECONDS)
+    active_delegations = list_delegations()
     return [
         record
-        for record in answers.pending(names)
+        for record in answers.iter_pending_requests(names)
         if _update_request(record, active_delegations, caller.name)
     ]
 
@@ -368,25 +389,35 @@ def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
     """Return whether a task started shortly before a change. One that runs for longer is not waited for."""
     if record.row is None or record.row.responded_at or record.queued_at is None:
         return False
-    return datetime.now(timezone.utc) - timedelta(seconds=RUNNING_WAIT) < record.queued_at <= changed_at
+    return (
+        datetime.now(timezone.utc) - timedelta(seconds=RUNNING_WAIT_SECONDS) < record.queued_at <= changed_at
+    )
 
 
 def _update_request(record: RequestRecord, active_delegations: list[Delegated], username: str) -> bool:
     """Update a request's copy of the delegations, which is used for the inbox and for notifications."""
-    state = OpenRequest.leniently(record).state
+    state = StoredRequest.from_record_ignoring_errors(record).state
     if state is None:
         return False
-    applicable_delegations = delegation.concerning(active_delegations, state, datetime.now(timezone.utc))
+    applicable_delegations = delegation.select_for_request(
+        active_delegations, state, datetime.now(timezone.utc)
+    )
     users = [
         assignee.model_dump()
-        for assignee in open_to(state.model_copy(update={"delegations": applicable_delegations}))
+        for assignee in list_assignees_and_delegates(
+            state.model_copy(update={"delegations": applicable_delegations})
+        )
     ]
     if set(applicable_delegations) == set(state.delegations):
         return False
     try:
-        kwargs = RequestState.amended(record.next_kwargs, delegations=applicable_delegations)
-        return answers.reassign(
-            record, kwargs, users, username, entries.Delegation(detail=_sentence(applicable_delegations))
+        kwargs = RequestState.amend_kwargs(record.next_kwargs, delegations=applicable_delegations)
+        return answers.store_assignees(
+            record,
+            kwargs,
+            users,
+            username,
+            entries.Delegation(detail=_describe_delegations(applicable_delegations)),
         )
     except Exception:
         log.exception("Could not update the delegations of %s, run %s", record.task_id, record.run_id)

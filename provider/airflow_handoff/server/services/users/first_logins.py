@@ -21,7 +21,7 @@ from airflow_handoff._store import users, variables
 log = logging.getLogger(__name__)
 
 #: A worker dates a link with its own clock, shortly before it asks about the recipient.
-_TOLERANCE = timedelta(seconds=30)
+_CLOCK_TOLERANCE = timedelta(seconds=30)
 
 
 class Holder(BaseModel):
@@ -42,34 +42,36 @@ class Holders(BaseModel):
     names: dict[str, Holder] = {}
 
 
-def record(names: Collection[str]) -> None:
+def record_accounts(names: Collection[str]) -> None:
     """Record the current accounts of users who are about to get a link or a delegation."""
     names = [name for name in names if not name.isdecimal()]  # An ID never refers to a future account.
     if names and accounts.first_login_creates_account():
-        _update(names, accounts.creations(names))
+        _update_holders(names, accounts.read_account_creations(names))
 
 
 @functools.cache
 def watch_new_accounts() -> None:
     """Record accounts as this process creates them, because one may be deleted before it uses a link."""
-    if accounts.has_directory():
-        users.watch_creations(_record_new_account)
+    if accounts.has_user_directory():
+        users.listen_for_new_users(_record_new_account)
 
 
 def _record_new_account(names: list[str]) -> None:
     try:
-        if accounts.first_login_creates_account() and (holders := _read()):
-            record([name for name in names if name.lower() in holders.names])
+        if accounts.first_login_creates_account() and (holders := _read_holders()):
+            record_accounts([name for name in names if name.lower() in holders.names])
     except Exception:  # The login must not fail.
         log.exception("Could not record the new account %s", names[0])
 
 
-def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[str, datetime]]:
+def record_accounts_and_find_stale_references(
+    references: Collection[tuple[str, datetime]],
+) -> set[tuple[str, datetime]]:
     """Return the references, each a name and a time, that were meant for an earlier account of that name.
 
     This also records the accounts that first logins have created.
     """
-    creations = accounts.creations({name for name, _ in references})
+    creations = accounts.read_account_creations({name for name, _ in references})
     predating_references = {
         (name, referenced_at)
         for name, referenced_at in references
@@ -77,10 +79,10 @@ def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[
     }
     if not predating_references or not accounts.first_login_creates_account():
         return predating_references
-    if (holders := _read()) is None:
+    if (holders := _read_holders()) is None:
         return predating_references
     recorded_names = {name for name, _ in predating_references if name.lower() in holders.names}
-    holders = _update(recorded_names, creations) or Holders()
+    holders = _update_holders(recorded_names, creations) or Holders()
 
     def is_first_login(name: str, referenced_at: datetime) -> bool:
         if name not in recorded_names:
@@ -92,41 +94,45 @@ def check_successors(references: Collection[tuple[str, datetime]]) -> set[tuple[
     return {reference for reference in predating_references if not is_first_login(*reference)}
 
 
-def _update(names: Collection[str], creations: Mapping[str, accounts.Creation]) -> Holders | None:
+def _update_holders(
+    names: Collection[str], creations: Mapping[str, accounts.AccountCreation]
+) -> Holders | None:
     """Store the current account of each name, and return all holders, or ``None`` if they are unreadable."""
 
     def merge_current_accounts(holders: Holders) -> Holders:
         current_holders = {
-            name.lower(): _holder(holders.names.get(name.lower()), creations.get(name)) for name in names
+            name.lower(): _compute_holder(holders.names.get(name.lower()), creations.get(name))
+            for name in names
         }
         return Holders(names={**holders.names, **current_holders})
 
-    holders = _read()
+    holders = _read_holders()
     if holders is None or merge_current_accounts(holders) == holders:
         return holders
-    variables.change(
-        keys.Variable.FIRST_LOGINS, lambda text: merge_current_accounts(_parse(text)).model_dump_json()
+    variables.update_variable(
+        keys.Variable.FIRST_LOGINS,
+        lambda text: merge_current_accounts(_parse_holders(text)).model_dump_json(),
     )
-    return _read()
+    return _read_holders()
 
 
-def _holder(previous_holder: Holder | None, creation: accounts.Creation | None) -> Holder:
+def _compute_holder(previous_holder: Holder | None, creation: accounts.AccountCreation | None) -> Holder:
     account = None if creation is None else f"{creation.id} {creation.created_on}"
     now = datetime.now(timezone.utc)
     if previous_holder is None and accounts.has_self_registration():
         # The links and delegations of earlier releases, which recorded nothing, must stay valid.
         return Holder(since=datetime.fromtimestamp(0, timezone.utc), account=account)
     if previous_holder is None:
-        return Holder(since=now - _TOLERANCE, account=account)
+        return Holder(since=now - _CLOCK_TOLERANCE, account=account)
     if previous_holder.account in (None, account):
         return Holder(since=previous_holder.since, account=account)
     # Without a tolerance, because even a link of a moment ago may have been sent to the deleted account.
     return Holder(since=now, account=account)
 
 
-def _read() -> Holders | None:
+def _read_holders() -> Holders | None:
     try:
-        return _parse(variables.stored(keys.Variable.FIRST_LOGINS))
+        return _parse_holders(variables.read_from_database(keys.Variable.FIRST_LOGINS))
     except (variables.UnreadableVariable, ValidationError) as error:
         log.error(
             "New accounts cannot use earlier links or delegations until Variable %s is repaired: %s",
@@ -136,5 +142,5 @@ def _read() -> Holders | None:
         return None
 
 
-def _parse(text: str | None) -> Holders:
+def _parse_holders(text: str | None) -> Holders:
     return Holders.model_validate_json(text) if text else Holders()

@@ -31,27 +31,27 @@ class SignedUser:
     :param claim: The link's claims, or ``None`` for a callback.
     """
 
-    person: Respondent
+    respondent: Respondent
     claim: LinkClaim | None = None
 
     @classmethod
-    def of(cls, claim: LinkClaim) -> SignedUser:
+    def from_claim(cls, claim: LinkClaim) -> SignedUser:
         """Return the link's user, identified by their account if it can be found."""
-        account = find_account(claim.person)
+        account = find_account(claim.user)
         if account is None:
-            return cls(claim.person, claim)
-        return cls(respondent(account, [claim.person]), claim)
+            return cls(claim.user, claim)
+        return cls(to_respondent(account, [claim.user]), claim)
 
     def get_id(self) -> str:
         """Return the ID."""
-        return self.person.id
+        return self.respondent.id
 
     def get_name(self) -> str:
         """Return the name."""
-        return self.person.name
+        return self.respondent.name
 
 
-def respondent(user: BaseUser | SignedUser, assignees: Iterable[Respondent] = ()) -> Respondent:
+def to_respondent(user: BaseUser | SignedUser, assignees: Iterable[Respondent] = ()) -> Respondent:
     """Return *user* with their account ID, under the name by which *assignees* refer to them.
 
     That is the username, unless they are listed in another case or only by email address. Tasks cannot look
@@ -67,7 +67,7 @@ def respondent(user: BaseUser | SignedUser, assignees: Iterable[Respondent] = ()
     )
     if listed_name is not None and accounts.ignores_case():
         return Respondent(id=approver.id, name=listed_name)
-    if not (email := accounts.email_of(user)):
+    if not (email := accounts.get_trusted_email(user)):
         return approver
     listed_emails = (
         name for assignee in assignees for name in assignee.known_by if name.lower() == email.lower()
@@ -75,9 +75,9 @@ def respondent(user: BaseUser | SignedUser, assignees: Iterable[Respondent] = ()
     return Respondent(id=approver.id, name=next(listed_emails, approver.name))
 
 
-def as_in_account(name: str) -> str:
+def normalize_username(name: str) -> str:
     """Correct the capitalization of a username to that of its account."""
-    account = accounts.find([name]).get(name)
+    account = accounts.find_accounts([name]).get(name)
     if account and account.username.lower() == name.lower():
         return account.username
     return name
@@ -88,11 +88,11 @@ def require_session(user: BaseUser | SignedUser) -> None:
 
     The Keycloak auth manager then denies every permission, so an empty result would look complete.
     """
-    if accounts.session_expired(user):
+    if accounts.is_session_expired(user):
         raise ApiError(401, "Your session has expired. Log in again.")
 
 
-def aliases(account: Account) -> list[Respondent]:
+def list_aliases(account: Account) -> list[Respondent]:
     """Return each way in which a request can refer to an account."""
     return [Respondent(id=account.id, name=name) for name in (account.username, account.email) if name]
 
@@ -100,17 +100,17 @@ def aliases(account: Account) -> list[Respondent]:
 def find_account(user: Respondent) -> BaseUser | None:
     """Return the auth manager's active user, or ``None`` if there is none or it cannot look users up."""
     try:
-        account: BaseUser | None = accounts.account(user.id, user.name)
-    except accounts.NoAccount:
+        account: BaseUser | None = accounts.load_active_user(user.id, user.name)
+    except accounts.AccountNotFound:
         return None
     return account
 
 
-def account_of(user: BaseUser | SignedUser) -> BaseUser | None:
+def resolve_account(user: BaseUser | SignedUser) -> BaseUser | None:
     """Return the auth manager's user behind a login or a link, if there is one."""
     if not isinstance(user, SignedUser):
         return user
-    return find_account(user.person) if user.claim else None
+    return find_account(user.respondent) if user.claim else None
 
 
 class Requester(NamedTuple):
@@ -124,21 +124,23 @@ class Requester(NamedTuple):
     is_user: bool
 
     @property
-    def unknown(self) -> bool:
+    def is_unknown(self) -> bool:
         """Whether any user could be the requester."""
-        return self.is_user and not self.candidates and accounts.has_directory()
+        return self.is_user and not self.candidates and accounts.has_user_directory()
 
-    def may_be(self, user: BaseUser | SignedUser) -> bool:
+    def has_candidate(self, user: BaseUser | SignedUser) -> bool:
         """Return whether *user* is one of the candidates."""
-        return any(respondent(user).is_same_as(aliases(candidate)[0]) for candidate in self.candidates)
+        return any(
+            to_respondent(user).is_same_as(list_aliases(candidate)[0]) for candidate in self.candidates
+        )
 
 
-def requester_of(record: RequestRecord) -> Requester:
+def identify_requester(record: RequestRecord) -> Requester:
     """Identify the requester of a task's Dag run. Blocks on the database."""
     name = record.started_by
     if not name:
         return Requester((), is_user=False)
-    if account := requesters.recorded(record):
+    if account := requesters.read_requester(record):
         return Requester((Account(**account),), is_user=True)
-    candidates = accounts.called(name, requesters.usernames_once_called(name))
+    candidates = accounts.find_accounts_by_name(name, requesters.find_usernames_by_display_name(name))
     return Requester(tuple(candidates), is_user=record.triggered_by in ("ui", "rest_api"))

@@ -17,9 +17,9 @@ from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.policy import Excluded, Rules, needed_approvals
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
-from airflow_handoff.server.services.users.identity import SignedUser, account_of, respondent
+from airflow_handoff.server.services.users.identity import SignedUser, resolve_account, to_respondent
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -29,22 +29,22 @@ log = logging.getLogger(__name__)
 Delegations = tuple[delegation.Delegated, ...]
 
 
-def link_denial(user: SignedUser, dag_id: str) -> str | None:
+def find_link_denial(user: SignedUser, dag_id: str) -> str | None:
     """Return why a link is no longer valid for its user, or ``None``. Blocks on the database.
 
     A link has its user's current permissions, if the auth manager can check them without a login.
     """
-    approver = user.person
+    approver = user.respondent
     claim = user.claim
     if claim is None:
         return None
-    variable_value = variables.stored(revocations.VARIABLE)
-    names = identity.aliases(accounts.Account.of(account_of(user) or user))
-    if revoked_at := revocations.ended_at(variable_value, (*names, claim.person), claim.made_at):
+    variable_value = variables.read_from_database(revocations.VARIABLE)
+    names = identity.list_aliases(accounts.Account.from_user(resolve_account(user) or user))
+    if revoked_at := revocations.find_revocation_time(variable_value, (*names, claim.user), claim.created_at):
         return f"All links of {approver.name} created before {revoked_at:%Y-%m-%d %H:%M} UTC were revoked."
     try:
-        account = accounts.account(approver.id, approver.name)
-    except accounts.NoAccount as error:
+        account = accounts.load_active_user(approver.id, approver.name)
+    except accounts.AccountNotFound as error:
         if not error.certain:
             return (
                 f"{approver.name} has no active account yet. Log in to Airflow once, then reopen this link."
@@ -53,20 +53,20 @@ def link_denial(user: SignedUser, dag_id: str) -> str | None:
             f"This link is disabled because {approver.name} has no active account. If this is a mistake, "
             "contact your Airflow administrator."
         )
-    if account is not None and _is_successor(account, claim):
+    if account is not None and _was_sent_to_earlier_account(account, claim):
         return f"This link is disabled because it was sent to an earlier account named {approver.name}."
     if account is not None and not apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id):
         return f"This link is disabled because {approver.name} may not answer requests of the Dag {dag_id}."
     return None
 
 
-def _is_successor(account: BaseUser, claim: LinkClaim) -> bool:
+def _was_sent_to_earlier_account(account: BaseUser, claim: LinkClaim) -> bool:
     """Return whether a link was sent to an earlier account with the same name."""
-    if claim.made_at is None or not accounts.is_newer(account, claim.made_at):
+    if claim.created_at is None or not accounts.is_created_after(account, claim.created_at):
         return False
-    user = claim.person
-    name = user.id if accounts.find([user.id]) else user.name
-    return bool(first_logins.check_successors([(name, claim.made_at)]))
+    user = claim.user
+    name = user.id if accounts.find_accounts([user.id]) else user.name
+    return bool(first_logins.record_accounts_and_find_stale_references([(name, claim.created_at)]))
 
 
 def may_answer(user: BaseUser | SignedUser, assignees: Iterable[Respondent]) -> bool:
@@ -78,35 +78,35 @@ def may_answer(user: BaseUser | SignedUser, assignees: Iterable[Respondent]) -> 
     :param assignees: The assignees. If empty, the request is unrestricted.
     """
     assignees = list(assignees)
-    account = account_of(user)
+    account = resolve_account(user)
     if account is None:
         # Without an account, match the assignees directly. The worker created the link for one of them.
-        return not assignees or (isinstance(user, SignedUser) and user.person.is_one_of(assignees))
+        return not assignees or (isinstance(user, SignedUser) and user.respondent.is_one_of(assignees))
     ids: list[Any] = [approver.id for approver in assignees]
     # Auth managers compare only IDs, without converting types. Add the user's own if they match otherwise.
-    if respondent(account, assignees).is_one_of(assignees):
+    if to_respondent(account, assignees).is_one_of(assignees):
         ids.append(account.get_id())
-    return not assignees or apiserver.admits(account, ids)
+    return not assignees or apiserver.is_authorized_assignee(account, ids)
 
 
-def unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
+def find_unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...] | None:
     """Return the *assignees* that match no user by ID or name, or ``None`` if users cannot be listed."""
     assignees = [user for user in assignees if user.id != CALLBACK_ID]
-    users = apiserver.known_users({name for user in assignees for name in (user.id, user.name)})
+    users = apiserver.filter_known_users({name for user in assignees for name in (user.id, user.name)})
     if users is None:
         return None
     return tuple(user for user in assignees if not {user.id, user.name} & users)
 
 
-def unknown_warning(user: Respondent) -> str:
+def describe_unknown_user(user: Respondent) -> str:
     """Return the warning about an unknown assignee."""
     label = user.id if user.id == user.name else f"{user.id} or {user.name}"
     return f"Unknown user {label} is assigned to this request. Check the username."
 
 
-def with_live_rules(
-    request: OpenRequest, user: BaseUser | SignedUser, delegations: Delegations | None = None
-) -> OpenRequest:
+def apply_current_rules(
+    request: StoredRequest, user: BaseUser | SignedUser, delegations: Delegations | None = None
+) -> StoredRequest:
     """Update a request's state with the current delegations and the requester's identity.
 
     The copies in the resume kwargs may be outdated. Blocks on the database.
@@ -118,50 +118,52 @@ def with_live_rules(
     if state.question.assigned_users:
         if delegations is None:
             delegations = read_delegations()
-        active = delegation.concerning(delegations, state, datetime.now(timezone.utc))
+        active = delegation.select_for_request(delegations, state, datetime.now(timezone.utc))
         state = state.model_copy(update={"delegations": active})
     if state.policy is not None:
-        state = _excluding(state, _further_exclusions(request, state.policy, user))
-    return replace(request, state=with_exclusions(user, state))
+        state = _add_exclusions(state, _iter_additional_exclusions(request, state.policy, user))
+    return replace(request, state=extend_exclusions_to_account(user, state))
 
 
 def read_delegations() -> Delegations:
     """Read all delegations from the database or a secrets backend."""
     try:
         name = delegation.VARIABLE
-        variable_value = variables.stored(name) or variables.of_secrets_backend(name)
-        return without_inherited(delegation.read(variable_value))
+        variable_value = variables.read_from_database(name) or variables.read_from_secrets_backends(name)
+        return drop_inherited_delegations(delegation.parse_delegations(variable_value))
     except HandoffError as error:
         log.error("Ignoring all delegations: %s", error)
         return ()
 
 
-def without_inherited(delegations: Delegations) -> Delegations:
+def drop_inherited_delegations(delegations: Delegations) -> Delegations:
     """Drop the delegations from or to a deleted account whose name a new account has taken."""
     references = {
         grant: {(grant.delegator, grant.at), (grant.receiver, grant.at)} for grant in delegations if grant.at
     }
-    stale_references = first_logins.check_successors(set().union(*references.values()))
+    stale_references = first_logins.record_accounts_and_find_stale_references(
+        set().union(*references.values())
+    )
     return tuple(grant for grant in delegations if stale_references.isdisjoint(references.get(grant, ())))
 
 
-def _further_exclusions(
-    request: OpenRequest, rules: Rules, user: BaseUser | SignedUser
+def _iter_additional_exclusions(
+    request: StoredRequest, rules: Rules, user: BaseUser | SignedUser
 ) -> Iterator[Excluded]:
     """Exclude the requester if the task knew only their name, and *user* if they could be excluded."""
-    approver = respondent(user)
+    approver = to_respondent(user)
     is_user = False
     if name_exclusion := rules.excludes_by_name(request.record.started_by):
-        requester = identity.requester_of(request.record)
-        aliases = [alias for account in requester.candidates for alias in identity.aliases(account)]
+        requester = identity.identify_requester(request.record)
+        aliases = [alias for account in requester.candidates for alias in identity.list_aliases(account)]
         yield from (Excluded(person=alias, reason=name_exclusion.reason) for alias in aliases)
-        if requester.unknown:
+        if requester.is_unknown:
             reason = f"The account of {name_exclusion.person.name}, who triggered this run, is unknown, so "
             yield Excluded(
                 person=approver, reason=f"{reason}self-approval cannot be ruled out. Trigger a new run."
             )
         is_user = requester.is_user
-    if not (isinstance(user, SignedUser) and user.claim and account_of(user) is None):
+    if not (isinstance(user, SignedUser) and user.claim and resolve_account(user) is None):
         return
     excluded_users = [
         exclusion.person for exclusion in rules.excluded if is_user or exclusion is not name_exclusion
@@ -193,35 +195,37 @@ def _is_distinguishable(user: Respondent, excluded_users: Sequence[Respondent], 
     return True
 
 
-def with_exclusions(user: BaseUser | SignedUser, state: RequestState) -> RequestState:
+def extend_exclusions_to_account(user: BaseUser | SignedUser, state: RequestState) -> RequestState:
     """Extend an exclusion under any of *user*'s names to their account ID."""
-    if state.policy is None or not state.policy.excluded or (account := account_of(user)) is None:
+    if state.policy is None or not state.policy.excluded or (account := resolve_account(user)) is None:
         return state
-    listed_name = respondent(account, (exclusion.person for exclusion in state.policy.excluded)).name
-    names = filter(None, (*apiserver.names(account), accounts.email_of(account), listed_name))
-    reasons = filter(None, (state.policy.excludes(Respondent.of(name)) for name in names))
-    return _excluding(state, (Excluded(person=respondent(user), reason=reason) for reason in reasons))
+    listed_name = to_respondent(account, (exclusion.person for exclusion in state.policy.excluded)).name
+    names = filter(
+        None, (*apiserver.list_recorded_names(account), accounts.get_trusted_email(account), listed_name)
+    )
+    reasons = filter(None, (state.policy.excludes(Respondent.from_value(name)) for name in names))
+    return _add_exclusions(state, (Excluded(person=to_respondent(user), reason=reason) for reason in reasons))
 
 
-def _excluding(state: RequestState, exclusions: Iterable[Excluded]) -> RequestState:
+def _add_exclusions(state: RequestState, exclusions: Iterable[Excluded]) -> RequestState:
     rules = state.policy
     if rules is not None:
         rules = rules.model_copy(update={"excluded": (*rules.excluded, *exclusions)})
     return state.model_copy(update={"policy": rules})
 
 
-def screen_recipients(users: Iterable[Respondent], dag_id: str) -> list[str]:
+def find_unauthorized_recipients(users: Iterable[Respondent], dag_id: str) -> list[str]:
     """Return the IDs of the users who must not be sent a Dag's requests, as far as accounts are known.
 
     The others are about to get links, so this also records their accounts.
     """
     users = list(users)
-    first_logins.record([user.id for user in users])
+    first_logins.record_accounts([user.id for user in users])
     unauthorized_ids = []
     for user in users:
         try:
-            account = accounts.account(user.id, user.name)
-        except accounts.NoAccount as error:
+            account = accounts.load_active_user(user.id, user.name)
+        except accounts.AccountNotFound as error:
             if error.certain:
                 unauthorized_ids.append(user.id)
         else:

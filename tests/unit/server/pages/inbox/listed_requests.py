@@ -18,12 +18,12 @@ def _secret(monkeypatch: pytest.MonkeyPatch) -> None:
     """A key for the forms."""
     from airflow_handoff.compat import secrets
 
-    monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
+    monkeypatch.setattr(secrets, "read_api_secret", lambda: "the-secret-of-the-api-server")
 
 
 def ask(dag_id: str, name: str, **rest: Any) -> str:
     """Create a request whose subject is its task's name."""
-    people = tuple(Respondent.of(person) for person in rest.pop("people", ()))
+    people = tuple(Respondent.from_value(person) for person in rest.pop("people", ()))
     question = rows.question(
         name, form=rest.pop("form", {}), assigned_users=people, body=rest.pop("body", None)
     )

@@ -119,7 +119,7 @@ def remote(api: Api, monkeypatch: Any) -> Any:
     monkeypatch.setattr(manager, "filter_authorized_dag_ids", mock.Mock())
     monkeypatch.setattr(manager, "is_authorized_dag", check)
     monkeypatch.setattr(permissions, "CACHE_SECONDS", 10**12)
-    permissions._granted.cache_clear()
+    permissions._get_grant_cache.cache_clear()
     return check
 
 
@@ -136,7 +136,7 @@ async def test_remote_checks_are_concurrent_and_cached(api: Api, dag_id: str, re
     remote.side_effect, remote.return_value = None, False
     assert len(await subjects(api, names[0])) == 1
     assert await subjects(api, names[0], user="alice") == []
-    permissions._granted.cache_clear()
+    permissions._get_grant_cache.cache_clear()
     assert await subjects(api, names[0]) == []
 
 
@@ -146,7 +146,7 @@ async def test_failure_of_the_auth_manager_is_not_an_empty_inbox(
     """Keycloak's auth manager denies everything after a session has ended, and raises on other errors."""
     ask(dag_id, "pending")
     remote.return_value = False
-    monkeypatch.setattr("airflow_handoff._airflow.accounts.session_expired", lambda user: True)
+    monkeypatch.setattr("airflow_handoff._airflow.accounts.is_session_expired", lambda user: True)
     assert (await api.call("GET", "/handoff/inbox", cookie=True)).status_code == 401
     remote.side_effect = ConnectionError
     page = await api.call("GET", "/handoff/inbox", cookie=True)

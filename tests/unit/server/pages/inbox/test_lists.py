@@ -27,7 +27,7 @@ from tests.unit.server.pages.inbox.listed_requests import (
     subjects,
 )
 
-from airflow_handoff._store.audit_log import read_audit
+from airflow_handoff._store.audit_log import read_entries
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
@@ -41,7 +41,7 @@ async def test_users_see_the_requests_they_may_answer(api: Api, dag_id: str) -> 
     ask(dag_id, "for bob", people=["bob"], age=80)
     ask(dag_id, "by name", people=[{"id": "99", "name": "bob"}], age=70)
     ask(dag_id, "for alice", people=["alice"], age=60)
-    vote = Vote(chosen_options=("Approve",), respondent=Respondent.of("bob"))
+    vote = Vote(chosen_options=("Approve",), respondent=Respondent.from_value("bob"))
     ask(dag_id, "bob voted", votes=(vote,), age=50)
     ask(dag_id, "answered", state="success")
     assert await subjects(api, dag_id, "bob") == ["for everybody", "for bob", "by name"]
@@ -119,8 +119,8 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
         chosen[name] = row.chosen_options
     taken = {name for name, options in chosen.items() if options}
     assert taken == {"good", "also good"}
-    lines = read_audit(("handoff_answer", "update_hitl_detail"), dag_ids=[dag_id], limit=9)
-    assert {(line.event, line.task_id, line.who) for line in lines if line.task_id in taken} == {
+    lines = read_entries(("handoff_answer", "update_hitl_detail"), dag_ids=[dag_id], limit=9)
+    assert {(line.event, line.task_id, line.owner) for line in lines if line.task_id in taken} == {
         (event, name, "admin") for event in ("handoff_answer", "update_hitl_detail") for name in taken
     }
     again = await batch(api, path, page, "Approve", ticked)
@@ -140,8 +140,10 @@ async def test_a_batch_that_fails_as_one_is_answered_one_by_one(
     path = f"/handoff/inbox?dag={dag_id}"
     page = await api.call("GET", path, cookie=True)
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
-    write = answers.write
-    monkeypatch.setattr(answers, "write", lambda batch, *rest: 1 / 0 if batch[1:] else write(batch, *rest))
+    write = answers.store_answers
+    monkeypatch.setattr(
+        answers, "store_answers", lambda batch, *rest: 1 / 0 if batch[1:] else write(batch, *rest)
+    )
     assert "2 answered with Approve." in (await batch(api, path, page, "Approve", ticked)).text
 
 
@@ -218,7 +220,7 @@ async def test_ineligible_requests_cannot_be_selected(api: Api, dag_id: str) -> 
     """The reason is visible and available to screen readers."""
     ask(dag_id, "for bob", people=["bob"])
     ask(dag_id, "for alice", people=["alice"])
-    out = Excluded(person=Respondent.of("alice"), reason="alice has triggered this run.")
+    out = Excluded(person=Respondent.from_value("alice"), reason="alice has triggered this run.")
     ask(dag_id, "not by alice", policy=Rules(excluded=(out,)))
     path = f"/handoff/inbox?{urlencode({'dag': dag_id, 'view': 'all'})}"
     page = (await api.call("GET", path, user="alice", cookie=True)).text
@@ -285,8 +287,8 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
         for name in names:
             ApprovalOperator(task_id=name, subject=name)
     SerializedDagModel.write_dag(LazyDeserializedDAG.from_dag(dag), bundle_name="bundle")
-    vote = Vote(chosen_options=("Approve",), respondent=Respondent.of("alice"))
-    rules = Rules(required_approvals=2, first=(Respondent.of("alice"), Respondent.of("bob")))
+    vote = Vote(chosen_options=("Approve",), respondent=Respondent.from_value("alice"))
+    rules = Rules(required_approvals=2, first=(Respondent.from_value("alice"), Respondent.from_value("bob")))
     ask(dag_id, "open", people=["alice"], age=90, notified={"alice": "digest"})
     ask(dag_id, "voted", people=["alice", "bob"], policy=rules, votes=(vote,), age=80)
     ask(dag_id, "answered", age=70)
@@ -344,7 +346,8 @@ async def test_the_history_keeps_the_answers_of_earlier_attempts(
     """Each answer shows whether an outcome, a crash, a clear or a retry followed."""
     names = ("died", "rejected", "died later", "cleared", "tried again", "elsewhere", "goes on")
     monkeypatch.setattr(
-        "airflow_handoff.server.services.lists.approval_keys.of_dag", lambda *_: dict.fromkeys(names, "key")
+        "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
+        lambda *_: dict.fromkeys(names, "key"),
     )
     over: dict[str, Any] = {"next_method": None, "next_kwargs": None}
     for name in (*names, "another operator's"):
@@ -423,6 +426,6 @@ async def test_navigation_badge(api: Api, dag_id: str) -> None:
     assert view["destination"] == "nav"
     assert view["href"].endswith("/handoff/inbox")
     # The plugin reads the path of base_url when it is loaded, which may have been before this test.
-    from airflow_handoff.server.plugin import _navigation
+    from airflow_handoff.server.plugin import _build_navigation
 
-    assert _navigation()[0]["href"] == "/airflow/prod/handoff/inbox"
+    assert _build_navigation()[0]["href"] == "/airflow/prod/handoff/inbox"

@@ -18,15 +18,15 @@ from hypothesis import strategies as st
 from pydantic import BaseModel, Field, create_model
 from starlette.datastructures import QueryParams
 
-from airflow_handoff._request.arguments import form_fields
+from airflow_handoff._request.arguments import build_form_fields
 from airflow_handoff._results import corrections, modelform
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Counted, decide
+from airflow_handoff.hitl.verdict import Counted, evaluate_event
 from airflow_handoff.server.pages import html
-from airflow_handoff.server.pages.localization import submitted_formats
+from airflow_handoff.server.pages.localization import read_submitted_formats
 from airflow_handoff.server.pages.request.controls import Form
 
 BERLIN = Formats("de_DE", ZoneInfo("Europe/Berlin"))
@@ -66,7 +66,7 @@ class Entries(HTMLParser):
 
 def rendered(form: Form) -> str:
     """Render the controls with the page's template."""
-    macros: Any = html._templates().get_template("_field.html").module
+    macros: Any = html._get_jinja_environment().get_template("_field.html").module
     return "".join(macros.field(control, control.label) for control in form.controls.values())
 
 
@@ -103,7 +103,7 @@ class Invoice(BaseModel):
 
 def invoice() -> Form:
     """The invoice form, with its keys reordered as PostgreSQL may do."""
-    fields = form_fields(modelform.params_of(Invoice))
+    fields = build_form_fields(modelform.convert_form_to_params(Invoice))
     stored = {n: FormField(**json.loads(json.dumps(vars(f), sort_keys=True))) for n, f in fields.items()}
     return Form(stored, BERLIN)
 
@@ -149,21 +149,23 @@ MODELS = st.lists(TYPES, min_size=1, max_size=3).flatmap(lambda members: model_o
 def test_untouched_form_returns_the_same_value(model: Any, as_dict: bool, locale: str, zone: Any) -> None:
     """For any value, locale and time zone, approving without edits is not a correction."""
     result = model.model_dump() if as_dict else model
-    fields = form_fields(corrections.correction_params(result, True))
+    fields = build_form_fields(corrections.build_correction_params(result, True))
     form = submit(Form(fields, Formats(locale, zone)))
-    values = form.values()
-    assert form.errors() == []
+    values = form.parse_values()
+    assert form.list_errors() == []
     assert repr(values) == repr(model.model_dump(mode="json"))
     question = Question(subject="Pay?", options=("Approve", "Reject"), form=fields)
     state = RequestState(
         approval_key="k", kind="approval", question=question, policy=Rules(required_approvals=2)
     )
     answer = Answer(chosen_options=("Approve",), params_input=values, respondent="ada")
-    decision = decide(state, answer, datetime.now(timezone.utc))
+    decision = evaluate_event(state, answer, datetime.now(timezone.utc))
     assert type(decision) is Counted
-    assert repr(corrections.corrected(result, decision.vote.params_input, list(fields))) == repr(result)
+    assert repr(corrections.apply_corrections(result, decision.vote.params_input, list(fields))) == repr(
+        result
+    )
     assert type(model).model_validate(values) == model
-    assert "F0" in display.as_markdown(fields, values, form.formats)
+    assert "F0" in display.format_as_markdown(fields, values, form.formats)
 
 
 @pytest.mark.parametrize(
@@ -193,7 +195,7 @@ def test_untouched_form_returns_the_same_value(model: Any, as_dict: bool, locale
 def test_schema_selects_control_and_value(schema: Any, widget: str, typed: Any, value: Any) -> None:
     """Each type has a control, whose input becomes a value of that type."""
     form = submit(Form({"f": FormField("f", schema)}, BERLIN), {"field-0": typed})
-    assert (form.controls["f"].widget, repr(form.values())) == (widget, repr({"f": value}))
+    assert (form.controls["f"].widget, repr(form.parse_values())) == (widget, repr({"f": value}))
 
 
 def test_rows_can_be_edited_added_and_removed() -> None:
@@ -201,7 +203,7 @@ def test_rows_can_be_edited_added_and_removed() -> None:
     form = submit(invoice(), {"field-1-1-1": "1.020,5", "field-1-remove": "field-1-0", "add": "field-1"})
     form = submit(submit(form, {"field-1-2-0": "Cable", "field-1-2-1": "5", "add": "field-1"}))
     lines = [Line(item="Lamp", price="1020.50"), Line(item="Cable", price="5.00")]
-    assert form.values() == Invoice(lines=lines).model_dump(mode="json")
+    assert form.parse_values() == Invoice(lines=lines).model_dump(mode="json")
     assert form.controls["cost_center"].label == "Cost center"
 
 
@@ -212,8 +214,8 @@ def test_error_is_shown_at_its_cell_and_input_is_kept(typed: str, fact: str) -> 
     """The location is correct even if an earlier row is removed."""
     edits = {"field-0": ["South"], "field-1-remove": ["field-1-0"], "field-1-1-1": [typed]}
     form = submit(invoice(), edits)
-    assert "lines" not in form.values()
-    ((message, target),) = form.errors()
+    assert "lines" not in form.parse_values()
+    ((message, target),) = form.list_errors()
     assert (fact in message, target) == (True, "#field-1-1-1")
     assert Entries(rendered(form)).entries.items() >= edits.items()
 
@@ -221,29 +223,29 @@ def test_error_is_shown_at_its_cell_and_input_is_kept(typed: str, fact: str) -> 
 def test_optional_model_is_validated_once_it_is_started() -> None:
     """Its required fields do not apply while it is left out."""
     form = submit(invoice(), {"field-2-0": "Express"})
-    assert "shipping" not in form.values()
-    assert [target for _, target in form.errors()] == ["#field-2-1"]
-    assert submit(form, {"field-2-1": "9"}).values()["shipping"]["price"] == "9.00"
+    assert "shipping" not in form.parse_values()
+    assert [target for _, target in form.list_errors()] == ["#field-2-1"]
+    assert submit(form, {"field-2-1": "9"}).parse_values()["shipping"]["price"] == "9.00"
 
 
 def test_repeated_hour_is_kept_or_asked_about() -> None:
     """Berlin has 02:30 twice on this day."""
     second = "2026-10-25T01:30:15.250000Z"
     form = Form({"at": FormField("at", {**TEXT, "format": "date-time"}, None, True, second)}, BERLIN)
-    assert submit(form).values() == {"at": second}
+    assert submit(form).parse_values() == {"at": second}
     edited = submit(form, {"field-0": "2026-10-25T02:45"})
-    assert edited.values() == {}
+    assert edited.parse_values() == {}
     assert 'type="text"' in rendered(edited)
-    suggested = edited.errors()[0][0].split()[-1]
-    assert submit(edited, {"field-0": suggested}).values() == {"at": "2026-10-25T02:45:00+01:00"}
+    suggested = edited.list_errors()[0][0].split()[-1]
+    assert submit(edited, {"field-0": suggested}).parse_values() == {"at": "2026-10-25T02:45:00+01:00"}
 
 
 def test_json_from_an_older_page_is_not_ignored() -> None:
     """A tab that was opened before an upgrade has a text area instead of the table."""
-    assert submit(invoice(), {"field-1": "[]"}).values()["lines"] == []
+    assert submit(invoice(), {"field-1": "[]"}).parse_values()["lines"] == []
 
 
 @pytest.mark.parametrize("name", ["", "Nowhere/Atall", "../../etc/passwd", "/etc/passwd", "\0", "zz-ZZ"])
 def test_unknown_locale_and_zone_fall_back(name: str) -> None:
     """Both come from the browser."""
-    assert submitted_formats(QueryParams({"zone": name, "locale": name})) == Formats()
+    assert read_submitted_formats(QueryParams({"zone": name, "locale": name})) == Formats()

@@ -23,7 +23,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import FormField, Respondent
-from airflow_handoff.server.pages.app import unpacked
+from airflow_handoff.server.pages.app import decode_return_path
 
 KEY = "unit-test-key-unit-test-key"
 EVIL = "</textarea><script>alert(1)</script>\"'><img src=x onerror=alert(1)>"
@@ -35,8 +35,8 @@ def _keys(monkeypatch: pytest.MonkeyPatch) -> None:
     """Set the keys that sign links and forms."""
     from airflow_handoff.compat import secrets
 
-    monkeypatch.setattr(secrets, "link_keys", lambda: KEY)
-    monkeypatch.setattr(secrets, "api_secret", lambda: "the-secret-of-the-api-server")
+    monkeypatch.setattr(secrets, "read_link_keys", lambda: KEY)
+    monkeypatch.setattr(secrets, "read_api_secret", lambda: "the-secret-of-the-api-server")
 
 
 def address(dag_id: str, **more: Any) -> str:
@@ -53,7 +53,7 @@ def token_of(ti_id: str, digest: str, **changed: Any) -> str:
         "expires_at": datetime.now(timezone.utc) + timedelta(hours=1),
         **changed,
     }
-    return LinkKeys.parse(KEY).sign(LinkClaim(**facts))
+    return LinkKeys.parse(KEY).sign_claim(LinkClaim(**facts))
 
 
 def linked(dag_id: str, **asked: Any) -> tuple[str, str]:
@@ -199,7 +199,7 @@ async def test_login_redirect_returns_to_page(api: Api, dag_id: str) -> None:
     assert f"{back.scheme}://{back.netloc}" == "http://airflow.example"
     home = await api.call("GET", back.path.removeprefix(ROOT_PATH), cookie=True)
     assert home.headers["location"] == ROOT_PATH + wanted
-    assert unpacked("Ly9ldmlsLmV4YW1wbGU") is None, "//evil.example"
+    assert decode_return_path("Ly9ldmlsLmV4YW1wbGU") is None, "//evil.example"
     login = await api.call("GET", away.headers["location"].removeprefix(ROOT_PATH), user=None)
     assert login.status_code == 307, "Airflow takes the address for a safe one"
     posted = await send(api, wanted, {}, user=None)
@@ -224,7 +224,7 @@ async def test_csrf_protection(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_disabled_button_shows_the_reason(api: Api, dag_id: str) -> None:
     """A viewer, and somebody who is not assigned."""
-    rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(Respondent.of("bob"),)))
+    rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(Respondent.from_value("bob"),)))
     for user, words in (("viewer", "permission to answer"), ("alice", "assigned to bob")):
         page = await api.call("GET", address(dag_id), cookie=True, user=user)
         assert words in page.text
@@ -237,7 +237,7 @@ async def test_disabled_button_shows_the_reason(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_possible_new_group_member_can_submit(api: Api, dag_id: str) -> None:
     """The resolver's result may be outdated. This does not apply to links."""
-    bob = Respondent.of("bob")
+    bob = Respondent.from_value("bob")
     known = {"policy": Rules(first=(bob,)), "people_at": rows.utcnow() - timedelta(minutes=5)}
     rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(bob,)), **known)
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")
@@ -453,7 +453,7 @@ async def test_without_a_key_there_are_no_links(
 
     ti_id, digest = linked(dag_id)
     token = token_of(ti_id, digest)
-    monkeypatch.setattr(link, "_keys", LinkKeys)
+    monkeypatch.setattr(link, "_get_link_keys", LinkKeys)
     page = await api.call("GET", f"/handoff/link?token={token}", user=None)
     assert page.status_code == 404
     assert "log in" in page.text
@@ -510,6 +510,6 @@ async def test_correction_can_be_approved_while_it_is_being_counted(
     rows.add_task(dag_id, "run", "ask", policy=Rules(required_approvals=2))
     assert (await api.approve(dag_id, "ask", user="alice", data={"n": 9})).status_code == 200
     page = await api.call("GET", address(dag_id), cookie=True)
-    monkeypatch.setattr(telemetry, "held", lambda _why: rows.count(dag_id, "run", "ask"))
+    monkeypatch.setattr(telemetry, "count_delayed_answer", lambda _why: rows.count(dag_id, "run", "ask"))
     assert (await send(api, address(dag_id), {**form_of(page), "option": "Approve"})).status_code == 303
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 9})

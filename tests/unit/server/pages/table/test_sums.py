@@ -19,7 +19,7 @@ def table_of(columns, schemas=None, **arguments):
     """Return a table and the content of its file, from the cells of each column."""
     rows = [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
     content = json.dumps(rows).encode()
-    file = File.of("rows.json", content)
+    file = File.from_content("rows.json", content)
     types = json.dumps({name: (schemas or {}).get(name, {}) for name in columns})
     return ShownTable(
         label="Rows", columns=types, proposed=file, released=file, rows=len(rows), **arguments
@@ -34,7 +34,7 @@ def summed(columns, schemas=None, patch=None, **arguments):
         arguments["key"] = "row"
     table, content = table_of(columns, schemas, **arguments)
     loaded = index.TableIndex(Review.load(table, lambda _file: content))
-    totals = sums.sum_released_rows(index.Rows(loaded, patch or Patch()), range(table.rows))
+    totals = sums.sum_released_rows(index.PatchedRows(loaded, patch or Patch()), range(table.rows))
     printed = {}
     for total in sums.format_sums(loaded, totals, Formats("en")):
         printed[total.label] = [f"{text} {group}".strip() for group, text in total.by_group]
@@ -171,16 +171,16 @@ def test_the_cache_is_bounded_and_does_not_hide_a_missing_file(monkeypatch):
     """Only parsing is saved."""
     tables = [table_of({"amount": [number]}) for number in range(20)]
     stored = {table.proposed.sha256: content for table, content in tables}
-    monkeypatch.setattr(index.request_files, "read", lambda _record, file: stored.get(file.sha256))
-    loaded = [index.load(None, table) for table, _ in tables]
-    assert index.load(None, tables[-1][0]) is loaded[-1]
-    assert index.load(None, tables[0][0]) is not loaded[0]
+    monkeypatch.setattr(index.request_files, "read_file", lambda _record, file: stored.get(file.sha256))
+    loaded = [index.load_table(None, table) for table, _ in tables]
+    assert index.load_table(None, tables[-1][0]) is loaded[-1]
+    assert index.load_table(None, tables[0][0]) is not loaded[0]
     stored.clear()
-    assert index.load(None, tables[-1][0]) is None
+    assert index.load_table(None, tables[-1][0]) is None
 
 
 def test_a_set_of_rows_is_read_back_within_the_table():
     """A form can send anything."""
-    assert rowsets.decode(rowsets.encode([19_999, 0, 8]), 20_000) == [0, 8, 19_999]
-    assert rowsets.decode(rowsets.encode([2, 3, 10**6]), 3) == [2]
-    assert rowsets.decode("nö set", 3) == []
+    assert rowsets.decode_positions(rowsets.encode_positions([19_999, 0, 8]), 20_000) == [0, 8, 19_999]
+    assert rowsets.decode_positions(rowsets.encode_positions([2, 3, 10**6]), 3) == [2]
+    assert rowsets.decode_positions("nö set", 3) == []

@@ -16,9 +16,9 @@ from tests.unit.server.services.answers.channels import CHANNELS, give
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, records
-from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS, installed_airflow
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS, get_airflow_version
 from airflow_handoff.hitl.question import FormField
-from airflow_handoff.server.middleware.dispatch import VALIDATED
+from airflow_handoff.server.middleware.dispatch import VALIDATED_KEY
 from airflow_handoff.server.services.answers import answer, shown_question
 
 pytestmark = pytest.mark.asyncio
@@ -130,7 +130,7 @@ def while_delayed(monkeypatch, action):
         action()
 
     service = answer.AnswerService(timedelta(minutes=10))
-    monkeypatch.setattr(answer.AnswerService, "configured", lambda: service)
+    monkeypatch.setattr(answer.AnswerService, "from_settings", lambda: service)
     monkeypatch.setattr(answer, "asyncio", SimpleNamespace(**{**vars(asyncio), "sleep": sleep}))
 
 
@@ -287,10 +287,10 @@ async def test_question_marker_works_without_plugin(api, dag_id):
     older = copy.copy(api)
 
     async def without_us(scope, receive, send):
-        await api.app({**scope, VALIDATED: True}, receive, send)
+        await api.app({**scope, VALIDATED_KEY: True}, receive, send)
 
     older.app = without_us
-    index = f"-1{shown_question.blanks('what was read')}"
+    index = f"-1{shown_question.encode_as_spaces('what was read')}"
     assert index.strip() == "-1" != index
     response = await older.patch(dag_id, "gate", ["Approve"], {"n": 5}, map_index=index)
     assert response.status_code == 200, response.text
@@ -310,7 +310,7 @@ async def test_slow_suspension_returns_425(api, dag_id, channel, monkeypatch):
 async def test_resume_delay_does_not_extend_the_limit(api, dag_id, monkeypatch):
     """A delay that begins shortly before the limit is cut short."""
     service = answer.AnswerService(timedelta(minutes=10))
-    monkeypatch.setattr(answer.AnswerService, "configured", lambda: service)
+    monkeypatch.setattr(answer.AnswerService, "from_settings", lambda: service)
     monkeypatch.setattr(answer.AnswerService, "max_wait", 1)
     rows.add_task(dag_id, "run", "gate")
     response = await asyncio.wait_for(api.approve(dag_id, "gate"), 30)
@@ -328,7 +328,8 @@ async def test_an_answer_to_a_cleared_task_is_refused(api, dag_id, channel, monk
     rows.add_task(dag_id, "run", "gate")
     rows.clear_task(dag_id, "run", "gate")
     monkeypatch.setattr(
-        "airflow_handoff.server.services.lists.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+        "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
+        lambda dag, version: {"gate": "gate"},
     )  # the serialized Dag
     for state in (None, "scheduled", "queued", "running"):
         rows.change_task(dag_id, "run", "gate", state=state, queued_dttm=rows.utcnow())
@@ -409,7 +410,7 @@ async def test_validation_error_is_shown_in_airflow_ui(api, dag_id):
     index = (await api.call("GET", path, headers=page)).json()["task_instance"]["map_index"]
     program = await api.patch(dag_id, "gate", ["Approve"], {"n": "x"}, map_index=index)
     assert (program.status_code, "set-cookie" in program.headers) == (400, False)
-    assert not audit_log.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
+    assert not audit_log.read_entries(("handoff_refused",), dag_ids=[dag_id], limit=10)
     refused = await api.patch(dag_id, "gate", ["Approve"], {"n": "x"}, map_index=index, headers=page)
     assert refused.status_code == 400
     kept = refused.headers["set-cookie"]
@@ -418,8 +419,8 @@ async def test_validation_error_is_shown_in_airflow_ui(api, dag_id):
     body = (await api.call("GET", path, headers=page)).json()["body"]
     assert body.startswith("> **Your last answer was not accepted.** ")
     assert refused.json()["detail"] in body
-    (line,) = audit_log.read_audit(("handoff_refused",), dag_ids=[dag_id], limit=10)
-    assert (line.who, line.task_id) == ("admin", "gate")
+    (line,) = audit_log.read_entries(("handoff_refused",), dag_ids=[dag_id], limit=10)
+    assert (line.owner, line.task_id) == ("admin", "gate")
     assert json.loads(line.extra)["reason"] == refused.json()["detail"]
     taken = await api.patch(dag_id, "gate", ["Approve"], {"n": 5}, map_index=index, headers=page)
     assert taken.status_code == 200, taken.text
@@ -450,14 +451,15 @@ async def test_every_authorized_answer_is_audited_as_by_airflow(api, dag_id, mon
         return [(who, facts["chosen_options"], facts["params_input"]) for who, facts in own]
 
     # Airflow 3.1 rolls back its entry for the second answer, but Handoff keeps it.
-    assert entries("gate")[: -1 if installed_airflow() == (3, 1) else None] == entries("standard")
+    assert entries("gate")[: -1 if get_airflow_version() == (3, 1) else None] == entries("standard")
     assert [json.loads(row.extra).get("refused") for row in found[:3]] == [True, None, True]
 
 
 async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
     """A cookie identifies the last question that was read."""
     monkeypatch.setattr(
-        "airflow_handoff.server.services.lists.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+        "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
+        lambda dag, version: {"gate": "gate"},
     )
     bare = rows.question(options=("a", "b"), form={})
     rows.add_task(dag_id, "run", "gate", asked=bare)
@@ -557,15 +559,16 @@ async def test_clear_after_validation_is_detected(api, dag_id, monkeypatch):
     from airflow_handoff.server.services.answers.answer import AnswerService
 
     rows.add_task(dag_id, "run", "gate")
-    write = AnswerService._write
+    write = AnswerService._write_answer
 
     async def clear_then_write(self, *rest):
         rows.change_task(dag_id, "run", "gate", state=None, next_kwargs=None)
         return await write(self, *rest)
 
-    monkeypatch.setattr(AnswerService, "_write", clear_then_write)
+    monkeypatch.setattr(AnswerService, "_write_answer", clear_then_write)
     monkeypatch.setattr(
-        "airflow_handoff.server.services.lists.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+        "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
+        lambda dag, version: {"gate": "gate"},
     )
     response = await api.patch(dag_id, "gate", ["Approve"])
     assert response.status_code == 409
@@ -592,7 +595,7 @@ async def test_an_audit_line_of_an_earlier_version_keeps_its_channel(api, dag_id
     """It was written under another name."""
     rows.add_task(dag_id, "run", "gate")
     line = records.read_request(dag_id, "run", "gate", -1)
-    entry = audit_log.entry(entries.Answer(), line, "admin")
+    entry = audit_log.build_entry(entries.Answer(), line, "admin")
     entry.extra = '{"door": "approve"}'
     with create_session() as session:
         session.add(entry)
@@ -665,11 +668,11 @@ async def test_path_variants_do_not_bypass_validation(api, dag_id, end):
 @pytest.mark.parametrize("index", ["999999999999999999999", "-2147483649", "1e30", "nan", "inf"])
 async def test_out_of_range_index_is_left_to_airflow(index):
     """Querying the database with it would fail."""
-    from airflow_handoff.server.middleware.dispatch import _task_key
+    from airflow_handoff.server.middleware.dispatch import _parse_task_key
 
     path = "/api/v2/dags/d/dagRuns/r/taskInstances/t/{}/hitlDetails"
-    assert _task_key({"path": path.format(index)}) is None
-    assert _task_key({"path": path.format(2**31 - 1)}) == ("d", "r", "t", 2**31 - 1, None)
+    assert _parse_task_key({"path": path.format(index)}) is None
+    assert _parse_task_key({"path": path.format(2**31 - 1)}) == ("d", "r", "t", 2**31 - 1, None)
 
 
 async def test_newer_state_version_returns_503(api, dag_id):

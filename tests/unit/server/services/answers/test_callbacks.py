@@ -27,7 +27,7 @@ from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.question import Question
 from airflow_handoff.hitl.state import CallbackSettings, RequestState
 from airflow_handoff.server import plugin
-from airflow_handoff.server.pages.html import markdown
+from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.audit import recording
 
@@ -42,10 +42,10 @@ def _key(monkeypatch: pytest.MonkeyPatch, api: Api) -> None:
     monkeypatch.setenv("AIRFLOW__HANDOFF__SECRET_KEY", KEY)
     dag = {"template_fields": ["approval_key", "payload_schema"], "payload_schema": SCHEMA}
     monkeypatch.setattr(
-        dags, "read_dag", lambda *_: {"paid": dag, "gate": {"template_fields": ["approval_key"]}}
+        dags, "read_serialized_tasks", lambda *_: {"paid": dag, "gate": {"template_fields": ["approval_key"]}}
     )
     monkeypatch.setattr(
-        "airflow_handoff.server.services.lists.approval_keys.of_dag",
+        "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
         lambda *_: {"paid": "paid", "gate": "gate"},
     )
     monkeypatch.setattr(records, "read_run_version", lambda *_: None)
@@ -54,8 +54,8 @@ def _key(monkeypatch: pytest.MonkeyPatch, api: Api) -> None:
 def waiting(**rest: Any) -> dict[str, Any]:
     """What a task that waits for a callback was suspended with."""
     asked = Question(
-        subject="Paid?", body="A machine.", options=(callback.RECEIVED,), form=callback.form(),
-        assigned_users=(callback.SYSTEM,),
+        subject="Paid?", body="A machine.", options=(callback.RECEIVED,), form=callback.build_form(),
+        assigned_users=(callback.CALLBACK_RESPONDENT,),
     )  # fmt: skip
     terms = CallbackSettings(schema_=SCHEMA, extends=600)
     given = {"deadline": rows.utcnow() + timedelta(seconds=60), **rest}
@@ -73,10 +73,11 @@ async def post(api: Api, dag_id: str, body: Any, **rest: Any) -> httpx.Response:
     once, index = rest.pop("once", ""), rest.pop("map_index", -1)
     number = rest.pop("iteration", None)
     address = Address(dag_id, "run", rest.pop("key", "paid"), index, number)
-    secret = callback.secret_of(LinkKeys.parse(rest.pop("secret_key", KEY)), address)
-    signed = callback.sign(secret, raw, rest.pop("now", int(time.time())), once)
+    secret = callback.create_sender_secret(LinkKeys.parse(rest.pop("secret_key", KEY)), address)
+    signed = callback.sign_body(secret, raw, rest.pop("now", int(time.time())), once)
     headers = rest.pop(
-        "headers", {callbacks.SIGNATURE: signed, **({callbacks.IDEMPOTENCY: once} if once else {})}
+        "headers",
+        {callbacks.SIGNATURE_HEADER: signed, **({callbacks.IDEMPOTENCY_HEADER: once} if once else {})},
     )
     path = f"/handoff/v1/dags/{dag_id}/runs/run/callbacks/{rest.pop('to', address.key)}?map_index={index}"
     path += f"&iteration={rest.pop('to_iteration', number)}" if number else ""
@@ -100,10 +101,10 @@ async def test_a_signed_success_ends_the_wait(api: Api, dag_id: str) -> None:
         "status": "success", "held": False, "received_at": None,
     }  # fmt: skip
     state, detail = rows.stored(dag_id, "run", "paid")
-    assert detail.responded_by == {"id": callback.SYSTEM.id, "name": "callback"}
+    assert detail.responded_by == {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     assert detail.params_input == {"status": "success", "payload": {"id": 7}}
     assert state == ("scheduled" if HAS_AWAITING_INPUT else "deferred")
-    (line,) = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
+    (line,) = audit_log.read_entries(("handoff_answer",), dag_ids=[dag_id], limit=10)
     facts = json.loads(line.extra or "")
     assert (facts["channel"], facts["params_input"], facts["status"]) == ("callback", {}, "success")
 
@@ -117,7 +118,7 @@ async def test_audit_snapshots_omit_sender_text(api: Api, dag_id: str) -> None:
         record = records.read_request(dag_id, "run", task_id, -1)
         assert "private" in record.row.body
         recording.record_request(record)
-    entries = audit_log.read_audit((keys.Event.REQUESTED,), dag_ids=[dag_id], limit=10)
+    entries = audit_log.read_entries((keys.Event.REQUESTED,), dag_ids=[dag_id], limit=10)
     bodies = {entry.details.question.body for entry in entries}
     assert bodies == {"A machine.", f"{callback.FATAL_PREFIX} (payload omitted)"}
 
@@ -134,7 +135,7 @@ async def test_callback_idempotency(api: Api, dag_id: str) -> None:
     rows.clear_with_history(dag_id)
     replayed = await post(api, dag_id, GOOD, once="pay-7")
     assert replayed.json()["held"], "the key is free again after a clear"
-    assert variables.stored(Address(dag_id, "run", "paid").variable) is not None
+    assert variables.read_from_database(Address(dag_id, "run", "paid").variable) is not None
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
@@ -162,7 +163,7 @@ async def test_many_equal_posts_at_once_have_one_effect(api: Api, dag_id: str) -
     found = await asyncio.gather(*(post(api, dag_id, GOOD, once="once") for _ in range(20)))
     assert {one.status_code for one in found} == {200}, [one.text for one in found]
     assert len({one.text for one in found}) == 1
-    assert len(audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=100)) == 1
+    assert len(audit_log.read_entries(("handoff_answer",), dag_ids=[dag_id], limit=100)) == 1
 
 
 async def test_invalid_payload_leaves_request_open(api: Api, dag_id: str) -> None:
@@ -209,7 +210,7 @@ async def test_a_message_is_one_line_of_text(api: Api, dag_id: str) -> None:
     record = records.read_request(dag_id, "run", "paid", -1)
     assert record is not None
     assert record.row is not None
-    shown = str(markdown(record.row.body))
+    shown = str(render_markdown(record.row.body))
     assert "half way # Approved ![](" in shown
     assert "<h1>" not in shown
     assert "<a " not in shown
@@ -224,17 +225,19 @@ async def test_a_replay_to_the_first_mapped_instance_does_nothing(api: Api, dag_
     body = {"status": "progress", "message": "half way"}
     found = [await post(api, dag_id, body, map_index=0, once="half") for _ in range(2)]
     assert found[0].json() == found[1].json()
-    assert len(audit_log.read_audit((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)) == 1
+    assert len(audit_log.read_entries((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)) == 1
 
 
 async def test_a_signature_has_one_spelling(api: Api, dag_id: str) -> None:
     """Leading zeros in the timestamp would disguise a replay."""
     wait_for_callback(dag_id)
     body = b'{"status": "progress"}'
-    secret = callback.secret_of(LinkKeys.parse(KEY), Address(dag_id, "run", "paid"))
-    signed = callback.sign(secret, body, int(time.time()))
+    secret = callback.create_sender_secret(LinkKeys.parse(KEY), Address(dag_id, "run", "paid"))
+    signed = callback.sign_body(secret, body, int(time.time()))
     found = [
-        (await post(api, dag_id, body, headers={callbacks.SIGNATURE: f"t={zeros}{signed[2:]}"})).status_code
+        (
+            await post(api, dag_id, body, headers={callbacks.SIGNATURE_HEADER: f"t={zeros}{signed[2:]}"})
+        ).status_code
         for zeros in ("", "0", "00")
     ]
     assert found == [200, 401, 401]
@@ -244,7 +247,7 @@ async def test_callback_does_not_reveal_runs(api: Api, dag_id: str, monkeypatch:
     """Covers unauthorized users and invalid signatures."""
     wait_for_callback(dag_id)
     monkeypatch.setattr(callbacks.apiserver, "may_access", lambda *_: False)
-    for credentials in ({"user": "viewer", "headers": {}}, {"headers": {callbacks.SIGNATURE: "none"}}):
+    for credentials in ({"user": "viewer", "headers": {}}, {"headers": {callbacks.SIGNATURE_HEADER: "none"}}):
         found = [await post(api, one, GOOD, **credentials) for one in (dag_id, "no_such_dag")]
         assert found[0].status_code in (401, 404)
         assert found[0].text == found[1].text
@@ -268,8 +271,8 @@ async def test_callback_with_bearer_token(api: Api, dag_id: str) -> None:
     assert (await post(api, dag_id, GOOD, headers={}, user="viewer")).status_code == 403
     response = await post(api, dag_id, GOOD, headers={}, user="alice")
     assert response.status_code == 200, response.text
-    (line,) = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
-    assert line.who == "alice"
+    (line,) = audit_log.read_entries(("handoff_answer",), dag_ids=[dag_id], limit=10)
+    assert line.owner == "alice"
 
 
 async def test_early_callbacks_are_stored(api: Api, dag_id: str) -> None:
@@ -280,14 +283,14 @@ async def test_early_callbacks_are_stored(api: Api, dag_id: str) -> None:
         response = await post(api, dag_id, body, once=once)
         assert response.status_code == 200, response.text
         assert response.json()["held"] is True
-    kept = json.loads(variables.stored(Address(dag_id, "run", "paid").variable) or "")
+    kept = json.loads(variables.read_from_database(Address(dag_id, "run", "paid").variable) or "")
     assert [(one["status"], one["payload"]) for one in kept] == [("progress", None), ("success", {"id": 7})]
 
 
 async def test_callback_count_is_limited(api: Api, dag_id: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """A sender cannot fill a Variable or the audit log."""
-    monkeypatch.setattr(callbacks, "MAX_EARLY", 2)
-    monkeypatch.setattr(callbacks, "MAX_POSTS", 4)
+    monkeypatch.setattr(callbacks, "MAX_EARLY_CALLBACKS", 2)
+    monkeypatch.setattr(callbacks, "MAX_PROGRESS_UPDATES", 4)
     rows.add_task(dag_id, "run", "order", state="success", row=False, ours=False)
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     progress = {"status": "progress"}
@@ -308,17 +311,17 @@ async def test_early_callback_races_with_suspension(
     rows.add_task(dag_id, "run", "order", state="success", row=False, ours=False)
     assert (await post(api, dag_id, GOOD, map_index=1, once="same")).json()["held"] is True
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
-    write = callbacks._write_early
+    write = callbacks._write_early_callback
 
     def suspended_meanwhile(posted: Any) -> None:
         write(posted)
         rows.remove_task(dag_id, "run", "paid")
         wait_for_callback(dag_id)
 
-    monkeypatch.setattr(callbacks, "_write_early", suspended_meanwhile)
+    monkeypatch.setattr(callbacks, "_write_early_callback", suspended_meanwhile)
     response = await post(api, dag_id, GOOD, once="same")
     assert (response.status_code, response.json()["held"]) == (200, False), response.text
-    entries = audit_log.read_audit((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)
+    entries = audit_log.read_entries((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)
     assert [entry.map_index for entry in entries] == [1, -1]
     assert rows.stored(dag_id, "run", "paid")[1].responded_at is not None
     assert (await post(api, dag_id, GOOD, once="same")).json() == response.json()
@@ -336,11 +339,11 @@ async def test_new_callback_replaces_fatal_one_after_clear(api: Api, dag_id: str
     """The task was cleared while a user reviewed the fatal result."""
     rows.add_task(dag_id, "run", "paid", state="queued", row=False, ours=False)
     name = Address(dag_id, "run", "paid").variable
-    fatal = callback.queue_entry(callback.Post(status="fatal"), rows.utcnow(), "", "an earlier attempt")
-    variables.change(name, lambda _: json.dumps([fatal]))
+    fatal = callback.build_queue_entry(callback.Post(status="fatal"), rows.utcnow(), "", "an earlier attempt")
+    variables.update_variable(name, lambda _: json.dumps([fatal]))
     response = await post(api, dag_id, GOOD)
     assert (response.status_code, response.json()["held"]) == (200, True), response.text
-    found = json.loads(variables.stored(name) or "")
+    found = json.loads(variables.read_from_database(name) or "")
     assert [(one["status"], one["attempt"]) for one in found] == [
         ("success", None),
     ]
@@ -353,7 +356,7 @@ async def test_callback_macros(api: Api, dag_id: str) -> None:
     template = Template("{{ handoff.callback_url(ti, 'paid') }} {{ handoff.callback_secret(ti, 'paid') }}")
     address, secret = template.render(ti=task, handoff=plugin).split()
     raw = json.dumps(GOOD).encode()
-    signed = {callbacks.SIGNATURE: callback.sign(secret, raw, int(time.time()))}
+    signed = {callbacks.SIGNATURE_HEADER: callback.sign_body(secret, raw, int(time.time()))}
     assert address.startswith(f"http://airflow.example{ROOT_PATH}/handoff/")
     path = address.removeprefix(f"http://airflow.example{ROOT_PATH}")
     response = await api.call("POST", path, content=raw, headers=signed, user=None)
@@ -386,19 +389,22 @@ async def test_bad_posts_do_nothing(api: Api, dag_id: str, each: int) -> None:
     progress = b'{"status": "progress", "message": "once"}'
     raw, now = json.dumps(GOOD).encode(), int(time.time())
     address = Address(dag_id, "run", "paid")
-    secret = callback.secret_of(LinkKeys.parse(KEY), address)
-    good, taken = callback.sign(secret, raw, now), callback.sign(secret, progress, now)
+    secret = callback.create_sender_secret(LinkKeys.parse(KEY), address)
+    good, taken = callback.sign_body(secret, raw, now), callback.sign_body(secret, progress, now)
     huge = b'{"status": "success", "payload": "' + b"x" * callbacks.MAX_POST_BYTES + b'"}'
-    first = await post(api, dag_id, progress, headers={callbacks.SIGNATURE: taken})
+    first = await post(api, dag_id, progress, headers={callbacks.SIGNATURE_HEADER: taken})
     before = state_of(dag_id)
     # Replays come first: their signature is good for five minutes only.
-    bad = [(progress, {callbacks.SIGNATURE: taken})] * each
+    bad = [(progress, {callbacks.SIGNATURE_HEADER: taken})] * each
     bad += [
-        (body, {callbacks.SIGNATURE: one}) for body, one in forged_posts(KEY, address, raw, now, 6 * each)
+        (body, {callbacks.SIGNATURE_HEADER: one})
+        for body, one in forged_posts(KEY, address, raw, now, 6 * each)
     ]
     for number in range(each):
-        bad.append((raw, {callbacks.SIGNATURE: good, callbacks.IDEMPOTENCY: f"not signed {number}"}))
-        bad.append((huge, {callbacks.SIGNATURE: callback.sign(secret, huge, now - number)}))
+        bad.append(
+            (raw, {callbacks.SIGNATURE_HEADER: good, callbacks.IDEMPOTENCY_HEADER: f"not signed {number}"})
+        )
+        bad.append((huge, {callbacks.SIGNATURE_HEADER: callback.sign_body(secret, huge, now - number)}))
 
     seen: dict[int, list[str]] = {}
     path = f"/v1/dags/{dag_id}/runs/run/callbacks/paid"
@@ -409,4 +415,6 @@ async def test_bad_posts_do_nothing(api: Api, dag_id: str, each: int) -> None:
     assert {status: len(texts) for status, texts in seen.items()} == {401: 7 * each, 200: each, 413: each}
     assert set(seen[200]) == {first.text}, "a replay gets the response of the first and does nothing"
     assert state_of(dag_id) == before
-    assert len(audit_log.read_audit(("handoff_answer", keys.Event.CALLBACK), dag_ids=[dag_id], limit=10)) == 1
+    assert (
+        len(audit_log.read_entries(("handoff_answer", keys.Event.CALLBACK), dag_ids=[dag_id], limit=10)) == 1
+    )

@@ -11,7 +11,7 @@ from sqlalchemy import text
 
 from airflow_handoff._store import edge_jobs, inbox
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 
 pytestmark = pytest.mark.asyncio
 
@@ -46,7 +46,12 @@ async def test_an_answer_waits_for_the_edge_job(edge, dag_id, state, index, age,
     """Requests can also be read before a scheduler has created the table."""
 
     def must_wait():
-        return OpenRequest.at(TaskKey(dag_id, "run", "ask", 1)).settled_in(rows.utcnow(), timedelta(0)) > 0
+        return (
+            StoredRequest.load(TaskKey(dag_id, "run", "ask", 1)).compute_wait_seconds(
+                rows.utcnow(), timedelta(0)
+            )
+            > 0
+        )
 
     rows.add_task(dag_id, "run", "ask", map_index=1, age=age)
     assert not must_wait()
@@ -66,7 +71,7 @@ async def test_a_request_stays_listed_during_a_reminder(api, dag_id, state):
 
     async def listed():
         status = (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run")).json()["status"]
-        return status, dag_id in inbox.waiting_by_dag()
+        return status, dag_id in inbox.count_pending_by_dag()
 
     rows.add_task(dag_id, "run", "ask", state=state, queued_age=61 if state == "scheduled" else 1)
     assert await listed() == ("Interrupted", True)

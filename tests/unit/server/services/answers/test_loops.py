@@ -14,7 +14,7 @@ from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.server.pages.inbox import batch
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import recovery
 
 pytestmark = pytest.mark.asyncio
@@ -40,7 +40,7 @@ async def test_iteration_defaults_to_latest(api, dag_id):
     path = f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate"
     shown = await api.call("GET", path)
     assert shown.status_code == 200, shown.text
-    assert records.Region.of(shown.json()["task_instance"]) == latest
+    assert records.Region.from_mapping(shown.json()["task_instance"]) == latest
     assert (await api.approve(dag_id, "gate")).status_code == 200
     assert records.read_request(dag_id, "run", "gate", -1, latest).row.responded_at is not None
 
@@ -71,15 +71,15 @@ async def test_each_iteration_has_its_own_page(api, dag_id):
     passes = rows.add_passes(dag_id, "run", "gate", mapped=True)
     for region in passes:
         record = records.read_request(dag_id, "run", "gate", 0, region)
-        named = links.request_query(*record.coordinates)
+        named = links.build_request_query(*record.task_key)
         by_region = f"{named.partition('&iteration')[0]}&{urlencode(region.query if region else {})}"
         for query in (named, by_region):  # The URLs of Handoff and of the Airflow UI.
             page = await api.call("GET", f"/handoff/answer?{query}")
             assert page.status_code == 200, page.text
             assert record.ti_id in page.text
         assert ("· iteration" in page.text) is (f"· iteration {record.iteration}" in page.text) is HAS_REGIONS
-        place, _ = batch.unpack(batch.pack(OpenRequest.of(record)))
-        assert place == TaskKey(*record.coordinates)
+        place, _ = batch.decode_selection(batch.encode_selection(StoredRequest.from_record(record)))
+        assert place == TaskKey(*record.task_key)
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow takes the time of a request from 3.4 on")
@@ -102,5 +102,5 @@ async def test_retry_recovers_only_its_own_iteration(api, dag_id):
     first, *later = [records.read_request(dag_id, "run", "gate", 0, one) for one in passes]
     taken = await api.patch(dag_id, "gate", ["Approve"], map_index=0, region=passes[0])
     assert taken.status_code == 200, taken.text
-    assert [one["chosen_options"] for one in recovery.answers(first, 0)] == [["Approve"]]
-    assert all(recovery.answers(record, 0) == [] for record in later)
+    assert [one["chosen_options"] for one in recovery.recover_answers(first, 0)] == [["Approve"]]
+    assert all(recovery.recover_answers(record, 0) == [] for record in later)

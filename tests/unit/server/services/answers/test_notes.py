@@ -62,7 +62,7 @@ async def test_once_is_remembered_across_attempts(api, dag_id):
     receipt = {"name": "charge", "value": {"paid": 9}}
     await push(dag_id, receipt, key="once")
     attempt = records.read_request(dag_id, "run", "gate", -1)
-    assert [recovery.once_results(attempt, number) for number in (0, 1)] == [[receipt], []]
+    assert [recovery.read_once_results(attempt, number) for number in (0, 1)] == [[receipt], []]
 
 
 async def test_message_threads_survive_a_clear(api, dag_id):
@@ -73,13 +73,13 @@ async def test_message_threads_survive_a_clear(api, dag_id):
 
     rows.add_task(dag_id, "run", "gate", threads={"U1": "chat|D1 1.5"})
     attempt = records.read_request(dag_id, "run", "gate", -1)
-    assert recovery.threads(attempt) == []
+    assert recovery.read_notification_threads(attempt) == []
     with create_session() as session:
         clear_task_instances(list(session.scalars(select(TaskInstance).filter_by(dag_id=dag_id))), session)
     if not HAS_REGIONS:  # where the scheduler counts tries, not the clear
         rows.change_task(dag_id, "run", "gate", try_number=2)
     attempt = records.read_request(dag_id, "run", "gate", -1)
-    assert recovery.threads(attempt) == [("U1", "chat|D1 1.5")]
+    assert recovery.read_notification_threads(attempt) == [("U1", "chat|D1 1.5")]
 
 
 async def test_concurrent_notes_are_all_kept(api, dag_id):
@@ -87,7 +87,7 @@ async def test_concurrent_notes_are_all_kept(api, dag_id):
     rows.add_task(dag_id, "run", "gate")
     texts = [f"gate {number}: approved by ada" for number in range(16)]
     with ThreadPoolExecutor(8) as pool:
-        assert all(pool.map(lambda text: notes.add_to_note(dag_id, "run", text), texts))
-    assert not notes.add_to_note(dag_id, "run", "x" * 600)
+        assert all(pool.map(lambda text: notes.append_to_run_note(dag_id, "run", text), texts))
+    assert not notes.append_to_run_note(dag_id, "run", "x" * 600)
     noted = (await api.call("GET", f"/api/v2/dags/{dag_id}/dagRuns/run")).json()["note"]
     assert sorted(noted.split("\n\n")) == sorted(texts)

@@ -39,9 +39,9 @@ def test_answer_resumes_a_deferred_task_only_if_that_is_safe(
     answer = answers.ValidAnswer(
         record, record.next_kwargs, ["Approve"], {}, {"id": "1", "name": "ada"}, "ada", ()
     )
-    monkeypatch.setitem(tickets._CLOCKS, dialect, tickets._CLOCKS["sqlite"])
+    monkeypatch.setitem(tickets._UNIX_TIME_SQL, dialect, tickets._UNIX_TIME_SQL["sqlite"])
     monkeypatch.setattr(settings.engine.dialect, "name", dialect)
-    results = [answers.write([answer], RESUMABLE_TRIGGERS)[0] for _ in range(2)]
+    results = [answers.store_answers([answer], RESUMABLE_TRIGGERS)[0] for _ in range(2)]
     monkeypatch.undo()
     assert [isinstance(result, str) for result in results] == [False, True]
     assert rows.stored(dag_id, "run", "gate")[0] == state

@@ -11,11 +11,11 @@ from dev.harness import supervised
 from tests.rules import play
 
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.delegation import Delegated, written
+from airflow_handoff.hitl.delegation import Delegated, serialize_delegations
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import AnswerService
-from airflow_handoff.server.services.answers.validation import STATUS, Submission
+from airflow_handoff.server.services.answers.validation import _HTTP_STATUS_BY_CAUSE, Submission
 from airflow_handoff.server.services.users.identity import SignedUser
 
 SERVICE = AnswerService(timedelta())
@@ -33,14 +33,15 @@ async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any
         name = f"ask{number}"
         active = [Delegated(**dict(one)) for one in turn.state.delegations]
         monkeypatch.setattr(
-            "airflow_handoff._store.variables.stored", {"handoff_delegations": written(active)}.get
+            "airflow_handoff._store.variables.read_from_database",
+            {"handoff_delegations": serialize_delegations(active)}.get,
         )
         rows.add_task(dag_id, "run", name, asked=turn.state.question)
         rows.change_task(dag_id, "run", name, next_kwargs=turn.state.to_kwargs())
         comment = {"comment": turn.answer.comment} if turn.answer.comment is not None else {}
         person, inputs = SignedUser(turn.answer.respondent), {**turn.answer.params_input, **comment}
         given = Submission(person, turn.answer.chosen_options, inputs, "link")
-        answering = SERVICE.answer(TaskKey(dag_id, "run", name), given)
+        answering = SERVICE.submit_answer(TaskKey(dag_id, "run", name), given)
         if case.get("id") == "late-timer":
             with pytest.raises(ApiError, match="after the deadline"):
                 await answering
@@ -50,5 +51,5 @@ async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any
             continue
         with pytest.raises(ApiError) as refused:
             await answering
-        assert refused.value.status == STATUS[turn.decided.because]
+        assert refused.value.status == _HTTP_STATUS_BY_CAUSE[turn.decided.cause]
         assert turn.step.expected["says"].lower() in refused.value.detail.lower()

@@ -24,12 +24,12 @@ from sqlalchemy import delete
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
-from airflow_handoff._schema.envelopes import unwrapped
+from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import audit_log, records, tickets
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Level, Rules
 from airflow_handoff.hitl.question import Question, Respondent, Vote
-from airflow_handoff.hitl.state import LOOK_UP, RequestState
+from airflow_handoff.hitl.state import REFRESH_ASSIGNEES_KEY, RequestState
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 from airflow_handoff.server.pages import forms
@@ -51,7 +51,7 @@ def ask(dag_id: str, *people: Respondent, form: Any = None, **rules: Any) -> Non
 
 def returned(dag_id: str, index: int = -1, *, after_try: int = 0) -> list[dict[str, Any]]:
     """What the gate reads of its earlier answers."""
-    return recovery.answers(records.read_request(dag_id, "run", "gate", index), after_try)
+    return recovery.recover_answers(records.read_request(dag_id, "run", "gate", index), after_try)
 
 
 async def facts(api: Any, dag_id: str, user: str) -> dict[str, Any]:
@@ -122,16 +122,16 @@ async def test_delay_is_limited_while_other_votes_keep_arriving(api, dag_id, mon
     """The limit does not start again with each counted vote."""
     ask(dag_id, required_approvals=100, form={})
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
-    read, clock, votes = answer._read, SimpleNamespace(now=0.0), []
+    read, clock, votes = answer._load_request, SimpleNamespace(now=0.0), []
 
     async def after_another_vote(*arguments):
         request = await read(*arguments)
         clock.now += 10
-        votes.append(Vote(chosen_options=("Approve",), respondent=Respondent.of(f"user{len(votes)}")))
+        votes.append(Vote(chosen_options=("Approve",), respondent=Respondent.from_value(f"user{len(votes)}")))
         return replace(request, state=request.state.model_copy(update={"votes": tuple(votes)}))
 
-    monkeypatch.setattr(answer, "_read", after_another_vote)
-    monkeypatch.setattr(answer, "POLL_INTERVAL", 0)
+    monkeypatch.setattr(answer, "_load_request", after_another_vote)
+    monkeypatch.setattr(answer, "POLL_SECONDS", 0)
     monkeypatch.setattr(answer, "time", SimpleNamespace(monotonic=lambda: clock.now))
     response = await api.approve(dag_id, "gate", user="bob")
     assert (response.status_code, len(votes)) == (425, 3)
@@ -186,17 +186,17 @@ async def test_vote_that_arrives_before_suspension_waits_for_other_votes(api, da
 async def test_vote_that_loses_a_race_does_not_approve_a_correction(api, dag_id, monkeypatch):
     """It reads the request again when the row is corrected but the state is not."""
     ask(dag_id, required_approvals=3)
-    write = answer.AnswerService._write
+    write = answer.AnswerService._write_answer
 
     async def before_a_correction(*arguments):
-        monkeypatch.setattr(answer.AnswerService, "_write", write)
+        monkeypatch.setattr(answer.AnswerService, "_write_answer", write)
         assert (await api.patch(dag_id, "gate", ["Approve"], {"n": 7}, user="alice")).status_code == 200
         kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
         rows.count(dag_id, "run", "gate")
         at_each_poll(monkeypatch, before_suspension(dag_id, kwargs))
         return await write(*arguments)
 
-    monkeypatch.setattr(answer.AnswerService, "_write", before_a_correction)
+    monkeypatch.setattr(answer.AnswerService, "_write_answer", before_a_correction)
     response = await api.approve(dag_id, "gate", user="bob")
     assert (response.status_code, "open" in response.json()) == (409, True), response.text
 
@@ -207,13 +207,18 @@ async def test_vote_is_not_stored_if_an_earlier_one_took_a_ticket_after_its_vali
     """Another API server can write the ticket at any time, so the order is checked under the lock."""
     monkeypatch.setattr(answer.AnswerService, "max_wait", 0)
     ask(dag_id, required_approvals=2)
-    write = answer.AnswerService._write
+    write = answer.AnswerService._write_answer
 
     async def before_a_ticket(service, request, *arguments):
-        tickets.write(request.record, "alice", tickets.Ticket(0, "veto", rows.utcnow()), tickets.now() + 600)
+        tickets.write_ticket(
+            request.record,
+            "alice",
+            tickets.Ticket(0, "veto", rows.utcnow()),
+            tickets.read_database_time() + 600,
+        )
         return await write(service, request, *arguments)
 
-    monkeypatch.setattr(answer.AnswerService, "_write", before_a_ticket)
+    monkeypatch.setattr(answer.AnswerService, "_write_answer", before_a_ticket)
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 425
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
 
@@ -234,8 +239,10 @@ async def test_longest_wait_is_a_setting(api, monkeypatch, setting, settle, in_u
     """The Python client retries, and would time out during a longer wait."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__MAX_ANSWER_WAIT", setting)
     monkeypatch.setenv("AIRFLOW__HANDOFF__SETTLE_SECONDS", settle)
-    service = answer.AnswerService.configured.__wrapped__(answer.AnswerService)
-    places = [service.place_for(answer.Submission(None, (), {}, one)) for one in ("airflow", "approve")]
+    service = answer.AnswerService.from_settings.__wrapped__(answer.AnswerService)
+    places = [
+        service.create_queue_place(answer.Submission(None, (), {}, one)) for one in ("airflow", "approve")
+    ]
     assert [place.max_wait for place in places] == [in_ui, in_client]
 
 
@@ -333,7 +340,7 @@ async def test_a_second_vote_waits_until_the_first_is_counted(api, dag_id):
     assert not second.done()
     rows.count(dag_id, "run", "gate")
     assert (await second).status_code == 200
-    lines = audit_log.read_audit(("handoff_answer",), dag_ids=[dag_id], limit=10)
+    lines = audit_log.read_entries(("handoff_answer",), dag_ids=[dag_id], limit=10)
     assert [json.loads(line.extra)["respondent"]["name"] for line in lines] == ["alice", "bob"]
 
 
@@ -460,7 +467,7 @@ async def test_recovery_requires_task_token(api, dag_id, version):
 )
 async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expected):
     """That response proves that the token was checked. Stored values are not trusted."""
-    monkeypatch.setattr(recovery, "answers", lambda record, after_try: found)
+    monkeypatch.setattr(recovery, "recover_answers", lambda record, after_try: found)
     monkeypatch.setattr(
         records, "read_attempt", {"ti": SimpleNamespace(dag_id="d", run_id="run", task_id="gate")}.get
     )
@@ -500,7 +507,7 @@ async def test_new_resolver_member_can_answer(api, dag_id, grown, locks_in_turn)
         await asyncio.sleep(0.05)
     assert locks_in_turn == [True]
     record = records.read_request(dag_id, "run", "gate", -1)
-    assert unwrapped(record.next_kwargs)["event"][LOOK_UP] is True
+    assert strip_envelopes(record.next_kwargs)["event"][REFRESH_ASSIGNEES_KEY] is True
     known = RequestState.from_kwargs(record.next_kwargs)
     if grown:
         known = known.model_copy(

@@ -32,12 +32,12 @@ async def answer(dag_id: str, *options: str, person: Respondent = MONA, **given:
     """Answer the task ``ask`` as somebody a link speaks for."""
     inputs = given.pop("inputs", {"n": 4})
     asked = Submission(SignedUser(person), options or ("Approve",), inputs, "link", given)
-    return await SERVICE.answer(TaskKey(dag_id, "run", "ask"), asked)
+    return await SERVICE.submit_answer(TaskKey(dag_id, "run", "ask"), asked)
 
 
 def audited(dag_id: str) -> list[audit_log.LogEntry]:
     """The audit lines about answers of a Dag."""
-    return audit_log.read_audit((reading.ANSWER,), dag_ids=[dag_id], limit=100)
+    return audit_log.read_entries((reading.ANSWER,), dag_ids=[dag_id], limit=100)
 
 
 @pytest.mark.asyncio
@@ -53,10 +53,10 @@ async def test_signed_user_answers_once(api: Api, dag_id: str) -> None:
     # Before 3.3 the trigger resumes it on SQLite: ids of triggers are used again there.
     assert state == ("scheduled" if HAS_AWAITING_INPUT else "deferred")
     (line,) = audited(dag_id)
-    assert (line.who, json.loads(line.extra or "")["channel"]) == ("mona", "link")
+    assert (line.owner, json.loads(line.extra or "")["channel"]) == ("mona", "link")
     with pytest.raises(ApiError, match="already been answered by mona at 20") as late:
         await answer(dag_id, "Reject")
-    assert (late.value.status, late.value.facts["answered_by"]) == (409, "mona")
+    assert (late.value.status, late.value.extra_fields["answered_by"]) == (409, "mona")
     assert len(audited(dag_id)) == 1
 
 
@@ -71,7 +71,7 @@ async def test_one_of_fifty_concurrent_answers_wins(api: Api, dag_id: str) -> No
     assert len(refused) == 49
     (line,) = audited(dag_id)
     assert {item.status for item in refused} == {409}
-    assert all(f"answered by {line.who} at" in item.detail for item in refused), refused
+    assert all(f"answered by {line.owner} at" in item.detail for item in refused), refused
 
 
 @pytest.mark.asyncio
@@ -103,7 +103,7 @@ async def test_change_after_validation_is_detected(
     """A clear, a manual state change or a new question causes 409."""
     from airflow_handoff._store import answers
 
-    written = answers.write
+    written = answers.store_answers
 
     def late(change: Any) -> Any:
         def write(*arguments: Any) -> Any:
@@ -119,12 +119,12 @@ async def test_change_after_validation_is_detected(
         lambda: rows.clear_task(dag_id, "run", "ask"),
     ]
     for change in changes:
-        monkeypatch.setattr(answers, "write", late(change))
+        monkeypatch.setattr(answers, "store_answers", late(change))
         with pytest.raises(ApiError) as refused:
             await answer(dag_id)
         assert refused.value.status == 409
         assert rows.stored(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]
         rows.ask_again(dag_id, "run", "ask", rows.question())
     assert not audited(dag_id)
-    monkeypatch.setattr(answers, "write", written)
+    monkeypatch.setattr(answers, "store_answers", written)
     assert (await answer(dag_id)).response["chosen_options"] == ["Approve"]

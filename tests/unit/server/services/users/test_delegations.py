@@ -11,7 +11,7 @@ from airflow.sdk import DAG
 from dev import rows
 from dev.harness import supervised
 
-from airflow_handoff._airflow.assignees import abandoned
+from airflow_handoff._airflow.assignees import find_abandoned_requests
 from airflow_handoff._store import audit_log, records, variables
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.delegation import REASSIGNED, VARIABLE
@@ -47,8 +47,8 @@ async def test_delegation_applies_to_pending_requests(api, dag_id):
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob")).status_code == 200
     entries = (await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")).json()["entries"]
     assert [(entry["who"], entry["for_whom"]) for entry in entries] == [("bob", "alice")]
-    lines = audit_log.read_audit(("handoff_delegation",), dag_ids=[dag_id], limit=10)
-    assert [line.who for line in lines] == ["alice"]
+    lines = audit_log.read_entries(("handoff_delegation",), dag_ids=[dag_id], limit=10)
+    assert [line.owner for line in lines] == ["alice"]
     assert "bob for alice until" in json.loads(lines[0].extra)["detail"]
 
 
@@ -101,7 +101,7 @@ async def test_invalid_delegations(api, dag_id, user, body, status, words):
     response = await delegate(api, user, **body)
     assert response.status_code == status, response.text
     assert words in response.text
-    assert variables.stored(VARIABLE) is None
+    assert variables.read_from_database(VARIABLE) is None
 
 
 async def test_an_admin_delegates_for_others(api, dag_id):
@@ -109,13 +109,13 @@ async def test_an_admin_delegates_for_others(api, dag_id):
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
     for _ in range(2):
         assert (await delegate(api, "admin", **{"from": "alice", "to": "bob"})).status_code == 200
-    assert len(json.loads(variables.stored(VARIABLE))) == 1
+    assert len(json.loads(variables.read_from_database(VARIABLE))) == 1
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
 
 
 async def test_delegations_are_limited_per_user(api, dag_id, monkeypatch):
     """One user cannot use up the shared limit."""
-    monkeypatch.setattr("airflow_handoff._airflow.apiserver.known_users", lambda names: None)
+    monkeypatch.setattr("airflow_handoff._airflow.apiserver.filter_known_users", lambda names: None)
     found = [await delegate(api, "bob", to=f"friend {number}") for number in range(21)]
     assert [one.status_code for one in found] == [200] * 20 + [409]
     assert found[0].json()["checked"] is False, "whoever delegates is asked whether the name is right"
@@ -124,10 +124,10 @@ async def test_delegations_are_limited_per_user(api, dag_id, monkeypatch):
 
 async def test_corrupt_variable_is_ignored(api, dag_id):
     """New delegations can still be stored."""
-    variables.change(VARIABLE, lambda stored: "not json")
+    variables.update_variable(VARIABLE, lambda stored: "not json")
     assert (await api.call("GET", "/handoff/v1/delegations")).json() == {"delegations": []}
     assert (await delegate(api, "alice", to="bob")).status_code == 200
-    assert len(json.loads(variables.stored(VARIABLE))) == 1
+    assert len(json.loads(variables.read_from_database(VARIABLE))) == 1
 
 
 async def hand_over(api: Any, dag_id: str, user: str, **body: Any) -> Any:
@@ -150,8 +150,8 @@ async def test_reassign_one_request(api, dag_id):
         assert (refused.status_code, words in refused.text) == (status, True), refused.text
     given = await hand_over(api, dag_id, "alice", to="bob", note="He has ordered it")
     assert given.json() == {"from": "alice", "to": "bob", "checked": True}, given.text
-    (line,) = audit_log.read_audit(("handoff_handed_over",), dag_ids=[dag_id], limit=10)
-    assert (line.who, json.loads(line.extra)["note"]) == ("alice", "He has ordered it")
+    (line,) = audit_log.read_entries(("handoff_handed_over",), dag_ids=[dag_id], limit=10)
+    assert (line.owner, json.loads(line.extra)["note"]) == ("alice", "He has ordered it")
     assert json.loads(line.extra)["detail"] == "bob for alice, reassigned by alice"
     path = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     shown = (await api.call("GET", path, user="bob", cookie=True)).text
@@ -176,7 +176,7 @@ async def test_reassignment_persists(api, dag_id):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a"], assigned_users=[ALICE.model_dump()])
     with supervised() as driver:
         driver.try_number = 2
-        driver.supervisor.xcoms["gate", -1, REASSIGNED] = recovery.reassignments(record)
+        driver.supervisor.xcoms["gate", -1, REASSIGNED] = recovery.read_reassignments(record)
         driver.start(gate)
         assert [person.id for person in driver.supervisor.row.assigned_users] == ["alice", "bob"]
 
@@ -193,10 +193,10 @@ async def test_delegates_are_notified(api, dag_id):
 async def test_an_op_can_reassign_an_abandoned_request(api, dag_id):
     """Pages, metrics and the doctor report abandoned requests, and an Op can reassign them."""
 
-    carol = Respondent.of("carol")
+    carol = Respondent.from_value("carol")
     rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))
     rows.add_task(dag_id, "run", "fine", asked=rows.question(assigned_users=(carol, ALICE)))
-    assert [key.dag_id for key in abandoned()].count(dag_id) == 1
+    assert [key.dag_id for key in find_abandoned_requests()].count(dag_id) == 1
     rows.add_task(dag_id, "run", "untold", undelivered=Undelivered(reasons=("no connection",), nobody=True))
     health = (await api.call("GET", "/handoff/v1/health")).json()["findings"]
     found = {one["check"]: one["subject"] for one in health if one["subject"].startswith(dag_id)}
@@ -216,7 +216,7 @@ async def test_an_op_can_reassign_an_abandoned_request(api, dag_id):
     assert (await hand_over(api, dag_id, "alice", to="bob", **{"from": "carol"})).status_code == 403
     given = await hand_over(api, dag_id, "admin", to="bob", **{"from": "carol"})
     assert given.status_code == 200, given.text
-    assert [key.dag_id for key in abandoned()].count(dag_id) == 0
+    assert [key.dag_id for key in find_abandoned_requests()].count(dag_id) == 0
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 200
 
 

@@ -10,7 +10,7 @@ from dev import rows
 
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.hitl.approvers import MayNot, eligibility
+from airflow_handoff.hitl.approvers import Ineligible, evaluate_eligibility
 from airflow_handoff.hitl.delivery.token import LinkClaim
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import Respondent
@@ -26,9 +26,9 @@ RITA_EMAIL = {"id": "7f3a", "name": "rita@example.org"}
 
 async def approve_by_link(dag_id, user):
     """Return the HTTP status."""
-    signed = SignedUser.of(LinkClaim("", "", user, rows.utcnow()))
+    signed = SignedUser.from_claim(LinkClaim("", "", user, rows.utcnow()))
     try:
-        await AnswerService(timedelta()).answer(
+        await AnswerService(timedelta()).submit_answer(
             TaskKey(dag_id, "run", "ask"), Submission(signed, ("Approve",), {}, "link")
         )
     except ApiError as error:
@@ -52,7 +52,7 @@ async def approve_by_link(dag_id, user):
 async def test_link_must_be_distinguishable_from_the_requester(api, dag_id, requester, link, status):
     """*requester* is what the task knows about her."""
     rows.change_run(dag_id, "run", triggering_user_name="rita", triggered_by=DagRunTriggeredByType.UI)
-    user = Respondent.of(link)
+    user = Respondent.from_value(link)
     rules = Rules(
         first=[user, "bob"], excluded=[Excluded(person=one, reason="requester") for one in requester]
     )
@@ -66,7 +66,7 @@ async def test_link_and_login_share_one_vote(api, dag_id, monkeypatch, link_firs
     """The link and the login have different IDs, and only the name connects them."""
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
 
-    monkeypatch.setattr("airflow_handoff._airflow.accounts.account", lambda *_: None)
+    monkeypatch.setattr("airflow_handoff._airflow.accounts.load_active_user", lambda *_: None)
     monkeypatch.setattr(SimpleAuthManagerUser, "get_id", lambda self: f"id-of-{self.username}")
     if hasattr(manager := type(api.app.state.auth_manager), "is_authorized_hitl_task"):
         monkeypatch.setattr(manager, "is_authorized_hitl_task", lambda self, **_: True)
@@ -96,7 +96,7 @@ def test_expired_delegate_is_denied_in_the_task():
         delegations=[Delegation(delegator="ada", receiver="dan", until=now)],
         row_people=["ada", "dan"],
     )
-    assert isinstance(eligibility(state, Respondent.of("dan"), now), MayNot)
+    assert isinstance(evaluate_eligibility(state, Respondent.from_value("dan"), now), Ineligible)
 
 
 @pytest.mark.asyncio

@@ -99,7 +99,7 @@ class User:
 @pytest.mark.parametrize(("person", "found"), [("7", True), ("ada", True), ("8", False)])
 async def test_auth_manager_receives_native_user_id(api, person, found):
     """This applies whether the user was assigned by ID or by name."""
-    people = [Respondent.of(person)]
+    people = [Respondent.from_value(person)]
     assert may_answer(User(), people) is found
 
 
@@ -114,8 +114,8 @@ async def test_the_decision_of_the_auth_manager_reaches_the_task(api, dag_id, ch
     task = records.read_request(dag_id, "run", "gate", -1)
     state = RequestState.from_kwargs(task.next_kwargs)
     assert state.admitted == ("alice",)
-    assert was_admitted(state, Respondent.of("alice"))
-    assert not was_admitted(state, Respondent.of("carol"))
+    assert was_admitted(state, Respondent.from_value("alice"))
+    assert not was_admitted(state, Respondent.from_value("carol"))
     if task.state == "deferred":
         assert task.updated_at == suspended.updated_at
 
@@ -127,15 +127,16 @@ async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, ma
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
     from airflow_handoff._store import answers
 
-    real = answers.write
+    real = answers.store_answers
 
     def asked_again(*arguments):
         rows.change_task(dag_id, "run", "gate", state=None, next_kwargs=None)
         return real(*arguments)
 
-    monkeypatch.setattr(answers, "write", asked_again)
+    monkeypatch.setattr(answers, "store_answers", asked_again)
     monkeypatch.setattr(
-        "airflow_handoff.server.services.lists.approval_keys.of_dag", lambda dag, version: {"gate": "gate"}
+        "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
+        lambda dag, version: {"gate": "gate"},
     )
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 409
     assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
@@ -149,7 +150,9 @@ async def test_requester_is_matched_by_full_name(api, dag_id, monkeypatch):
     monkeypatch.setattr(
         SimpleAuthManagerUser, "get_display_name", lambda user: full.get(user.username, ""), raising=False
     )
-    starter = Excluded(person=Respondent.of("Alice Example"), reason="Alice Example has triggered this run.")
+    starter = Excluded(
+        person=Respondent.from_value("Alice Example"), reason="Alice Example has triggered this run."
+    )
     rows.add_task(dag_id, "run", "gate", asked=rows.question(form={}), policy=Rules(excluded=(starter,)))
     refused = await api.patch(dag_id, "gate", ["Approve"], user="alice")
     assert (refused.status_code, refused.json()["detail"]) == (403, starter.reason)
