@@ -246,7 +246,7 @@ def _match_index_and_iteration(map_index: int, iteration: Iteration | None) -> A
 
 def select_row_columns(table: Any) -> list[Any]:
     """Select the columns of a :class:`RequestRow` from the ``hitl_detail`` model or its table's columns."""
-    # Parsing JSON one row at a time, in as_row(), spares the garbage collector in long lists.
+    # Parsing JSON one row at a time, in parse_request_row(), spares the garbage collector in long lists.
     texts = [cast(getattr(table, name), Text).label(name) for name in _JSON_COLUMNS]
     return [table.subject, table.body, table.multiple, table.created_at, table.responded_at, *texts]
 
@@ -304,7 +304,7 @@ def _build_request_query(has_edge_jobs: bool) -> AnySelect:
 
 @functools.cache
 def _build_result_type() -> Any:
-    """Return a named tuple for :func:`select_request_columns`. Reading attributes of SQLAlchemy's rows is slow."""
+    """Return a named tuple for :func:`select_request_columns`. SQLAlchemy's rows have slow attributes."""
     names = [column["name"] for column in _build_request_query(False).column_descriptions]
     return namedtuple("Result", names, defaults=[None] * len(names))
 

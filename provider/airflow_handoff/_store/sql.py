@@ -68,7 +68,7 @@ def borrow_session(session: Session | None) -> Iterator[None]:
 
 
 def open_read_session() -> Any:
-    """Return a session for reads, as a context manager. It is a new one, except within :func:`borrow_session`."""
+    """Return a session for reads, as a context manager. It is new, except within :func:`borrow_session`."""
     from airflow.utils.session import create_session
 
     borrowed_session = _BORROWED_SESSION.get()

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 class ChangedRun:
     """A Dag run in which a transaction has cleared or deleted task instances.
 
-    :param instances_before: By key, the task ID, map index, iteration, state, start and end date, time of the last
-        update and number of options of each instance, before the first change.
+    :param instances_before: By key, the task ID, map index, iteration, state, start and end date, time of the
+        last update and number of options of each instance, before the first change.
     """
 
     dag_id: str

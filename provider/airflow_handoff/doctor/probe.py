@@ -18,23 +18,23 @@ _STOP_GRACE_SECONDS = 1.0
 class _SilentSupervisor:
     """A supervisor that never sends the startup details."""
 
-    parse = staticmethod(parse_request)
+    parse_request = staticmethod(parse_request)
 
     def __init__(self, run: Run) -> None:
         self._run = run
 
-    def connected(self) -> None:
+    def handle_connect(self) -> None:
         """Stop the program as soon as it connects."""
         self._run.stop(None, _STOP_GRACE_SECONDS)
 
-    def answer(self, request: object) -> tuple[None, None]:
+    def answer_request(self, request: object) -> tuple[None, None]:
         """Return an empty reply, which is never sent."""
         return None, None
 
-    def received(self, *_: object, **__: object) -> None:
+    def _ignore_event(self, *_: object, **__: object) -> None:
         """Ignore the event."""
 
-    on_invalid = send = log = emit = received
+    observe_data = observe_invalid_input = send_frame = write_records = log_message = _ignore_event
 
 
 def probe_program(subject: str, coordinator: Any, launch: Launch, environment: dict[str, str]) -> Finding:

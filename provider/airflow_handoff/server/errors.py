@@ -33,7 +33,7 @@ class ApiError(HandoffError):
 
     :param status: The HTTP status.
     :param detail: The error message.
-    :param facts: Additional fields for the response body.
+    :param extra_fields: Additional fields for the response body.
     :param retry_after: Seconds after which the caller may retry.
     :param code: A stable error code for metrics and traces.
     """

@@ -45,7 +45,7 @@ def convert_json_to_cell(value: Any, text_format: object = None) -> Cell:
 
 
 def convert_python_to_cell(value: Any, original: object) -> Cell:
-    """Like :func:`convert_json_to_cell`, for a value that :func:`parse_formatted_value` has made of *original*."""
+    """Like :func:`convert_json_to_cell`, for a value that was already parsed from *original*."""
     if isinstance(value, (str, bool)):
         return value
     if isinstance(value, float):

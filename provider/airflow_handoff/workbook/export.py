@@ -188,7 +188,7 @@ _FORMATTERS: dict[str, Callable[[Any], Cell]] = {
 
 
 def _format_decision(entry: Mapping[str, Any]) -> dict[str, Cell]:
-    """Return the cells of a decision. Most are empty or plain text, and skip :func:`_format_field` for speed."""
+    """Return the cells of a decision. Most are empty or plain text, which is copied directly for speed."""
     cells: dict[str, Cell] = dict.fromkeys(COLUMNS, "")
     for name in COLUMNS:
         value = entry.get(name)

@@ -25,9 +25,9 @@ from airflow_handoff._store import audit_log, records
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.delivery.links import build_request_query, prefill_fields
 from airflow_handoff.hitl.presentation.text import escape_markdown
-from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse, Exchange
 from airflow_handoff.server.services import signing

@@ -43,7 +43,7 @@ def read_requester_name(request: StoredRequest) -> str:
 
 
 def read_requester_names(requests: Sequence[StoredRequest]) -> list[str]:
-    """Like :func:`read_requester_name`, with one query. Airflow may record a display name instead of the username."""
+    """Like :func:`read_requester_name`, with one query. Usernames replace Airflow's display names."""
     records = [request.record for request in requests]
     accounts = {}
     if any(record.started_by for record in records):

@@ -88,8 +88,8 @@ class StoredRequest:
             raise
         except ValueError as error:
             raise UnreadableState(
-                f"The stored state of {record.task_id} cannot be read ({_describe_invalid_fields(error)}). Clear the "
-                "task to ask again."
+                f"The stored state of {record.task_id} cannot be read ({_describe_invalid_fields(error)}). "
+                "Clear the task to ask again."
             ) from None
 
     @classmethod

@@ -51,8 +51,8 @@ _OTHER_WORKSPACE_MESSAGE = (
     "Your answer was not saved, because Airflow is connected to another Slack workspace."
 )
 _RETRYING_MESSAGE = (
-    f"Airflow keeps trying for {MAX_RETRY_SECONDS / 60:.0f} minutes. Your answer counts only once a message here "
-    "says that it was saved."
+    f"Airflow keeps trying for {MAX_RETRY_SECONDS / 60:.0f} minutes. Your answer counts only once a message "
+    "here says that it was saved."
 )
 _NO_MODAL_MESSAGE = (
     "The form could not be opened, and nothing was saved. Click the button again, or open the request."

@@ -10,9 +10,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.presentation.result import list_editing_fields, list_oversized_fields
-from airflow_handoff.hitl.question import COMMENT, PATCH_FIELDS, REJECT, FormField, Question
+from airflow_handoff.hitl.question import COMMENT, REJECT, FormField, Question
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms

@@ -168,10 +168,8 @@ def show_next(request: Request, user: User, sent: str = "") -> Response:
         return RedirectResponse(
             f"{get_base_path(request)}/inbox?{list_query.encode(per_page=25, page=1)}{notice_query}", 303
         )
-    return RedirectResponse(
-        f"{build_page_url(request, requests[0].record)}&{list_query.encode_position(list_query.page)}{notice_query}",
-        303,
-    )
+    page_url = build_page_url(request, requests[0].record)
+    return RedirectResponse(f"{page_url}&{list_query.encode_position(list_query.page)}{notice_query}", 303)
 
 
 def build_navigation(request: Request, answered_request: StoredRequest | None = None) -> dict[str, str]:

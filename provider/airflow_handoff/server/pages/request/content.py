@@ -8,12 +8,13 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from airflow_handoff._schema import entries
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import ListType, Record
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.presentation import result
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.question import APPROVE, COMMENT, PATCH_FIELDS, FormField, to_field_name
+from airflow_handoff.hitl.question import APPROVE, COMMENT, FormField, to_field_name
 from airflow_handoff.hitl.state import RequestState, ShownResult, ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.html import render_markdown

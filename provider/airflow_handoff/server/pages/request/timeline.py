@@ -13,9 +13,10 @@ from airflow_handoff._schema import entries as kinds
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import attempts, audit_log
 from airflow_handoff._store.audit_log import AnyLogEntry, LogEntry
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display
 from airflow_handoff.hitl.presentation import channels
-from airflow_handoff.hitl.question import PATCH_FIELDS, REJECT, Vote, extract_comment
+from airflow_handoff.hitl.question import REJECT, Vote, extract_comment
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.review import Patch
 from airflow_handoff.server.pages.status import describe_choice, read_requester_name

@@ -107,8 +107,9 @@ def build_page(
     else:
         page |= _build_closed_status(request, status, names)
         page |= _build_answered_table(page, files, formats, form_data or forms.FormData())
-    if grid := page.get("grid"):
-        rows = index.PatchedRows(grid.index, grid.current)
+    grid: Grid | None = page.get("grid")
+    if grid is not None:
+        rows = index.PatchedRows(grid.index, grid.current_patch)
         page["receipt"] = receipt.build_receipt(
             request, page["status"], user, rows, grid.formats, is_counting=is_counting
         )

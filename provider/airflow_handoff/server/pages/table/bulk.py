@@ -232,7 +232,8 @@ class BulkEditor:
         if size > MAX_INPUT_BYTES:
             raise BulkActionError(
                 f"An answer can hold {MAX_INPUT_BYTES // 1024} KB of changes, so only "
-                f"{format_count(fitting_count, self.formats)} of these {self._format_row_count(len(keys))} fit. "
+                f"{format_count(fitting_count, self.formats)} of these "
+                f"{self._format_row_count(len(keys))} fit. "
                 f"{advice}, or reject the request so that its data is corrected."
             )
 

@@ -19,7 +19,7 @@ _MAX_QUERY_CHARS = 200
 class RowSelection:
     """The search, filters and order in a form, updated for the pressed button, which is in its field ``go``.
 
-    :param invalid: The keys of the rows that have invalid input.
+    :param invalid_keys: The keys of the rows that have invalid input.
     """
 
     def __init__(

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
-from airflow_handoff.hitl.question import PATCH_FIELDS, Answer, FormField, Respondent
+from airflow_handoff.hitl.question import Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.values import describe_schema_errors
 from airflow_handoff.hitl.verdict import (

@@ -11,10 +11,10 @@ from typing import Any
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.entries import ChangedValue
 from airflow_handoff._store.audit_log import LogEntry
+from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import FieldType, display, resolve_schema_type
 from airflow_handoff.hitl.fields.containers import Record
 from airflow_handoff.hitl.presentation.text import humanize_name, reveal_invisible
-from airflow_handoff.hitl.question import PATCH_FIELDS
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import Correction, find_corrections
 from airflow_handoff.hitl.tables.review import Patch, Review

@@ -155,7 +155,7 @@ def _build_row(
     entry: AnyLogEntry, effect: Effect, to_plain_text: Callable[[str], str], *, has_rows: bool
 ) -> DecisionRow:
     copied_fields = {name: getattr(entry.details, name, None) for name in RECORDED_COLUMNS}
-    row = cast("Row", {**reading.extract_audit_fields(entry), **copied_fields})
+    row = cast("DecisionRow", {**reading.extract_audit_fields(entry), **copied_fields})
     row["counted"] = effect.counted
     row["outcome"] = effect.outcome
     _add_users_and_comment(row, entry, effect)

@@ -141,7 +141,7 @@ def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int
     """
     rows = audit_log.read_raw_entries(dag_id, cursor, limit + 1)
     page = rows[:limit]
-    # Unlike ``permitted_dags``, this also covers deleted Dags.
+    # Unlike ``filter_permitted_dags``, this also covers deleted Dags.
     for checked_dag_id in {dag_id, *(row["dag_id"] for row in page)}:
         if not apiserver.may_access(user, "GET", "AUDIT_LOG", checked_dag_id):
             scope = "all Dags" if dag_id is None else f"the Dag {dag_id}"
