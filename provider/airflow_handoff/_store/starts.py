@@ -70,7 +70,7 @@ class InstanceReader:
         return [(task_id, _parse_xcom_value(text)) for task_id, text in rows]
 
     def read_attempts(self) -> list[tuple[str, int, dict[str, Any]]]:
-        """Return the task and map index of each instance, with the fields of ``InstanceRecords``."""
+        """Return the task and map index of each instance, with the fields of ``TaskRecords``."""
         from airflow.models.hitl import HITLDetail
 
         query = self._select_columns(

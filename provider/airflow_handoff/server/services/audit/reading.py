@@ -190,7 +190,7 @@ def read_visible_page(
         may_read_any = bool(dag_ids or restricted_dags)
         if query.dag_id is not None and not may_read_any and not _may_back_up_deleted_dag(user, query):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
-        log_entries = read_page(dag_ids=sorted(dag_ids), own=(username, sorted(restricted_dags)))
+        log_entries = read_page(dag_ids=sorted(dag_ids), own_entries=(username, sorted(restricted_dags)))
     page = log_entries[: query.limit]
     response = Audit(
         entries=[],
