@@ -100,7 +100,7 @@ class RunEnd:
 
 
 #: Returns the waiting task to resume and its response, or ``None`` to poll again.
-ResponseChooser = Callable[[list[WaitingTask]], "tuple[Waiting, Response] | None"]
+ResponseChooser = Callable[[list[WaitingTask]], "tuple[WaitingTask, Response] | None"]
 #: Advances the clock to the next event.
 ClockMover = Callable[[datetime], None]
 
@@ -394,7 +394,8 @@ def _run_trigger(ti: Any, session: Any) -> None:
                 yield await asyncio.wait_for(anext(events), TRIGGER_TIMEOUT_SECONDS)
             except asyncio.TimeoutError:
                 raise RunStuck(
-                    f"The trigger {classpath} of {task_id!r} did not fire within {TRIGGER_TIMEOUT_SECONDS:.0f} seconds."
+                    f"The trigger {classpath} of {task_id!r} did not fire "
+                    f"within {TRIGGER_TIMEOUT_SECONDS:.0f} seconds."
                 ) from None
             except StopAsyncIteration:
                 return

@@ -38,9 +38,9 @@ def new_language(name: str, title: str | None, only_check: bool, as_json: bool) 
     checkout = language.find_checkout(Path.cwd())
     root = checkout or Path.cwd()
     layout = language if checkout else standalone
-    written_paths = [] if only_check else layout.write_language(root, name, title)
-    missing_files = layout.missing(root, name)
-    remaining_steps = layout.unimplemented(root, name)
+    written_paths = [] if only_check else layout.write_sdk_files(root, name, title)
+    missing_files = layout.list_missing_files(root, name)
+    remaining_steps = layout.list_remaining_steps(root, name)
     if as_json:
         click.echo(
             json.dumps(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.output import ErrorHandlingGroup, json_option
 
 if TYPE_CHECKING:
@@ -148,9 +149,10 @@ def _print_findings(findings: list[Finding], manifest_count: int, as_json: bool)
         return
     for finding in findings:
         click.echo(str(finding))
-    summary = f"{_format_count(manifest_count, 'manifest')} checked: {_format_count(len(errors), 'error')}"
+    manifests = format_count_with_noun(manifest_count, "manifest")
+    summary = f"{manifests} checked: {format_count_with_noun(len(errors), 'error')}"
     if warnings:
-        summary += f", {_format_count(len(warnings), 'warning')}"
+        summary += f", {format_count_with_noun(len(warnings), 'warning')}"
     click.echo(f"{summary}.")
 
 
@@ -162,10 +164,6 @@ def _dump_finding(finding: Finding) -> dict[str, object]:
         "message": finding.message,
         "write": finding.fix,
     }
-
-
-def _format_count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 @capabilities.command("matrix")
@@ -324,4 +322,4 @@ def _report_changes(
         command = " ".join(map(str, ("handoff capabilities matrix", *arguments)))
         click.echo(f"Run `{command}` and commit the result.")
     else:
-        click.echo(f"{_format_count(target_count, 'target')} up to date.")
+        click.echo(f"{format_count_with_noun(target_count, 'target')} up to date.")

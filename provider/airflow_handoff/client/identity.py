@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import base64
 import binascii
 import json
 
+from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.client.errors import InvalidUse
 
 
@@ -18,7 +18,7 @@ def extract_user_id(token: str) -> str:
     """
     try:
         payload = token.split(".")[1]
-        claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
+        claims = json.loads(decode_unpadded_base64(payload))
         if "sub" in claims:
             return str(claims["sub"])
         return str(claims["user_id"])

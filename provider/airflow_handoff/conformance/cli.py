@@ -108,9 +108,18 @@ def run(
         raise click.UsageError("--write-evidence requires --manifest.")
     progress = _Progress(enabled=not quiet and not as_json)
     report = session.run_conformance_suite(
-        command, manifest=manifest, only=only, known_failures_file=known, bundle=bundle, env=parse_assignments(env, "--env"),
-        pass_env=pass_env, schema=schema, jobs=jobs, timeout_factor=timeout_factor, on_result=progress.count_result,
-    )  # fmt: skip
+        command,
+        manifest=manifest,
+        only=only,
+        known_failures_file=known,
+        bundle=bundle,
+        env=parse_assignments(env, "--env"),
+        pass_env=pass_env,
+        schema=schema,
+        jobs=jobs,
+        timeout_factor=timeout_factor,
+        on_result=progress.count_result,
+    )
     progress.finish()
     for path, render_report in ((junit, reports.render_junit), (html_file, reports.render_html)):
         if path is not None:

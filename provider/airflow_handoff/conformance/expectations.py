@@ -56,7 +56,8 @@ def _check_messages(expected: Expected, record: RunRecord) -> Iterator[str]:
             (body for body in requests if describe_mismatch(pattern, body) is None), None
         )
         if forbidden_message:
-            yield f"expected no message like {abbreviate_value(pattern)}, got {abbreviate_value(forbidden_message)}"
+            actual = abbreviate_value(forbidden_message)
+            yield f"expected no message like {abbreviate_value(pattern)}, got {actual}"
     counts = Counter(body.get("type") for body in requests if isinstance(body, dict))
     for name, expected_count in expected.count.items():
         if counts[name] != expected_count:
@@ -119,7 +120,8 @@ def _check_logs(expected: Expected, record: RunRecord, stream: str) -> Iterator[
             (entry for entry in log_records if describe_mismatch(pattern, entry) is None), None
         )
         if forbidden_record:
-            yield f"expected no record like {abbreviate_value(pattern)}, got {abbreviate_value(forbidden_record['event'])}"
+            actual = abbreviate_value(forbidden_record["event"])
+            yield f"expected no record like {abbreviate_value(pattern)}, got {actual}"
 
 
 def _check_exit(expected: Expected, record: RunRecord) -> Iterator[str]:

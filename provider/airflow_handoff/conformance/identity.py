@@ -30,7 +30,8 @@ def check_identity(requests: Iterable[Any], task_instance: Mapping[str, Any]) ->
                 name = f"{request['type']}.{field}"
                 problems[name] = (
                     f"{name} must equal ti.{source} of the startup details: "
-                    f"sent {abbreviate_value(task_instance[source])}, got {abbreviate_value(request.get(field))}"
+                    f"sent {abbreviate_value(task_instance[source])}, "
+                    f"got {abbreviate_value(request.get(field))}"
                 )
     return list(problems.values())
 

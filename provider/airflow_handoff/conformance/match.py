@@ -81,7 +81,8 @@ def _describe_map_mismatch(expected: Mapping[str, Any], actual: Any, path: str) 
 
 def _describe_list_mismatch(expected: Sequence[Any], actual: Sequence[Any], path: str) -> str | None:
     if len(expected) != len(actual):
-        return f"{path or 'value'}: expected {len(expected)} items, got {len(actual)}: {abbreviate_value(actual)}"
+        location = path or "value"
+        return f"{location}: expected {len(expected)} items, got {len(actual)}: {abbreviate_value(actual)}"
     for index, (expected_item, item) in enumerate(zip(expected, actual, strict=True)):
         if problem := describe_mismatch(expected_item, item, f"{path}[{index}]"):
             return problem

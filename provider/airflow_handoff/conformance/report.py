@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Any
 from xml.etree import ElementTree
 
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.capabilities.dimensions import TIERS
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.conformance.verdict import FAILING_VERDICTS, CaseVerdict, Report, Verdict
@@ -67,11 +68,8 @@ def format_failures(report: Report) -> Iterator[str]:
         if other_names:
             yield f"    and {len(other_names)} more for this reason: {', '.join(other_names)}"
     for task, count in missing_task_counts.items():
-        yield f"FAIL  {_format_case_count(count)}: the target does not have the task `{task}`. {TASKS[task]}"
-
-
-def _format_case_count(count: int) -> str:
-    return "1 case" if count == 1 else f"{count} cases"
+        cases = format_count_with_noun(count, "case")
+        yield f"FAIL  {cases}: the target does not have the task `{task}`. {TASKS[task]}"
 
 
 def _rank_by_simplicity(case_verdict: CaseVerdict) -> tuple[bool, int]:
@@ -98,7 +96,7 @@ def format_summary(report: Report) -> Iterator[str]:
         yield f"UNPROVEN  `{name}` is claimed but no case verified it: {report.explain_unproven(name)}"
     name = " ".join(part for part in (report.sdk, report.sdk_version) if part)
     conclusion = (
-        f"{name} (schema {report.schema}): {_format_case_count(len(report.verdicts))} in "
+        f"{name} (schema {report.schema}): {format_count_with_noun(len(report.verdicts), 'case')} in "
         f"{report.seconds:.1f} s; {_describe_outcome(report)}."
     )
     if report.claims is None:

@@ -14,9 +14,12 @@ TI_ID = "00000000-0000-0000-0000-000000000017"
 
 #: The message that a Dag processor sends instead of the startup details.
 PARSE_REQUEST = {
-    "type": "DagFileParseRequest", "file": "/dags/prod/team/target", "bundle_path": "/dags/prod",
-    "bundle_name": "prod", "callback_requests": [],
-}  # fmt: skip
+    "type": "DagFileParseRequest",
+    "file": "/dags/prod/team/target",
+    "bundle_path": "/dags/prod",
+    "bundle_name": "prod",
+    "callback_requests": [],
+}
 
 
 def build_startup_details(
@@ -29,22 +32,49 @@ def build_startup_details(
         ``ti_context``.
     """
     ti: dict[str, Any] = {
-        "id": TI_ID, "task_id": task_id, "dag_id": dag_id, "run_id": "manual__2026-11-30", "try_number": 1,
-        "dag_version_id": "00000000-0000-0000-0000-000000000018", "map_index": -1, "hostname": "worker",
-        "context_carrier": {}, "queue": "default",
-    }  # fmt: skip
+        "id": TI_ID,
+        "task_id": task_id,
+        "dag_id": dag_id,
+        "run_id": "manual__2026-11-30",
+        "try_number": 1,
+        "dag_version_id": "00000000-0000-0000-0000-000000000018",
+        "map_index": -1,
+        "hostname": "worker",
+        "context_carrier": {},
+        "queue": "default",
+    }
     dag_run: dict[str, Any] = {
-        "dag_id": dag_id, "run_id": ti["run_id"], "logical_date": FIXED_TIMESTAMP, "data_interval_start": FIXED_TIMESTAMP,
-        "data_interval_end": FIXED_TIMESTAMP, "run_after": FIXED_TIMESTAMP, "start_date": FIXED_TIMESTAMP, "end_date": None,
-        "clear_number": 0, "run_type": "manual", "state": "running", "conf": {},
-        "triggering_user_name": "ada", "consumed_asset_events": [], "partition_key": None,
-        "partition_date": None, "note": None, "team_name": None,
-    }  # fmt: skip
+        "dag_id": dag_id,
+        "run_id": ti["run_id"],
+        "logical_date": FIXED_TIMESTAMP,
+        "data_interval_start": FIXED_TIMESTAMP,
+        "data_interval_end": FIXED_TIMESTAMP,
+        "run_after": FIXED_TIMESTAMP,
+        "start_date": FIXED_TIMESTAMP,
+        "end_date": None,
+        "clear_number": 0,
+        "run_type": "manual",
+        "state": "running",
+        "conf": {},
+        "triggering_user_name": "ada",
+        "consumed_asset_events": [],
+        "partition_key": None,
+        "partition_date": None,
+        "note": None,
+        "team_name": None,
+    }
     context: dict[str, Any] = {
-        "dag_run": dag_run, "task_reschedule_count": 0, "max_tries": 0, "variables": None,
-        "connections": None, "next_method": None, "next_kwargs": None, "xcom_keys_to_clear": None,
-        "should_retry": False, "start_date": FIXED_TIMESTAMP,
-    }  # fmt: skip
+        "dag_run": dag_run,
+        "task_reschedule_count": 0,
+        "max_tries": 0,
+        "variables": None,
+        "connections": None,
+        "next_method": None,
+        "next_kwargs": None,
+        "xcom_keys_to_clear": None,
+        "should_retry": False,
+        "start_date": FIXED_TIMESTAMP,
+    }
     for key, value in (changes or {}).items():
         if key in ti:
             ti[key] = value
@@ -54,6 +84,11 @@ def build_startup_details(
             context[key] = value
     dag_run.update(dag_id=ti["dag_id"], run_id=ti["run_id"])
     return {
-        "ti": ti, "dag_rel_path": "conformance.py", "bundle_info": {"name": "dags-folder", "version": None},
-        "start_date": FIXED_TIMESTAMP, "ti_context": context, "sentry_integration": "", "type": "StartupDetails",
-    }  # fmt: skip
+        "ti": ti,
+        "dag_rel_path": "conformance.py",
+        "bundle_info": {"name": "dags-folder", "version": None},
+        "start_date": FIXED_TIMESTAMP,
+        "ti_context": context,
+        "sentry_integration": "",
+        "type": "StartupDetails",
+    }

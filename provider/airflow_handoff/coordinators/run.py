@@ -193,7 +193,7 @@ class Run:
             self.host.handle_events(self._run_due_timer())
 
     def _run_due_timer(self) -> float:
-        """Handle a :meth:`request_stop` and the first timer that is due, and return the seconds until the next."""
+        """Handle a requested stop and the first timer that is due, and return the seconds until the next."""
         if self._kill_reason is not None and not self._stopping:
             self.stop(self._kill_reason, self._max_grace)
         callback = min(self._timers, key=self._timers.__getitem__, default=None)

@@ -72,8 +72,8 @@ class Host:
     """
     Manages one runtime, its watchdog and its four channels. This class is not thread-safe.
 
-    The constructor starts the watchdog. Call :meth:`launch`, then :meth:`handle_events` until :attr:`phase` is
-    ``ENDED``. Always call :meth:`close`.
+    The constructor starts the watchdog. Call :meth:`launch`, then :meth:`handle_events` until :attr:`phase`
+    is ``ENDED``. Always call :meth:`close`.
 
     :param receiver: Receives the runtime's output.
     :raises LaunchError: If the system is out of processes or file descriptors.

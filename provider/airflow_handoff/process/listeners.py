@@ -97,9 +97,9 @@ class Listeners:
                 if error.errno in (errno.EMFILE, errno.ENFILE):  # the listener stays readable: do not spin
                     time.sleep(POLL_INTERVAL_SECONDS)
                 return
-            endpoints = Connection(
-                normalize_address(peer) or normalize_address(("", 0)), normalize_address(conn.getsockname())
-            )  # type: ignore[arg-type]
+            client_address = normalize_address(peer) or normalize_address(("", 0))
+            server_address = normalize_address(conn.getsockname())
+            endpoints = Connection(client_address, server_address)  # type: ignore[arg-type]
             self._pending.append(PendingConnection(name, conn, endpoints, time.monotonic()))
             # A check takes about 10 ms, so give the other channel a moment to connect first.
             has_both_channels = {*self._accepted, *(pending.channel for pending in self._pending)} == set(

@@ -139,9 +139,8 @@ class FrameDecoder:
         if length == 0:
             self._raise_violation("expected at least 1 byte, got a length of 0")
         if length > self.max_frame:
-            self._raise_violation(
-                f"expected at most {self.max_frame} bytes, got a length of {length}{_explain_oversized_length(length)}"
-            )
+            hint = _explain_oversized_length(length)
+            self._raise_violation(f"expected at most {self.max_frame} bytes, got a length of {length}{hint}")
         self._payload_length = length
 
     def _raise_violation(self, reason: str) -> None:

@@ -217,8 +217,15 @@ def _build_example_value(name: str, type_info: inspect.Type) -> Any:
     if name in _EXAMPLES_BY_FIELD and not isinstance(type_info, inspect.IntType):
         return _EXAMPLES_BY_FIELD[name]
     samples: Mapping[type[inspect.Type], Any] = {
-        inspect.IntType: 1, inspect.FloatType: 1.5, inspect.BoolType: True, inspect.StrType: "text",
-        inspect.AnyType: "eu", inspect.DateTimeType: _EXAMPLE_TIMESTAMP, inspect.TimeDeltaType: timedelta(seconds=5),
-        inspect.UUIDType: str(UUID(int=17)), inspect.ListType: [], inspect.DictType: {},
-    }  # fmt: skip
+        inspect.IntType: 1,
+        inspect.FloatType: 1.5,
+        inspect.BoolType: True,
+        inspect.StrType: "text",
+        inspect.AnyType: "eu",
+        inspect.DateTimeType: _EXAMPLE_TIMESTAMP,
+        inspect.TimeDeltaType: timedelta(seconds=5),
+        inspect.UUIDType: str(UUID(int=17)),
+        inspect.ListType: [],
+        inspect.DictType: {},
+    }
     return samples[type(type_info)]

@@ -81,8 +81,8 @@ class TaskSupervisor(ActivitySubprocess):
     :param schema_version: The schema to translate messages to. None or Airflow's newest schema disables
         translation.
     :param kill_tree: Terminates the runtime and its descendants, and waits for them.
-    :param set_deadline: Called with the timeout that the runtime set and the deadline for terminating it, which
-        includes Airflow's grace period.
+    :param set_deadline: Called with the timeout that the runtime set and the deadline for terminating it,
+        which includes Airflow's grace period.
     :param use_xcom_backend: Whether XComs go through a custom XCom backend, if one is configured.
     :param keep_alive: Called regularly while that backend is busy, and returns whether to keep waiting.
         Defaults to sending heartbeats until Airflow terminates the task.

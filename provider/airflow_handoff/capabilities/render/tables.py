@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.capabilities.claims import Claim, Claims, Status
 from airflow_handoff.capabilities.dimensions import UNKNOWN, Dimension, DimensionList
 from airflow_handoff.capabilities.features import Features, FeatureStatus
@@ -136,13 +137,13 @@ def build_support_cell(claims: Claims, claim: Claim, style: Style = DETAILED) ->
     text = style.marks[claim.status]
     if style.inline_evidence and claim.status is Status.PROVEN and evidence is not None:
         details = (
-            _format_count(passed_count, "case"),
+            format_count_with_noun(passed_count, "case"),
             evidence.sdk_version,
             evidence.supervisor_schema_version,
         )
         text += f" {', '.join(part for part in details if part)}"
     elif style.inline_evidence and claim.status is Status.FAILING:
-        text += f" failing {failed_count} of {_format_count(passed_count + failed_count, 'case')}"
+        text += f" failing {failed_count} of {format_count_with_noun(passed_count + failed_count, 'case')}"
     return Cell(text, css_class=_CSS_CLASSES[claim.status], title=claim.note)
 
 
@@ -163,7 +164,7 @@ def _summarize_evidence(claims: Claims) -> str:
     proofs = [claim.proof for claim in claims.claims if claim.status in (Status.PROVEN, Status.FAILING)]
     passed_count = sum(len(proof.passed) for proof in proofs)
     total = passed_count + sum(len(proof.failed) for proof in proofs)
-    return f"{passed_count} of {_format_count(total, 'case')} for claimed dimensions passed {run}"
+    return f"{passed_count} of {format_count_with_noun(total, 'case')} for claimed dimensions passed {run}"
 
 
 def _describe_test_run(claims: Claims) -> str:
@@ -198,7 +199,3 @@ def _build_name_cell(dimension: Dimension, style: Style) -> Cell:
 
 def _format_tier(dimension: Dimension) -> str:
     return f"{dimension.tier} †" if dimension.conditional else dimension.tier
-
-
-def _format_count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

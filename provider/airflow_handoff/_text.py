@@ -1,0 +1,30 @@
+"""String helpers that several packages share. This module imports only the standard library."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Sequence
+
+
+def decode_unpadded_base64(text: str) -> bytes:
+    """Decode URL-safe Base64 whose trailing ``=`` characters were removed.
+
+    :raises ValueError: If the text is not valid Base64.
+    """
+    padding = "=" * (-len(text) % 4)
+    return base64.urlsafe_b64decode(text + padding)
+
+
+def format_count_with_noun(count: int, noun: str) -> str:
+    """Return a phrase such as ``1 error`` or ``2 errors``, without thousands separators."""
+    if count == 1:
+        return f"1 {noun}"
+    return f"{count} {noun}s"
+
+
+def abbreviate_names(names: Sequence[str], limit: int) -> str:
+    """List the first *limit* names and count the others, as in ``a, b and 1,200 more``."""
+    text = ", ".join(names[:limit])
+    if len(names) > limit:
+        text += f" and {len(names) - limit:,} more"
+    return text
