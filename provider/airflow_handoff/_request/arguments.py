@@ -284,7 +284,8 @@ def validate_approval_key(value: object) -> str:
     ):
         return value
     raise InvalidQuestion(
-        f'"approval_key" must be a string of 1 to {_MAX_KEY_CHARS} printable characters without "/", got {value!r}.'
+        f'"approval_key" must be a string of 1 to {_MAX_KEY_CHARS} printable characters without "/", '
+        f"got {value!r}."
     )
 
 

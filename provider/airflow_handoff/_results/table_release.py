@@ -55,7 +55,7 @@ class PatchedTable:
         return self.table.rows.select_rows(self._selection, self.table.old_rows)
 
     def read_back(self, rows: Sequence[Any]) -> list[Any]:
-        """Return the value of :meth:`build_rows` as a task reads it. Unchanged rows were checked before asking."""
+        """Return the patched rows as a task reads them. Unchanged rows were checked before asking."""
         received_rows = list(rows)
         for position, selected in enumerate(self._selection):
             if selected.cells or selected.old_position is not None:

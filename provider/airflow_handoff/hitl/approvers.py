@@ -63,8 +63,8 @@ def evaluate_eligibility(
 ) -> Eligibility:
     """Return whether *user* may answer at *now*, and either on whose behalf or why not.
 
-    :param admitted: The auth manager's decision for this user and :func:`list_assignees_and_delegates`, or ``None`` if the auth
-        manager is unavailable, as it is in a task.
+    :param admitted: Whether the auth manager counts this user among the assignees and delegates, or ``None``
+        if the auth manager is unavailable, as it is in a task.
     """
     assignees = state.question.assigned_users
     is_callback = state.callback is not None and user.id == CALLBACK_ID  # No policy restricts the sender.

@@ -305,9 +305,8 @@ def _find_assignee_problems(rules: Rules) -> list[str]:
             problems.append(f"{needs}, but only {eligible_count} of its members may answer.")
     if not problems and everyone and (unfilled_slots := unfilled(groups, everyone)):
         needs = f"the groups require {sum(group.required for group in groups)} distinct users"
-        problems.append(
-            f"{needs}, but their members overlap: {_describe_unfilled_slots(unfilled_slots)} cannot be filled."
-        )
+        slots_text = _describe_unfilled_slots(unfilled_slots)
+        problems.append(f"{needs}, but their members overlap: {slots_text} cannot be filled.")
     return problems
 
 

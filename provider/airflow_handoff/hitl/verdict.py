@@ -1,6 +1,6 @@
 """The request state machine, shared by the task and all answer channels.
 
-:func:`evaluate_event` evaluates an answer or any other resume event, and :func:`apply_decision` applies the decision.
+:func:`evaluate_event` turns an answer or another resume event into a decision for :func:`apply_decision`.
 """
 
 from __future__ import annotations
@@ -272,7 +272,7 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote) -> Decision:
         if state.round < rules.max_rounds:
             return Revised(vote, votes)
         return Rejected(vote, votes)
-    if not counting.describe_missing_approvals(rules, votes):
+    if counting.has_quorum(rules, votes):
         return Approved(vote, votes)
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
@@ -477,7 +477,8 @@ def _find_option_errors(question: Question, chosen: tuple[str, ...]) -> Iterator
     if not chosen:
         yield f"no option was chosen: choose from {_quote_names(question.options)}."
     if unknown := [option for option in chosen if option not in question.options]:
-        yield f"{_abbreviate_names(unknown)} is not a valid option: choose from {_quote_names(question.options)}."
+        valid_options = _quote_names(question.options)
+        yield f"{_abbreviate_names(unknown)} is not a valid option: choose from {valid_options}."
     if len(set(chosen)) < len(chosen):
         yield "an option was chosen twice: choose each at most once."
     elif len(chosen) > 1 and not question.multiple:

@@ -95,6 +95,11 @@ def count_filled_slots(rules: Rules, votes: Sequence[Vote]) -> int:
     return min(len(approved), needed_approvals(rules) - sum(unfilled(rules.groups, approved).values()))
 
 
+def has_quorum(rules: Rules, votes: Sequence[Vote]) -> bool:
+    """Return whether the approvals among *votes* fill every quorum slot."""
+    return count_filled_slots(rules, votes) >= needed_approvals(rules)
+
+
 def can_fill_slot(rules: Rules, votes: Sequence[Vote], user: Respondent) -> bool:
     """Return whether an approval by *user* would bring the request closer to its quorum."""
     return count_filled_slots(

@@ -239,7 +239,7 @@ class ExternalRuntimeOperator(BaseOperator):
             raise ProgramReportedFailure("The program reported that it failed.")
         raise AirflowSkipException(f"The program reported {body.get('state')}.")
 
-    def _suspend(self, message_type: str, report: Any, body: Mapping[str, Any], bridge: Any) -> None:
+    def _suspend(self, message_type: str, report: Any, body: Mapping[str, Any], bridge: TaskBridge) -> None:
         from airflow_handoff._airflow.supervisor.bridge import deserialize_value
 
         method = str(report.next_method)
@@ -252,7 +252,7 @@ class ExternalRuntimeOperator(BaseOperator):
         def build_trigger() -> Any:
             from airflow_handoff.triggers.hitl import HITLTrigger
 
-            request = bridge.asked
+            request = bridge.last_hitl_request
             deadline = None
             if report.timeout is not None:
                 deadline = datetime.now(timezone.utc) + report.timeout
@@ -283,8 +283,8 @@ class _ResultCapture:
         self._context = context
         self._task = ti.task
         self.bridge = bridge
-        self.emit = bridge.log_message
-        self.parse = bridge.parse_request
+        self.log_message = bridge.log_message
+        self.parse_request = bridge.parse_request
         self.result = _NO_RESULT
         index = getattr(ti, "map_index", None)
         self._instance_key = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id")}
@@ -292,7 +292,7 @@ class _ResultCapture:
         #: Airflow takes the length of a result that other tasks expand over only from a return value.
         self._is_expanded_over = comms.is_expanded_over(ti)
 
-    def answer(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
+    def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
         message_type = type(model).__name__
         if message_type == "GetXCom" and model.key == Call.PARAMS:
@@ -321,7 +321,7 @@ class _ResultCapture:
 
     def _push_xcom(self, key: str, value: Any, request_id: int) -> Reply:
         body = {"type": "SetXCom", "key": key, "value": value, **self._instance_key}
-        return self.bridge.answer_request(self.parse(body), request_id, None)
+        return self.bridge.answer_request(self.parse_request(body), request_id, carrier=None)
 
     def _is_result(self, model: Any) -> bool:
         index = -1 if model.map_index is None else model.map_index
@@ -473,11 +473,9 @@ def _load_coordinator_class(classpath: str, origin: str) -> Any:
     try:
         cls = getattr(importlib.import_module(module), name)
     except (ImportError, ValueError) as error:
-        raise CoordinatorMisconfigured(
-            f"{origin}, which cannot be imported ({error}){format_suggestion(classpath, _BUILT_IN_COORDINATORS)}"
-        ) from error
+        hint = format_suggestion(classpath, _BUILT_IN_COORDINATORS)
+        raise CoordinatorMisconfigured(f"{origin}, which cannot be imported ({error}){hint}") from error
     except AttributeError as error:
-        raise CoordinatorMisconfigured(
-            f"{origin}, but the module has no {name!r}{format_suggestion(classpath, _BUILT_IN_COORDINATORS)}"
-        ) from error
+        hint = format_suggestion(classpath, _BUILT_IN_COORDINATORS)
+        raise CoordinatorMisconfigured(f"{origin}, but the module has no {name!r}{hint}") from error
     return cls

@@ -41,7 +41,7 @@ class Pace:
 
     :param shortest: The interval for a new request, in seconds.
     :param longest: The maximum interval. Up to this value, the interval is 1/15 of the request's age.
-    :param per_second: The total rate limit, which is reduced if polling many requests exceeds :data:`MAX_TIME_SHARE`.
+    :param per_second: The total rate limit. It is reduced if polling exceeds :data:`MAX_TIME_SHARE`.
     """
 
     shortest: float = 3.0

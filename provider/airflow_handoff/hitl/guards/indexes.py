@@ -1,7 +1,7 @@
 """Match the map indexes of a deciding task with those of its downstream tasks.
 
 Only a parsed Dag can be matched. The order of the arguments of ``expand`` determines the indexes, and
-PostgreSQL reorders them in a serialized Dag. The API server therefore reads the recorded :class:`ItemMatches`.
+PostgreSQL reorders them in a serialized Dag. The API server therefore reads the stored :class:`ItemMatches`.
 """
 
 from __future__ import annotations
