@@ -96,7 +96,8 @@ class LazyGroup(ErrorHandlingGroup):
         for name, (_, _, help_line) in COMMANDS.items():
             if name in HEADINGS:
                 sections.append((HEADINGS[name], []))
-            sections[-1][1].append((name.ljust(width), help_line))  # Align all sections.
+            _heading, rows = sections[-1]
+            rows.append((name.ljust(width), help_line))  # Align all sections.
         for heading, rows in sections:
             with formatter.section(heading):
                 formatter.write_dl(rows)

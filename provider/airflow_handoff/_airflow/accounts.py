@@ -239,9 +239,8 @@ def search_accounts(text: str, limit: int) -> list[Account]:
     """Return active accounts whose username, display name or email address contains *text*."""
     if has_user_directory():
         return _build_accounts(users.search_users(text, limit))
-    return [
-        Account.from_user(user) for user in _list_simple_auth_users() if text.lower() in user.username.lower()
-    ][:limit]
+    matches = [user for user in _list_simple_auth_users() if text.lower() in user.username.lower()]
+    return [Account.from_user(user) for user in matches[:limit]]
 
 
 def list_role_members(role: str) -> list[Account]:

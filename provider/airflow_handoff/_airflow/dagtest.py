@@ -224,23 +224,22 @@ class _PatchedLoop:
 
     def _unblock_one_task(self, tasks: list[Any], session: Session) -> bool:
         """Unblock one waiting task, and return whether the run might now make progress."""
-        suspended = [ti for ti in tasks if str(ti.state) in ("awaiting_input", "deferred")]
-        for ti in suspended:
+        suspended_tis = [ti for ti in tasks if str(ti.state) in ("awaiting_input", "deferred")]
+        for ti in suspended_tis:
             if str(ti.state) == "deferred" and _read_trigger_classpath(ti, session) not in HUMAN_TRIGGERS:
                 _run_trigger(ti, session)
                 return True
-        if suspended:
+        if suspended_tis:
             from airflow_handoff._store.records import read_instance_indexes
 
-            positions = read_instance_indexes(suspended[0].dag_id, suspended[0].run_id)
+            positions = read_instance_indexes(suspended_tis[0].dag_id, suspended_tis[0].run_id)
             # Parallel tasks are suspended in arbitrary order, so sort them for reproducible tests.
-            suspended.sort(key=lambda ti: (ti.task_id, positions[str(ti.id)]))
-            choice = self.choose_response(
-                [_build_waiting_task(ti, positions[str(ti.id)], session) for ti in suspended]
-            )
+            suspended_tis.sort(key=lambda ti: (ti.task_id, positions[str(ti.id)]))
+            waiting_tasks = [_build_waiting_task(ti, positions[str(ti.id)], session) for ti in suspended_tis]
+            choice = self.choose_response(waiting_tasks)
             if choice is not None:
                 waiting_task, response = choice
-                chosen_ti = next(ti for ti in suspended if str(ti.id) == waiting_task.ti_id)
+                chosen_ti = next(ti for ti in suspended_tis if str(ti.id) == waiting_task.ti_id)
                 _apply_response(chosen_ti, response, self.now(), session)
             return True
         due_times = [_read_next_due_time(ti, session) for ti in tasks]
@@ -301,11 +300,12 @@ def _read_trigger_classpath(ti: Any, session: Session) -> str | None:
 def _build_waiting_task(ti: Any, position: tuple[int, int | None], session: Session) -> WaitingTask:
     row = _read_hitl_row(ti, session)
     names = ("subject", "body", "options", "defaults", "multiple", "params", "responded_at", "created_at")
+    map_index, iteration = position
     return WaitingTask(
         ti_id=str(ti.id),
         task_id=ti.task_id,
-        map_index=position[0],
-        iteration=position[1],
+        map_index=map_index,
+        iteration=iteration,
         try_number=ti.try_number,
         row={
             **{name: getattr(row, name) for name in names},
@@ -421,7 +421,8 @@ def read_stored_response(waiting: WaitingTask) -> Response | None:
     with create_session(scoped=False) as session:
         task = session.get(TI, convert_id(TI.id, waiting.ti_id))
         row = session.get(HITLDetail, convert_id(HITLDetail.ti_id, waiting.ti_id))
-        if task is None or row is None or str(task.state) != SUSPENDED_STATE or row.responded_at is None:
+        is_suspended = task is not None and str(task.state) == SUSPENDED_STATE
+        if not is_suspended or row is None or row.responded_at is None:
             return None
         return Response(list(row.chosen_options or ()), row.params_input or {}, row.responded_by)
 

@@ -85,9 +85,8 @@ def get_in_process_api() -> Any:
         return api
     middleware = ASGIMiddleware(api.app)
     lifespan_stack = contextlib.AsyncExitStack()
-    startup = asyncio.run_coroutine_threadsafe(
-        lifespan_stack.enter_async_context(api.app.router.lifespan_context(api.app)), middleware.loop
-    )
+    lifespan = api.app.router.lifespan_context(api.app)
+    startup = asyncio.run_coroutine_threadsafe(lifespan_stack.enter_async_context(lifespan), middleware.loop)
     startup.result(timeout=60)
     transport = httpx.WSGITransport(app=middleware)  # type: ignore[arg-type]
     # Keep a reference to the exit stack, or the lifespan ends when it is garbage collected.
@@ -131,11 +130,11 @@ def write_dag(dag: DAG) -> None:
     with create_session(scoped=False) as session:
         update_dag_parsing_results_in_db(
             BUNDLE_NAME,
-            None,
+            None,  # bundle version
             [LazyDeserializedDAG.from_dag(dag)],
-            {},
-            None,
-            set(),
+            {},  # import errors
+            None,  # parse duration
+            set(),  # warnings
             session=session,
             **options,
         )

@@ -72,7 +72,7 @@ def _escape_name_part(value: str) -> str:
 @functools.cache
 def _supports_tags() -> bool:
     if _read_flag("statsd_datadog_enabled"):
-        return _read_flag("statsd_datadog_metrics_tags", True)
+        return _read_flag("statsd_datadog_metrics_tags", default=True)
     if _read_flag("statsd_on"):
         return _read_flag("statsd_influxdb_enabled")
     return _read_flag("otel_on")

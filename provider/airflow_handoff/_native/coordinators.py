@@ -91,9 +91,8 @@ class _DagParser(base.SubprocessCoordinator):
             variables[QUEUE_VARIABLE] = queue
         variables.update(launch.environment)
         variables.update(self.env)
-        return dict(
-            build_allowed_environment(get_host_environment(), pass_env=self.pass_env, env=variables).values
-        )
+        environment = build_allowed_environment(get_host_environment(), pass_env=self.pass_env, env=variables)
+        return dict(environment.values)
 
 
 class _ApprovalRunner(_DagParser):

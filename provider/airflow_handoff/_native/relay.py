@@ -31,7 +31,8 @@ class ParseRelay:
 
         :raises LaunchError: If the program exits before it connects.
         """
-        with contextlib.closing(Host(self)) as self._host:
+        self._host = Host(self)
+        with contextlib.closing(self._host):
             self._host.launch(command, environment, startup_timeout=float("inf"))
             while self._host.phase is not Phase.ENDED:
                 self._host.handle_events(float("inf"))
@@ -46,8 +47,8 @@ class ParseRelay:
         """Send an empty result without running a program."""
         self._connect_and_read_request()
         result = {"type": "DagFileParsingResult", "fileloc": fileloc, "serialized_dags": []}
-        self._comm.sendall(encode_frame([1, self._finalize_result(result)]))
-        self._read_frame()
+        request_id = 1
+        self._send_and_read_reply([request_id, self._finalize_result(result)])
 
     def _connect_and_read_request(self) -> bytes:
         self._comm, self._logs = map(socket.create_connection, self._addresses)
@@ -70,12 +71,14 @@ class ParseRelay:
             if isinstance(body, dict) and body.get("type") == "DagFileParsingResult":
                 # The reply is empty. Sending it first lets the program exit and free its memory, which is
                 # about half of what parsing needs, before the Dags are validated.
-                self._host.send(encode_frame([request_id, None, None]))
-                self._forward_request([request_id, self._finalize_result(body)])
+                empty_reply = [request_id, None, None]  # No body and no error.
+                self._host.send(encode_frame(empty_reply))
+                self._send_and_read_reply([request_id, self._finalize_result(body)])
             else:
-                self._host.send(self._forward_request(content))
+                reply = self._send_and_read_reply(content)
+                self._host.send(reply)
 
-    def _forward_request(self, content: list[Any]) -> bytes:
+    def _send_and_read_reply(self, content: list[Any]) -> bytes:
         self._comm.sendall(encode_frame(content))
         return self._read_frame()
 

@@ -193,9 +193,8 @@ def render_target_guide(title: str, schema: str = DEFAULT_SCHEMA) -> str:
         "Before it connects, the program must log `loading` at info level to the logger `conformance.load`.\n"
     ]
     newest = load_known_dimensions().newest
-    for tier, tasks in group_tasks_by_tier(
-        (case.convert_to_format(newest) for case in load_cases()), schema
-    ).items():
+    cases = [case.convert_to_format(newest) for case in load_cases()]
+    for tier, tasks in group_tasks_by_tier(cases, schema).items():
         heading = _TIER_HEADINGS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
         for task, dimensions in tasks.items():

@@ -98,11 +98,13 @@ def inspect(path: Path, as_json: bool) -> None:
         digests = dict(inspected_bundle.digests)
     if as_json:
         manifest = inspected_bundle.metadata.model_dump(mode="json", exclude_defaults=True)
-        click.echo(
-            json.dumps(
-                {"path": str(path), "kind": inspected_bundle.kind, "manifest": manifest, "digests": digests}
-            )
-        )
+        document = {
+            "path": str(path),
+            "kind": inspected_bundle.kind,
+            "manifest": manifest,
+            "digests": digests,
+        }
+        click.echo(json.dumps(document))
         return
     click.echo(f"{path}: {inspected_bundle.kind}")
     for region, digest in digests.items():

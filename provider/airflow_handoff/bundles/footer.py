@@ -93,9 +93,8 @@ def read_verified_manifest(stream: BinaryIO, footer: Footer) -> tuple[BundleMeta
     digest_match = MANIFEST_DIGEST_PATTERN.search(manifest)
     if digest_match:
         body = manifest[: digest_match.start(1) - len(b"# manifest-sha256: ")]
-        digests["manifest"] = _verify_digest(
-            "manifest", digest_match[1].decode(), hashlib.sha256(body).hexdigest()
-        )
+        recorded_digest = digest_match[1].decode()
+        digests["manifest"] = _verify_digest("manifest", recorded_digest, hashlib.sha256(body).hexdigest())
     metadata = parse_manifest(manifest)
     if metadata.source_sha256:
         if not digest_match:

@@ -187,7 +187,8 @@ def parse_metadata(data: Any, *, needs_dags: bool = True) -> BundleMetadata:
             problems.append(f"{location}: {detail['msg']}")
         raise InvalidBundle(f"the manifest is not valid: {'; '.join(problems)}") from error
     # Newer programs can define all their Dags at run time.
-    if needs_dags and not metadata.dags and (metadata.schema_version or "") < NATIVE_DAG_SCHEMA:
+    supports_native_dags = (metadata.schema_version or "") >= NATIVE_DAG_SCHEMA
+    if needs_dags and not metadata.dags and not supports_native_dags:
         raise InvalidBundle("the manifest declares no Dags")
     if needs_dags and not metadata.schema_version:
         raise InvalidBundle("the manifest has no sdk.supervisor_schema_version")

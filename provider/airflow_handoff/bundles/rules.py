@@ -53,7 +53,7 @@ def verify_bundle(path: Path) -> tuple[str, list[CheckResult]]:
             return kind, _build_failure_results(_list_rules(kind, path), failed_rule, error.reason)
         if bundle is not None:
             digests = [f"{region}-digest" for region in getattr(bundle, "digests", {})]
-            return kind, [CheckResult(rule, True) for rule in _list_rules(kind, path, digests)]
+            return kind, [CheckResult(rule, kept=True) for rule in _list_rules(kind, path, digests)]
     raise BundleError(
         str(path),
         "not a bundle: expected an AFBNDL01 file, a .jar, or a .mjs, .py or .pyz file with a manifest; "
@@ -84,9 +84,13 @@ def _build_failure_results(rules: Sequence[str], failed_rule: str, reason: str) 
         position = 0
     skip_reason = f"skipped because {failed_rule} failed"
     return [
-        *(CheckResult(rule, True) for rule in rules[:position]),
-        CheckResult(failed_rule, False, reason),
-        *(CheckResult(rule, None, skip_reason) for rule in rules[position:] if rule != failed_rule),
+        *(CheckResult(rule, kept=True) for rule in rules[:position]),
+        CheckResult(failed_rule, kept=False, reason=reason),
+        *(
+            CheckResult(rule, kept=None, reason=skip_reason)
+            for rule in rules[position:]
+            if rule != failed_rule
+        ),
     ]
 
 
@@ -103,9 +107,9 @@ def _check_packed_executable(stream: BinaryIO, path: Path) -> Iterator[CheckResu
     stream.seek(max(0, file_stat.st_size - TRAILER.size))
     trailer = stream.read()
     if len(trailer) < TRAILER.size:
-        yield CheckResult("trailer-complete", False, f"expected 64 bytes, got {len(trailer)}")
+        yield CheckResult("trailer-complete", kept=False, reason=f"expected 64 bytes, got {len(trailer)}")
         return
-    yield CheckResult("trailer-complete", True)
+    yield CheckResult("trailer-complete", kept=True)
     source_length, manifest_length, version, digest, reserved, _ = TRAILER.unpack(trailer)
     yield _build_result("footer-version", version == VERSION, f"expected {VERSION}, got {version}")
     yield _build_result(
@@ -123,7 +127,7 @@ def _check_packed_executable(stream: BinaryIO, path: Path) -> Iterator[CheckResu
     )
     if not regions_fit:
         for rule in ("binary-digest", "manifest-size", "manifest-seal", "manifest-valid", "source-digest"):
-            yield CheckResult(rule, None, "the region offsets are invalid")
+            yield CheckResult(rule, kept=None, reason="the region offsets are invalid")
         return
     manifest_start = available - manifest_length
     actual = script.hash_range(stream, 0, manifest_start - source_length)
@@ -154,15 +158,19 @@ def _check_manifest(
             "manifest-seal", digest_matches, "the manifest was changed after packing: pack it again"
         )
     else:
-        yield CheckResult("manifest-seal", None, "no digest recorded; `handoff bundle pack` adds one")
+        yield CheckResult(
+            "manifest-seal", kept=None, reason="no digest recorded; `handoff bundle pack` adds one"
+        )
     try:
         metadata = parse_manifest(text)
     except InvalidBundle as error:
-        yield CheckResult("manifest-valid", False, str(error))
+        yield CheckResult("manifest-valid", kept=False, reason=str(error))
         return
-    yield CheckResult("manifest-valid", True)
+    yield CheckResult("manifest-valid", kept=True)
     if metadata.source_sha256 is None:
-        yield CheckResult("source-digest", None, "no digest recorded; `handoff bundle pack` adds one")
+        yield CheckResult(
+            "source-digest", kept=None, reason="no digest recorded; `handoff bundle pack` adds one"
+        )
         return
     digest_matches = script.hash_range(stream, source_start, source_end) == metadata.source_sha256
     yield _build_result(
@@ -172,5 +180,5 @@ def _check_manifest(
 
 def _build_result(name: str, passed: bool, failure_reason: str) -> CheckResult:
     if passed:
-        return CheckResult(name, True)
-    return CheckResult(name, False, failure_reason)
+        return CheckResult(name, kept=True)
+    return CheckResult(name, kept=False, reason=failure_reason)

@@ -102,12 +102,13 @@ def _describe_error(location: str, error: Any) -> str:
     value = error.instance
     if isinstance(value, (datetime.date, datetime.datetime)):
         return f'{location}: YAML parses {value} as a date; put it in quotes: "{value}"'
-    if error.validator == "type" and error.validator_value == "string" and isinstance(value, bool):
+    expects_string = error.validator == "type" and error.validator_value == "string"
+    if expects_string and isinstance(value, bool):
         return (
             f"{location}: YAML parses yes, no, on and off as booleans (got {str(value).lower()}); put it in "
             "quotes"
         )
-    if error.validator == "type" and error.validator_value == "string" and isinstance(value, (int, float)):
+    if expects_string and isinstance(value, (int, float)):
         return f'{location}: expected a string, got the number {value}; put it in quotes: "{value}"'
     if error.validator == "required":
         missing_key = error.message.split("'")[1]

@@ -84,10 +84,10 @@ def find_config(start: Path) -> Config | None:
         pyproject_toml = folder / "pyproject.toml"
         if handoff_toml.is_file():
             return read_config(handoff_toml)
-        if pyproject_toml.is_file() and "handoff" in _parse_toml(
-            pyproject_toml, read_text(pyproject_toml)
-        ).get("tool", {}):
-            return read_config(pyproject_toml)
+        if pyproject_toml.is_file():
+            pyproject = _parse_toml(pyproject_toml, read_text(pyproject_toml))
+            if "handoff" in pyproject.get("tool", {}):
+                return read_config(pyproject_toml)
     return None
 
 

@@ -44,9 +44,8 @@ def flatten_modes(document: Document) -> Document:
 def _has_modes(entry: object) -> bool:
     if not isinstance(entry, dict) or "supported" in entry:
         return False
-    known_modes = {
-        mode for modes in collect_modes_by_entry(load_known_dimensions()).values() for mode in modes
-    }
+    modes_by_entry = collect_modes_by_entry(load_known_dimensions())
+    known_modes = {mode for modes in modes_by_entry.values() for mode in modes}
     return bool(entry) and all(
         mode in known_modes or isinstance(fields, dict) for mode, fields in entry.items()
     )

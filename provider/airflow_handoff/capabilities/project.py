@@ -256,9 +256,8 @@ def find_affected_manifests(files: Iterable[Path], config: Config | None) -> tup
     manifests: list[Path] = []
     for path in files:
         manifest = manifest_of(path) if path.name.endswith(".evidence.json") else path
-        if manifest and (
-            manifest.resolve() in configured_manifests or _MANIFEST_NAME.fullmatch(manifest.name)
-        ):
+        is_configured = manifest is not None and manifest.resolve() in configured_manifests
+        if manifest and (is_configured or _MANIFEST_NAME.fullmatch(manifest.name)):
             manifests.append(manifest)
         elif configured_manifests:
             return None

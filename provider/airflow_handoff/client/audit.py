@@ -65,9 +65,8 @@ def fetch_pages(
     has_warned = False
     while None not in position.values():
         try:
-            page = client.run(
-                send_call(Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE_SIZE, **position}))
-            )
+            call = Call("GET", "/handoff/v1/audit", {**filters, "limit": PAGE_SIZE, **position})
+            page = client.run(send_call(call))
         except RequestNotFound:
             raise RequestNotFound(NO_ENDPOINTS_MESSAGE, status=404) from None
         entries = [

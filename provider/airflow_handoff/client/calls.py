@@ -151,11 +151,8 @@ def _append_hint(detail: str, error_class: type[ClientError], reply: Reply, call
     # Airflow returns 403 for a malformed token.
     if (error_class is NotAuthenticated and call.path != LOGIN_PATH) or detail == "Invalid JWT token":
         return f"{detail} (The token is missing, invalid or expired. Run `handoff login`.)"
-    if (
-        error_class is NotAllowed
-        and call.path != LOGIN_PATH
-        and (call.method == "GET" or detail == "Forbidden")
-    ):
+    is_denied = error_class is NotAllowed and call.path != LOGIN_PATH
+    if is_denied and (call.method == "GET" or detail == "Forbidden"):
         # Keycloak reports an expired session in the same way as a missing permission.
         return f"{detail} (If your session has expired, run `handoff login`.)"
     return detail
@@ -569,10 +566,11 @@ def wait_for_run(
             status = yield from fetch_run_status(run_id, dag_id)
         except (ServerUnreachable, NotSettled) as error:
             pause = max(every, error.retry_after or 0)
-            is_transient = error.status in (425, 429, 502, 503, 504) or (
-                has_responded and error.status is None
-            )
-            if not is_transient or (deadline is not None and clock() + pause > deadline):
+            lost_connection = has_responded and error.status is None
+            is_transient = lost_connection or error.status in (425, 429, 502, 503, 504)
+            if not is_transient:
+                raise
+            if deadline is not None and clock() + pause > deadline:
                 raise
             yield Pause(pause)
             continue

@@ -494,17 +494,17 @@ def _build_decision_command(name: str, approved: bool, verb: str, example: str) 
 
 approve = _build_decision_command(
     "approve",
-    True,
-    "Approve",
-    "  handoff approve expense_approval/manual__1/manager_approval\n"
+    approved=True,
+    verb="Approve",
+    example="  handoff approve expense_approval/manual__1/manager_approval\n"
     "  handoff approve payment_run/manual__1/review --exclude INV-4106 'Paid in December'\n"
     "  handoff approve run-7 publish --dag-id news",
 )
 reject = _build_decision_command(
     "reject",
-    False,
-    "Reject",
-    "  handoff reject expense_approval/manual__1/manager_approval --comment 'no receipt'\n"
+    approved=False,
+    verb="Reject",
+    example="  handoff reject expense_approval/manual__1/manager_approval --comment 'no receipt'\n"
     "  handoff reject manual__1 manager_approval",
 )
 

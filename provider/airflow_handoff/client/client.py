@@ -176,7 +176,7 @@ class HandoffClient:
         :param more: ``data`` (form values), ``comment``, ``try_number`` and ``digest``, as for
             :meth:`answer`. Use ``dag_id``, ``map_index`` and ``iteration`` to select a task instance.
         """
-        return self.run(calls.decide_by_key(run_id, approval_key, True, **more))
+        return self.run(calls.decide_by_key(run_id, approval_key, approved=True, **more))
 
     def approve_with_corrections(self, ref: RequestRef | str, **more: Any) -> dict[str, Any]:
         """Approve a table, and add to the corrections of earlier approvers. Requires the plugin.
@@ -191,7 +191,7 @@ class HandoffClient:
 
     def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request. Accepts the same arguments as :meth:`approve`."""
-        return self.run(calls.decide_by_key(run_id, approval_key, False, **more))
+        return self.run(calls.decide_by_key(run_id, approval_key, approved=False, **more))
 
     def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback to an ``ExternalCallbackOperator``.
@@ -302,7 +302,7 @@ class AsyncHandoffClient:
 
     async def approve(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Approve a request; see :meth:`HandoffClient.approve`."""
-        return await self.run(calls.decide_by_key(run_id, approval_key, True, **more))
+        return await self.run(calls.decide_by_key(run_id, approval_key, approved=True, **more))
 
     async def approve_with_corrections(self, ref: RequestRef | str, **more: Any) -> dict[str, Any]:
         """Approve a table with corrections; see :meth:`HandoffClient.approve_with_corrections`."""
@@ -310,7 +310,7 @@ class AsyncHandoffClient:
 
     async def reject(self, run_id: str, approval_key: str, **more: Any) -> dict[str, Any]:
         """Reject a request; see :meth:`HandoffClient.reject`."""
-        return await self.run(calls.decide_by_key(run_id, approval_key, False, **more))
+        return await self.run(calls.decide_by_key(run_id, approval_key, approved=False, **more))
 
     async def call_back(self, run_id: str, callback_key: str, **more: Any) -> dict[str, Any]:
         """Send a callback; see :meth:`HandoffClient.call_back`."""
@@ -387,9 +387,8 @@ def _decode_body(response: httpx.Response) -> object:
 def _parse_response(response: httpx.Response) -> Reply:
     body = _decode_body(response)
     headers = response.headers
-    return Reply(
-        response.status_code, body, parse_retry_after(headers.get("retry-after")), headers.get("location")
-    )
+    retry_after = parse_retry_after(headers.get("retry-after"))
+    return Reply(response.status_code, body, retry_after, headers.get("location"))
 
 
 def _build_unreachable_error(base_url: str, error: Exception, method: str = "GET") -> ServerUnreachable:

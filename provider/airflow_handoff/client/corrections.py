@@ -49,7 +49,12 @@ def approve_with_corrections(
         data |= _merge_exclusions(second_read, exclude or {}, included_keys)
     return (
         yield from calls.decide_by_ref(
-            ref, True, data=data, comment=comment, try_number=try_number, digest=digest or first_read.digest
+            ref,
+            approved=True,
+            data=data,
+            comment=comment,
+            try_number=try_number,
+            digest=digest or first_read.digest,
         )
     )
 

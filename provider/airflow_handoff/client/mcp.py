@@ -97,7 +97,7 @@ def build_server(client: HandoffClient, *, allow_answer: bool) -> Any:
 
 def _dump_request_with_text(request: Request, base_url: str) -> dict[str, Any]:
     """Add the body as users read it, because its Markdown source has escape characters."""
-    return {**dump_request(request, base_url), "body_text": render_text(request.body, None)}
+    return {**dump_request(request, base_url), "body_text": render_text(request.body, limit=None)}
 
 
 def _fetch_page(

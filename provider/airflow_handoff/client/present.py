@@ -79,7 +79,7 @@ def print_request_details(request: Request, url: str) -> None:
     """Print the details of a request."""
     status = (request.progress or {}).get("sentence")
     # The body ends with the status, for the Airflow UI.
-    body = render_text(request.body, None).removesuffix(status or "").rstrip()
+    body = render_text(request.body, limit=None).removesuffix(status or "").rstrip()
     options = " | ".join(request.options)
     if request.multiple:
         options += " (several allowed)"

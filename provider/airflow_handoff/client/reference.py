@@ -37,7 +37,9 @@ class RequestRef:
             raise InvalidUse(f"The request name must be valid UTF-8, got {text!r}.") from None
         task_name, separator, iteration = text.partition("/iteration=")
         if separator:
-            if not iteration.isdecimal() or len(iteration) > 100 or not 0 < int(iteration) < 2**31:
+            # The length is limited because int() refuses thousands of digits.
+            is_integer = iteration.isdecimal() and len(iteration) <= 100
+            if not is_integer or not 0 < int(iteration) < 2**31:
                 raise InvalidUse(f"The iteration must be a positive integer, got {iteration!r}.")
             return replace(cls.parse(task_name), iteration=int(iteration))
         parts = text.split("/")

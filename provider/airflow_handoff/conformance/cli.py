@@ -192,11 +192,8 @@ def explain(case: str, as_json: bool) -> None:
     (selected_case,) = matches
     task_description = TASKS.get(selected_case.task, "")
     if as_json:
-        click.echo(
-            json.dumps(
-                {**selected_case.model_dump(mode="json"), "task_does": task_description or None}, indent=2
-            )
-        )
+        document = {**selected_case.model_dump(mode="json"), "task_does": task_description or None}
+        click.echo(json.dumps(document, indent=2))
         return
     proves = selected_case.convert_to_format(load_known_dimensions().newest).proves
     heading = f"{selected_case.name} tests {proves} ({selected_case.tier})."
@@ -215,11 +212,8 @@ def tasks(as_json: bool) -> None:
     from airflow_handoff.conformance.session import DEFAULT_SCHEMA
     from airflow_handoff.conformance.target import TASKS
 
-    tiers = {
-        name: tier
-        for tier, task_names in group_tasks_by_tier(load_cases(), DEFAULT_SCHEMA).items()
-        for name in task_names
-    }
+    tasks_by_tier = group_tasks_by_tier(load_cases(), DEFAULT_SCHEMA)
+    tiers = {name: tier for tier, task_names in tasks_by_tier.items() for name in task_names}
     if as_json:
         document = {"dag": "conformance", "tasks": TASKS, "tiers": {name: tiers[name] for name in TASKS}}
         click.echo(json.dumps(document, indent=2, ensure_ascii=False))

@@ -32,7 +32,8 @@ def format_case(case_verdict: CaseVerdict, *, trace: bool = True) -> Iterator[st
     yield f"{case_verdict.verdict.value.upper()}  {case.name}  {details}"
     for reason in case_verdict.reasons:
         yield from (f"    {line}" for line in reason.splitlines())
-    if case_verdict.verdict not in FAILING_VERDICTS or not trace or case_verdict.verdict is Verdict.STALE:
+    has_failed = case_verdict.verdict in FAILING_VERDICTS and case_verdict.verdict is not Verdict.STALE
+    if not has_failed or not trace:
         return
     yield f"    why: {' '.join(case.why.split())}"
     yield f"    more: handoff conformance explain {case.name}"
@@ -176,14 +177,14 @@ def render_json(report: Report) -> str:
 
 def render_junit(report: Report) -> str:
     """Return the report as JUnit XML."""
-    failing = {Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN}
-    skipped = {Verdict.NOT_APPLICABLE, Verdict.UNCLAIMED, Verdict.KNOWN}
+    failing_verdicts = {Verdict.FAIL, Verdict.STALE, Verdict.UNPROVEN}
+    skipped_verdicts = {Verdict.NOT_APPLICABLE, Verdict.UNCLAIMED, Verdict.KNOWN}
     suite = ElementTree.Element("testsuite", {
         "name": f"conformance of {report.sdk}",
         "tests": str(len(report.verdicts) + len(report.unproven)),
-        "failures": str(_count_verdicts(report, failing) + len(report.unproven)),
+        "failures": str(_count_verdicts(report, failing_verdicts) + len(report.unproven)),
         "errors": str(_count_verdicts(report, {Verdict.FAULT})),
-        "skipped": str(_count_verdicts(report, skipped)),
+        "skipped": str(_count_verdicts(report, skipped_verdicts)),
         "time": f"{report.seconds:.3f}",
     })  # fmt: skip
     for case_verdict in report.verdicts:
@@ -194,13 +195,13 @@ def render_junit(report: Report) -> str:
             {"classname": case.area, "name": case.name, "time": f"{case_verdict.result.seconds:.3f}"},
         )
         message = "; ".join(case_verdict.reasons)
-        if case_verdict.verdict in failing or case_verdict.verdict is Verdict.FAULT:
+        if case_verdict.verdict in failing_verdicts or case_verdict.verdict is Verdict.FAULT:
             tag = "error" if case_verdict.verdict is Verdict.FAULT else "failure"
             child = ElementTree.SubElement(
                 element, tag, {"type": case_verdict.verdict.value, "message": message}
             )
             child.text = "\n".join(format_case(case_verdict))
-        elif case_verdict.verdict in skipped:
+        elif case_verdict.verdict in skipped_verdicts:
             ElementTree.SubElement(
                 element, "skipped", {"message": f"{case_verdict.verdict.value}: {message}"}
             )

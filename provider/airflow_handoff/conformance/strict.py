@@ -116,7 +116,8 @@ def parse_task_request(body: Any) -> Request:
         return parse_request(body)
     body_in_seconds = dict(body)
     for key, value in body.items():
-        if str(key).endswith("_date") and type(value) in (int, float) and abs(value) > _MAX_EPOCH_SECONDS:
+        is_numeric_date = str(key).endswith("_date") and type(value) in (int, float)
+        if is_numeric_date and abs(value) > _MAX_EPOCH_SECONDS:
             body_in_seconds[key] = value / 1000
     return parse_request(body_in_seconds)
 

@@ -142,7 +142,7 @@ class FakeSupervisor:
     def _terminate_program(self, reason: str) -> None:
         self._record_event("kit", reason)
         self.record.was_terminated = True
-        self._run.stop(None)
+        self._run.stop(reason=None)
 
     # Callbacks from the run loop
 
@@ -302,9 +302,8 @@ class FakeSupervisor:
             self._next_send_at = max(self._next_send_at, self._get_elapsed_seconds()) + rule.seconds
         if fault == "stray":
             stray_reply = [STRAY_ID, {"key": "stray", "value": "stray", "type": "VariableResult"}, None]
-            self._enqueue_action(
-                lambda: self._send_and_record(bytes(encode_frame(stray_reply)), format_frame(stray_reply))
-            )
+            stray_frame = bytes(encode_frame(stray_reply))
+            self._enqueue_action(lambda: self._send_and_record(stray_frame, format_frame(stray_reply)))
         if fault == "split":
             for index in range(min(len(frame), SPLIT_BYTES)):
                 send_byte = functools.partial(self._send_and_record, frame[index : index + 1], "")
@@ -337,11 +336,8 @@ class FakeSupervisor:
         """Run the actions that are due and schedule the next one."""
         while self._outbox and self._run.connected_at is not None:
             due_time, action, wait_for_read = self._outbox[0]
-            if (
-                wait_for_read
-                and due_time <= self._get_elapsed_seconds()
-                and not self._has_runtime_caught_up()
-            ):
+            is_due = due_time <= self._get_elapsed_seconds()
+            if is_due and wait_for_read and not self._has_runtime_caught_up():
                 due_time = self._get_elapsed_seconds() + SPLIT_POLL_SECONDS
             if due_time > self._get_elapsed_seconds():
                 self._run.call_at(self._started_at + due_time, self._run_due_actions)

@@ -225,7 +225,7 @@ def _read_trace(path: Path) -> tuple[dict[str, Any], list[tuple[Any, Any, Any]]]
     try:
         for line in path.read_text(encoding="utf-8").strip().split("\n"):
             entry = json.loads(line)
-            content = from_json_value(entry.get("content"))
+            content = from_json_value(entry.get("content"))  # A frame is [id, body, error].
             if entry["source"] == "task":
                 requests.append((content[0], content[1]))
             elif entry["source"] == "supervisor" and startup is None:

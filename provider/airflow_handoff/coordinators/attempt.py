@@ -327,7 +327,7 @@ class RunningTask:
             model = self._supervisor.parse_request({"type": type_name, **fields})
         except BadRequest as bad_request:
             raise RequestFailed({"detail": bad_request.reason}) from bad_request
-        body, error = self._supervisor.answer_request(model, 0, None)
+        body, error = self._supervisor.answer_request(model, request_id=0, carrier=None)
         if error is not None:
             raise RequestFailed(error)
         return body

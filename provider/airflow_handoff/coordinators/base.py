@@ -281,7 +281,7 @@ class SubprocessCoordinator(Language, Coordinator):
             from airflow_handoff._airflow.supervisor.dagbundles import open_dag_bundle
 
             if is_native_dag:
-                bundle = resources.enter_context(open_dag_bundle(bundle_info, None))
+                bundle = resources.enter_context(open_dag_bundle(bundle_info))
                 kwargs["roots"] = (bundle.path / dag_file,)
                 kwargs["native_dag"] = bundle.path / dag_file, bundle.path
             else:

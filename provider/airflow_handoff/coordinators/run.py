@@ -224,20 +224,24 @@ class Run:
         outcome = self._session.finish(exit_code)
         if outcome.report is None or self._timed_out:
             launch_failure = str(self.host.failure) if self.host.failure else None
-            return RunResult(None, None, self._failure or launch_failure or outcome.failure)
+            return RunResult(
+                report=None, body=None, failure=self._failure or launch_failure or outcome.failure
+            )
         late_failure = self._failure  # A failure after the report does not change the outcome.
         if exit_code and not self._stopping:
             exit_text = describe_exit(exit_code)
             late_failure = f"The program ended with {exit_text} after it had reported {outcome.report.state}."
         if late_failure:
             self._supervisor.log_message(_WARNING, late_failure, {})
-        return RunResult(outcome.report, self.report_body, None)
+        return RunResult(outcome.report, self.report_body, failure=None)
 
     def fail_if_task_missing(self, result: RunResult, task_id: str) -> RunResult:
         """Convert the report that the program does not implement its task into a failure."""
         if result.report is None or result.report.state != "removed":
             return result
-        return RunResult(None, None, describe_missing_task(self._prepared.launch, task_id))
+        return RunResult(
+            report=None, body=None, failure=describe_missing_task(self._prepared.launch, task_id)
+        )
 
     # -- timers and termination
 
@@ -269,7 +273,7 @@ class Run:
         self._supervisor.log_message(
             _WARNING, f"The program was still running after it {last_action}, and was stopped.", {}
         )
-        self.stop(None)
+        self.stop(reason=None)
 
     def request_stop(self, reason: str) -> None:
         """Request a :meth:`stop`. This is safe to call from signal handlers and other threads."""
@@ -292,7 +296,7 @@ class Run:
 
     def stop_and_wait(self) -> None:
         """Terminate the program and its descendants, and wait for them to exit."""
-        self.stop(None, self._max_grace)
+        self.stop(reason=None, grace=self._max_grace)
         # During a request, the host is already in a step, and the loop waits after the reply.
         while self.host.phase is not Phase.ENDED and not self._answering:
             self.host.handle_events(1)
@@ -317,7 +321,8 @@ class Run:
             if event is self._session.violation:
                 self.stop(f"The program violated the wire protocol and was stopped: {event.reason}.")
         self._send_queued_frames()
-        if not data and not self._stopping and self._stop_lingering_program not in self._timers:
+        is_stop_planned = self._stopping or self._stop_lingering_program in self._timers
+        if not data and not is_stop_planned:
             self.call_at(time.monotonic() + self._overtime, self._stop_lingering_program)
 
     def _answer_request(self, request: RequestReceived) -> None:
@@ -325,7 +330,7 @@ class Run:
             self._supervisor.log_message(_WARNING, request.note, {})
         if request.terminal and self._timed_out:
             if self._report_is_final:
-                self._session.reply(request, None, _TIMEOUT_ERROR)
+                self._session.reply(request, error=_TIMEOUT_ERROR)
             return
         if self._report_is_final or not request.terminal:  # else the session has acknowledged it
             self._answering = True

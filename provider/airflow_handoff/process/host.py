@@ -205,7 +205,8 @@ class Host:
         Reading pauses while data is buffered, so a runtime that never reads its replies cannot exhaust
         memory.
         """
-        if self.phase in (Phase.DRAINING, Phase.ENDED) or (self._comm is None and self._is_past_startup):
+        is_comm_closed = self._comm is None and self._is_past_startup
+        if is_comm_closed or self.phase in (Phase.DRAINING, Phase.ENDED):
             return
         if self._comm is None or self._outbox:
             self._outbox.append(memoryview(data))
@@ -307,22 +308,22 @@ class Host:
             self._handle_control(message)
 
     def _handle_control(self, message: tuple[Any, ...]) -> None:
-        kind = message[0]
-        if kind == watchdog.STARTED:
-            self.runtime_pid = message[1]
-            self.listeners.trust_process_tree(root=self.pid, runtime=message[1])
-            self._watch_runtime_exit(message[1])
-        elif kind == watchdog.REFUSED:
-            reason = f"{self._command[0]!r} cannot be run: {message[2]}"
-            self._record_launch_failure(reason, fix="check the command and its permissions")
-            self._stops_requested = self._stops_completed = 1
-            self._start_draining(None)
-        elif kind == watchdog.EXITED:
-            self._start_draining(message[1])
-        elif kind == watchdog.GONE:
-            self._stops_completed += 1
-            if message[1]:  # A process in an uninterruptible system call survived SIGKILL.
-                self._start_draining(-signal.SIGKILL)
+        match message:
+            case watchdog.STARTED, pid:
+                self.runtime_pid = pid
+                self.listeners.trust_process_tree(root=self.pid, runtime=pid)
+                self._watch_runtime_exit(pid)
+            case watchdog.REFUSED, _errno, error_text:
+                reason = f"{self._command[0]!r} cannot be run: {error_text}"
+                self._record_launch_failure(reason, fix="check the command and its permissions")
+                self._stops_requested = self._stops_completed = 1
+                self._start_draining(exit_code=None)
+            case watchdog.EXITED, exit_code:
+                self._start_draining(exit_code)
+            case watchdog.GONE, survivor_count:
+                self._stops_completed += 1
+                if survivor_count:  # A process in an uninterruptible system call survived SIGKILL.
+                    self._start_draining(-signal.SIGKILL)
 
     def _watch_runtime_exit(self, pid: int) -> None:
         # The watchdog does not reap the runtime, so the PID cannot have been reused. The watchdog normally
@@ -376,11 +377,10 @@ class Host:
             self._flush_outbox()
             return
         try:
-            data = (
-                os.read(source, READ_CHUNK_BYTES)
-                if isinstance(source, int)
-                else source.recv(READ_CHUNK_BYTES)
-            )
+            if isinstance(source, int):
+                data = os.read(source, READ_CHUNK_BYTES)
+            else:
+                data = source.recv(READ_CHUNK_BYTES)
         except (BlockingIOError, InterruptedError):
             return
         except OSError:  # Treat a connection reset as EOF.

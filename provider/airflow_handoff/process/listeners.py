@@ -125,9 +125,9 @@ class Listeners:
                     self._drop_connection(candidate)
         if len(self._accepted) < len(CHANNEL_NAMES):
             return None
-        accepted = self._accepted
+        channels = self._accepted
         self._accepted = {}
-        return accepted
+        return channels
 
     def _verify_pending(self, root_pid: int) -> None:
         pending_endpoints = {candidate.endpoints for candidate in self._pending}

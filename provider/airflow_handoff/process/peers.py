@@ -106,13 +106,13 @@ def count_unread_bytes(connection: Connection) -> int | None:
         )
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
             kernel.settimeout(1)  # The kernel normally replies before send() returns.
-            kernel.send(
-                _HEADER.pack(_HEADER.size + len(body), _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 1, 0) + body
-            )
+            header = _HEADER.pack(_HEADER.size + len(body), _SOCK_DIAG_BY_FAMILY, _NLM_F_REQUEST, 1, 0)
+            kernel.send(header + body)
             reply = kernel.recv(8192)
     except (OSError, AttributeError):
         return None
-    if _HEADER.unpack_from(reply)[1] != _SOCK_DIAG_BY_FAMILY:  # An error, such as an unknown connection.
+    _length, reply_type, *_ = _HEADER.unpack_from(reply)
+    if reply_type != _SOCK_DIAG_BY_FAMILY:  # An error, such as an unknown connection.
         return None
     reply_ports, queue_length = _DIAG_REPLY.unpack_from(reply, _HEADER.size)
     # If the connection has closed, the kernel may return a socket that listens on its port instead.

@@ -146,8 +146,9 @@ def read_parent_pids() -> dict[int, int]:
                 fields = file.read().rpartition(b")")[2].split()
         except OSError:
             continue
-        if fields[0] not in (b"Z", b"X"):
-            parent_pids[int(name)] = int(fields[1])
+        state, parent_pid = fields[:2]
+        if state not in (b"Z", b"X"):  # Zombie or dead.
+            parent_pids[int(name)] = int(parent_pid)
     return parent_pids
 
 

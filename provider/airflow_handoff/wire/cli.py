@@ -93,8 +93,9 @@ def _print_frame(sender: str, parts: list[object]) -> None:
                 click.echo(f"    {key}: {json.dumps(value, ensure_ascii=False)}")
     else:
         click.echo(f"{prefix}#{request_id} (empty)")
-    if extras and extras[0]:
-        click.echo(f"    third element: {json.dumps(extras[0], ensure_ascii=False)}")
+    error_or_trace_context = extras[0] if extras else None
+    if error_or_trace_context:
+        click.echo(f"    third element: {json.dumps(error_or_trace_context, ensure_ascii=False)}")
 
 
 @wire.command("reference", short_help="Print the message reference as Markdown.")

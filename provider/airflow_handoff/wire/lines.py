@@ -40,12 +40,12 @@ class LineDecoder:
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[Line]:
         """Consume bytes and return the completed lines."""
-        first, *rest = bytes(data).split(b"\n")
-        self._append_to_buffer(first)
-        if not rest:
+        first_piece, *later_pieces = bytes(data).split(b"\n")
+        self._append_to_buffer(first_piece)
+        if not later_pieces:
             return []
-        lines = [self._pop_buffered_line(), *map(self._build_line, rest[:-1])]
-        self._append_to_buffer(rest[-1])
+        lines = [self._pop_buffered_line(), *map(self._build_line, later_pieces[:-1])]
+        self._append_to_buffer(later_pieces[-1])
         return lines
 
     def end(self) -> list[Line]:

@@ -221,7 +221,8 @@ class SupervisorSession:
         :param exit_code: The exit code, negative for a signal or ``None`` if unknown.
         """
         report = self.report
-        if self.violation is not None and self.violation.fatal and not self._terminal_is_final:
+        has_fatal_violation = self.violation is not None and self.violation.fatal
+        if has_fatal_violation and not self._terminal_is_final:
             report = None
         if report is not None:
             failure = None
@@ -293,9 +294,8 @@ class SupervisorSession:
     def _reply_invalid(
         self, request_id: int, type_name: str | None, reason: str, status_code: int
     ) -> RequestRefused:
-        self._queue_reply(
-            request_id, None, build_error_body(f"{type_name or 'request'}: {reason}", status_code)
-        )
+        error = build_error_body(f"{type_name or 'request'}: {reason}", status_code)
+        self._queue_reply(request_id, body=None, error=error)
         return RequestRefused(request_id, type_name, reason)
 
     def _queue_reply(

@@ -168,7 +168,8 @@ def _parse_reply(request_id: int, body: Any, error: Any) -> ReplyReceived:
         failure = None if error is None else parse_response(error)
     except InvalidMessage as parse_error:
         # A newer supervisor may have more reply types. Fail this request but keep the connection.
-        return ReplyReceived(request_id, None, ErrorResponse(detail={"message": str(parse_error)}), body)
+        error_reply = ErrorResponse(detail={"message": str(parse_error)})
+        return ReplyReceived(request_id, error=error_reply, body=body)
     if isinstance(message, ErrorResponse):
         failure = message
         message = None

@@ -30,9 +30,8 @@ def normalize_dag_assets(dag: dict[str, Any]) -> None:
             _normalize_nested_assets([options.get("inlets"), options.get("outlets")])
     for dependency in dag.get("dag_dependencies") or ():
         if dependency["dependency_type"] == "asset" and dependency["dependency_id"].startswith("{"):
-            dependency["dependency_id"] = json.dumps(
-                _normalize_asset(json.loads(dependency["dependency_id"]))
-            )
+            asset = json.loads(dependency["dependency_id"])
+            dependency["dependency_id"] = json.dumps(_normalize_asset(asset))
 
 
 def _normalize_nested_assets(value: object) -> None:

@@ -71,15 +71,15 @@ class TaskBridge:
         if not HAS_AWAITING_INPUT and body.get("type") == "AwaitInputTask":
             return None  # The session keeps the message, and the operator defers to a trigger.
         try:
-            return _get_request_adapter().validate_python(
-                _drop_unsupported_fields(sanitize_request_body(body))
-            )
+            supported_body = _drop_unsupported_fields(sanitize_request_body(body))
+            return _get_request_adapter().validate_python(supported_body)
         except ValidationError as error:
             raise convert_validation_error(error) from error
 
     def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
-        if type(model).__name__ == "SetXCom" and not (self._has_pushed or bypasses_xcom_backend(model.key)):
+        is_first_push = type(model).__name__ == "SetXCom" and not self._has_pushed
+        if is_first_push and not bypasses_xcom_backend(model.key):
             self._has_pushed = True
             if backend := get_custom_xcom_backend():
                 self.log_message(logging.WARNING, _BACKEND_BYPASS_WARNING.format(backend), {})
@@ -103,7 +103,7 @@ class TaskBridge:
         except AirflowRuntimeError as error:
             return Reply(error=error.error.model_dump(mode="json"))
         except Exception as error:
-            return build_error_reply(f"{type(error).__name__}: {error}", None)
+            return build_error_reply(f"{type(error).__name__}: {error}", status_code=None)
         if message is None:
             return Reply()
         mask_secrets(message)

@@ -50,10 +50,11 @@ def open_dag_bundle(bundle_info: Any, name: str | None = None) -> Iterator[Opene
     version = getattr(bundle_info, "version", None)
     path = getattr(bundle_info, "path", None)
     tracks_latest = version is None and getattr(bundle_info, "supports_versioning", False)
-    if name in (None, task_bundle_name) and path is not None and not tracks_latest:
+    is_task_bundle = name in (None, task_bundle_name)
+    if is_task_bundle and path is not None and not tracks_latest:
         yield OpenedBundle(task_bundle_name, version, Path(path))  # The task has already locked it.
         return
-    if name in (None, task_bundle_name):
+    if is_task_bundle:
         bundle_name = task_bundle_name
         bundle_version = version
     else:
@@ -66,7 +67,7 @@ def open_dag_bundle(bundle_info: Any, name: str | None = None) -> Iterator[Opene
     version_data = getattr(bundle_info, "version_data", None)
     if bundle_version is None:
         # Pin the version, because the tracking directory can change while a program is running.
-        with _initialize_and_lock_bundle(bundle_name, None) as latest_bundle:
+        with _initialize_and_lock_bundle(bundle_name, version=None) as latest_bundle:
             current_version = latest_bundle.get_current_version()
             # The current version is a string before Airflow 3.3.
             bundle_version = getattr(current_version, "version", current_version)

@@ -101,9 +101,8 @@ class Lookups:
         try:
             backends = self._select_backends(request)
         except Exception as error:
-            return build_error_reply(
-                f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}", None
-            )
+            message = f"Cannot load the worker's secrets backend: {type(error).__name__}: {error}"
+            return build_error_reply(message, status_code=None)
         for backend in backends:
             try:
                 secret = _read_secret(backend, request)

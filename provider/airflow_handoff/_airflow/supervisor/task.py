@@ -165,8 +165,10 @@ class TaskSupervisor(ActivitySubprocess):
             task_key = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
             if self._xcom_backend is None:
                 self.client.xcoms.delete(key=key, **task_key)
-            elif error := self.answer_request(DeleteXCom(key=key, **task_key), 0, None).error:
-                raise BackendError(error["detail"].get("message"))
+            else:
+                reply = self.answer_request(DeleteXCom(key=key, **task_key), request_id=0, carrier=None)
+                if reply.error:
+                    raise BackendError(reply.error["detail"].get("message"))
             context["xcom_keys_to_clear"] = []
 
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
@@ -226,7 +228,7 @@ class TaskSupervisor(ActivitySubprocess):
             return build_error_reply(str(error), error.response.status_code, detail)
         except Exception as error:
             self._log.exception("Failed to handle a task request", request_id=request_id)
-            return build_error_reply(f"{type(error).__name__}: {error}", None)
+            return build_error_reply(f"{type(error).__name__}: {error}", status_code=None)
         finally:
             if token is not None:
                 _trace_context.detach(token)

@@ -80,7 +80,7 @@ class XComBackend:
                 f"{request.task_id!r}: {redact(str(error))}"
             )
             self._log_message(_ERROR, message, {})
-            return build_error_reply(message, None)
+            return build_error_reply(message, status_code=None)
 
     def _pull_through_backend(self, request: Any, forward: RequestForwarder) -> Reply:
         reply = forward(request)

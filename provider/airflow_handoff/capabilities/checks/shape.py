@@ -44,11 +44,13 @@ def find_structure_errors(subject: Subject) -> Iterator[Finding]:
     except ValidationError as validation_error:
         for error in validation_error.errors():
             keys = tuple(map(str, error["loc"]))
-            if keys[-1:] != ("[key]",):  # A name that is not a string is reported as an unknown dimension.
-                rule, message, fix = _explain_error(subject, keys, error)
-                if rule == "missing-key":
-                    keys = keys[:-1]  # Report it on the line of its parent.
-                yield subject.build_finding(rule, keys, message, fix)
+            # Pydantic marks a name that is not a string with "[key]". It is reported as an unknown dimension.
+            if keys and keys[-1] == "[key]":
+                continue
+            rule, message, fix = _explain_error(subject, keys, error)
+            if rule == "missing-key":
+                keys = keys[:-1]  # Report it on the line of its parent.
+            yield subject.build_finding(rule, keys, message, fix)
 
 
 def _explain_error(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
@@ -64,10 +66,7 @@ def _explain_error(subject: Subject, keys: tuple[str, ...], error: Mapping[str, 
                 f"Write the keys {required_keys}.",
             )
         case "missing", (key,):
-            example = "".join(
-                f" '{_PATTERNS[constraint.pattern][1]}'" for constraint in _FIELDS[key].metadata
-            )
-            return "missing-key", f"`{key}` is missing", f"Write `{key}:{example}`."
+            return "missing-key", f"`{key}` is missing", f"Write `{_format_example_line(key)}`."
         case "missing", (_, name, _):
             return "missing-key", f"`{name}` has no `supported` key", f"{_BOOLEAN_ADVICE} below it."
         case "extra_forbidden" | "invalid_key", (*parents, key):
@@ -96,9 +95,18 @@ def _explain_error(subject: Subject, keys: tuple[str, ...], error: Mapping[str, 
     return "not-a-text", f"expected a string for `{key}`, got {actual_type}", fix
 
 
+def _format_example_line(key: str) -> str:
+    constraints = _FIELDS[key].metadata
+    if not constraints:
+        return f"{key}:"
+    _description, example = _PATTERNS[constraints[0].pattern]
+    return f"{key}: '{example}'"
+
+
 def _suggest_key_fix(key: str, *, is_top_level: bool) -> str:
     if is_top_level:
-        valid_keys = tuple(sorted(_FIELDS, key=lambda name: name == "$schema"))  # List it last.
+        main_keys = [name for name in _FIELDS if name != "$schema"]
+        valid_keys = (*main_keys, "$schema")
     else:
         valid_keys = tuple(Entry.model_fields)
     if similar_key := find_nearest_name(key, valid_keys):

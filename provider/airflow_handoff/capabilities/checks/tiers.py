@@ -33,7 +33,8 @@ def find_outdated_names(subject: Subject) -> Iterator[Finding]:
     for name, dimension in dimensions.by_any_name.items():
         current_keys = dimension.replaced_by or (dimension.key,)
         current_names = [dimensions.by_any_name[key].name for key in current_keys]
-        if name in subject.declared_names and name in subject.dimensions.by_name and current_names != [name]:
+        is_in_use = name in subject.declared_names and name in subject.dimensions.by_name
+        if is_in_use and current_names != [name]:
             examples = " and ".join(_format_entry_example(current_name) for current_name in current_names)
             yield subject.build_finding(
                 "outdated-name",
