@@ -249,9 +249,8 @@ def find_entries_before_failure(log_entries: Sequence[AnyLogEntry]) -> set[int]:
     """
     query = select(Log.id, Log.event, Log.dag_id, Log.run_id, Log.task_id, Log.map_index)
     states: defaultdict[TaskColumns, list[tuple[int, str]]] = defaultdict(list)
-    for batch_condition in _match_tasks_in_batches(
-        (log_entry.task for log_entry in log_entries), ("running", "success", *_FAILURE_EVENTS)
-    ):
+    tasks = [log_entry.task for log_entry in log_entries]
+    for batch_condition in _match_tasks_in_batches(tasks, ("running", "success", *_FAILURE_EVENTS)):
         for row in sorted(fetch_rows(query.where(batch_condition))):
             states[tuple(row[2:])].append((row.id, row.event))
     entry_ids = set()

@@ -153,6 +153,11 @@ def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
     return {dag_id: team for dag_id, team in fetch_rows(query.outerjoin(DagBundleModel.teams))}
 
 
+def filter_existing_dags(dag_ids: Collection[str]) -> set[str]:
+    """Return the IDs of those Dags that have not been deleted."""
+    return set(read_teams(dag_ids))
+
+
 def is_callback(task: Mapping[str, Any]) -> bool:
     """Return whether a serialized task is an ``ExternalCallbackOperator``."""
     fields = task.get("template_fields") or ()

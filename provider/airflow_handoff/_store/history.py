@@ -209,7 +209,7 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
     # If a Dag sets a body, the row lacks the result. The outcome's entry has it.
     outcomes = logged_attempts.where(
         Log.event == Event.OUTCOME,
-        *match_time_range(Log.dttm, filters.since, None),
+        *match_time_range(Log.dttm, filters.since, until=None),
         *(_match_word(Log, word) for word in filters.words),
     )
     return query.where(and_(*map(match_word_in_request, filters.words)) | attempt.in_(outcomes))

@@ -305,7 +305,7 @@ def _build_request_query(has_edge_jobs: bool) -> AnySelect:
 @functools.cache
 def _build_result_type() -> Any:
     """Return a named tuple for :func:`select_request_columns`. SQLAlchemy's rows have slow attributes."""
-    names = [column["name"] for column in _build_request_query(False).column_descriptions]
+    names = [column["name"] for column in _build_request_query(has_edge_jobs=False).column_descriptions]
     return namedtuple("Result", names, defaults=[None] * len(names))
 
 

@@ -76,8 +76,12 @@ def _on_flush(session: Session, _context: object) -> None:
 def _record_reprocessed_run(session: Session, recorder: _Recorder, dag_run_id: int) -> None:
     """Handle a backfill that reprocesses a run. Airflow replaces its configuration but keeps its user."""
     query = select(
-        *(DagRun.dag_id, DagRun.run_id, DagRun.created_dag_version_id, DagRun.conf),
-        *(Backfill.dag_run_conf, Backfill.triggering_user_name),
+        DagRun.dag_id,
+        DagRun.run_id,
+        DagRun.created_dag_version_id,
+        DagRun.conf,
+        Backfill.dag_run_conf,
+        Backfill.triggering_user_name,
     ).join_from(DagRun, Backfill, DagRun.backfill_id == Backfill.id)
     connection = session.connection()
     run = connection.execute(query.where(DagRun.id == dag_run_id)).one()

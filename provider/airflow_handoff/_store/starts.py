@@ -123,9 +123,8 @@ class InstanceReader:
         )
         is_own_index = or_(Log.map_index == select_map_index(), Log.map_index.is_(None))
         entries = []
-        for task_id, index, ti_id, event, extra in fetch_rows(
-            query.where(Log.event.in_(_CLOSING_EVENTS), is_own_index)
-        ):
+        rows = fetch_rows(query.where(Log.event.in_(_CLOSING_EVENTS), is_own_index))
+        for task_id, index, ti_id, event, extra in rows:
             details = parse_details(event, extra)
             if details.ti_id == str(ti_id):
                 entries.append((task_id, index, event, details))

@@ -9,6 +9,7 @@ from warnings import catch_warnings, simplefilter
 
 import click
 
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.output import json_option, reserve_stdout
 
@@ -63,12 +64,7 @@ def doctor(as_json: bool, no_probe: bool, everything: bool) -> None:
             click.echo(f"{finding.level:<7}  {finding.check:<{width}}  {finding.subject}: {finding.said}")
             if finding.advice:
                 click.echo(f"{'':<7}  {'':<{width}}  -> {finding.advice}")
-        totals = f"{_format_count(error_count, 'error')}, {_format_count(warning_count, 'warning')}"
-        click.echo(f"{len(findings)} checks: {totals}.")
+        errors = format_count_with_noun(error_count, "error")
+        warnings = format_count_with_noun(warning_count, "warning")
+        click.echo(f"{len(findings)} checks: {errors}, {warnings}.")
     raise SystemExit(1 if error_count else 0)
-
-
-def _format_count(number: int, noun: str) -> str:
-    if number == 1:
-        return f"1 {noun}"
-    return f"{number} {noun}s"

@@ -30,13 +30,14 @@ def doctor_dag(dag_id: str = "handoff_doctor", **arguments: Any) -> DAG:
 
     :param arguments: Further arguments of ``DAG``, such as ``schedule`` or ``default_args={"queue": ...}``.
     """
+    # The operators are in the same import layer as this package, so they are loaded by name.
     operator_class = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")
     with DAG(dag_id, **{"doc_md": _DESCRIPTION, "tags": ["handoff"], **arguments}) as dag:
-        task(retries=0)(check_worker)()
+        worker_check = task(retries=0)(check_worker)
+        worker_check()
         items = task(list_items)()
-        approval_task = operator_class.partial(task_id="skipped_approval", pre_execute=_skip_approval).expand(
-            subject=items
-        )
+        skipped_approval = operator_class.partial(task_id="skipped_approval", pre_execute=_skip_approval)
+        approval_task = skipped_approval.expand(subject=items)
         # The success of list_items satisfies this trigger rule, so only the start check stops the task.
         probe = task(trigger_rule="none_failed_min_one_success", retries=0)(must_not_start)
         approval_task >> probe.expand(item=items)

@@ -178,10 +178,11 @@ def _list_probe_targets(name: str, coordinator: Language) -> list[tuple[str, Sim
     if coordinator.finds_itself:
         targets.append((name, SimpleNamespace(dag_id="", task_id="")))
     roots = coordinator.roots
-    if roots and all(
+    can_scan = all(
         root.exists() and not runtimes.has_more_entries_than(runtimes.MAX_ROOT_ENTRIES, root)
         for root in roots
-    ):
+    )
+    if roots and can_scan:
         catalogue = coordinator.index().scan()
         if coordinator.kind == "jar" and catalogue.entries:
             targets.append((name, SimpleNamespace(dag_id="", task_id="")))

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, list_known_schema_versions
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.bundles.index import Catalogue
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
@@ -149,8 +150,8 @@ def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str
     for queue, tasks in sorted(stubs_by_queue.items()):
         subject = f"queue {queue!r}"
         if queue in routes:
-            noun = "stub task" if len(tasks) == 1 else "stub tasks"
-            yield Finding("queue", "ok", subject, f"{len(tasks)} {noun}, routed to {routes[queue]!r}")
+            task_count = format_count_with_noun(len(tasks), "stub task")
+            yield Finding("queue", "ok", subject, f"{task_count}, routed to {routes[queue]!r}")
             yield from _check_programs_exist(valid_coordinators.get(str(routes[queue])), tasks)
             yield from _check_ignored_options(tasks)
             continue

@@ -8,7 +8,7 @@ import logging
 import threading
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from starlette.types import ASGIApp, Message, Scope
@@ -16,12 +16,21 @@ from starlette.types import ASGIApp, Message, Scope
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
 from airflow_handoff.server.scope import VALIDATED_KEY
 
+if TYPE_CHECKING:
+    from airflow_handoff._store.records import TaskKey
+
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 #: The headers that describe the caller's body or the response that it wants. All others are forwarded,
 #: because an auth manager can identify the user by any header that a proxy sets.
 _DROPPED_HEADER_PREFIXES = (b"accept", b"content-", b"expect", b"if-", b"range", b"transfer-encoding")
+
+
+def build_task_instance_path(task_key: TaskKey) -> list[str]:
+    """Return the segments of a task instance's path in Airflow's REST API."""
+    run_path = ["dags", task_key.dag_id, "dagRuns", task_key.run_id]
+    return [*run_path, "taskInstances", task_key.task_id, str(task_key.map_index)]
 
 
 @dataclass(frozen=True)

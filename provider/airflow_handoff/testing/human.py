@@ -353,7 +353,7 @@ class Responder:
             return self._let_time_pass(task, request, answer)
         due_at = self._opened_at[task.ti_id] + answer.after
         if task.deadline is not None and answer.after and due_at > task.deadline:
-            return self._let_time_pass(task, request, None)
+            return self._let_time_pass(task, request, answer=None)
         if answer.after:
             self.clock.move_to(due_at)
         response, errors = response_of(task, request, answer)
@@ -383,7 +383,7 @@ class Responder:
             final_deadline is None or task.deadline >= final_deadline or self.script.has_more(request)
         ):
             self.script.use(answer)
-        return task, dagtest.Response(None)
+        return task, dagtest.Response(chosen_options=None)
 
     def request(self, one: dagtest.WaitingTask) -> AskedRequest:
         """Return a task's current request, and record it if it is new."""

@@ -117,7 +117,8 @@ class AskedRequest:
             return f"human.will_call_back({self.task_id!r}, {{}})"
         option = self.options[0] if self.options else "..."
         arguments = [repr(self.task_id), repr(option)]
-        if self.answers_next not in (None, *self.assigned_users[:1]):
+        default_user = next(iter(self.assigned_users), None)
+        if self.answers_next is not None and self.answers_next != default_user:
             arguments.append(f"by={self.answers_next!r}")
         required_fields = {
             name: spec.get("schema") or {} for name, spec in self.form.items() if "default" not in spec
@@ -136,7 +137,8 @@ class AskedRequest:
         label = self.task_id if self.map_index < 0 else f"{self.task_id}[{self.map_index}]"
         if self.iteration is not None:
             label += f", iteration {self.iteration},"
-        lines = [f"{label} asks: {self.subject}", *render_text(self.content or self.body, None).splitlines()]
+        body = render_text(self.content or self.body, limit=None)
+        lines = [f"{label} asks: {self.subject}", *body.splitlines()]
         lines.append(f"options: {' | '.join(self.options)}")
         for name, spec in self.form.items():
             lines.append(
@@ -194,7 +196,12 @@ class Script:
         ]
         if not pairs or (unanswered and not self.in_order):
             raise UnansweredRequest(unanswered[0], self.answers)
-        return min(pairs, key=lambda pair: (pair[1].after, self.answers.index(pair[1])))
+        return min(pairs, key=self._get_answer_order)
+
+    def _get_answer_order(self, pair: tuple[AskedRequest, ScriptedAnswer]) -> tuple[timedelta, int]:
+        """Sort answers by their delay, and then in the order of declaration."""
+        _, answer = pair
+        return answer.after, self.answers.index(answer)
 
     def _pair_with_answers(
         self, open_requests: Sequence[AskedRequest]

@@ -107,5 +107,5 @@ class HttpResponder(Responder):
                 if response is not None:
                     return task, response
                 if task.deadline is not None and task.deadline <= self.clock.now():
-                    return task, dagtest.Response(None)
+                    return task, dagtest.Response(chosen_options=None)
             time.sleep(POLL_SECONDS)

@@ -279,9 +279,8 @@ async def _is_handoff_request(task_key: TaskKey) -> bool:
             record = records.read_request(*task_key)
         except (ImportError, AttributeError):
             # Airflow's HITL models have changed. Other providers' requests must keep working.
-            if dags.has_matching_instance(
-                task_key.dag_id, task_key.run_id, task_key.task_id, is_handoff_task
-            ):
+            dag_id, run_id, task_id, *_ = task_key
+            if dags.has_matching_instance(dag_id, run_id, task_id, is_handoff_task):
                 raise
             return False
         try:

@@ -14,10 +14,11 @@ from airflow_handoff.server.scope import RETURN_COOKIE
 
 async def redirect_after_login(app: ASGIApp, scope: Scope, receive: Receive, send: Send) -> None:
     """Redirect a user who has just logged in from Airflow's home page to the page that they asked for."""
-    page = Request(scope).cookies.get(RETURN_COOKIE)
-    if not page or not await apiserver.authenticate_request(scope):
+    encoded_path = Request(scope).cookies.get(RETURN_COOKIE)
+    if not encoded_path or not await apiserver.authenticate_request(scope):
         await app(scope, receive, send)
         return
-    response = RedirectResponse(f"{scope.get('root_path', '')}/handoff/to/{quote(page, safe='')}", 302)
+    return_url = f"{scope.get('root_path', '')}/handoff/to/{quote(encoded_path, safe='')}"
+    response = RedirectResponse(return_url, status_code=302)
     response.delete_cookie(RETURN_COOKIE)
     await response(scope, receive, send)

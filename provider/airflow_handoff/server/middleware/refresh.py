@@ -66,9 +66,10 @@ def _record_unknown_assignees(record: records.RequestRecord, upsert: dict[str, A
         return
     detail = " ".join(map(describe_unknown_user, unknown_assignees))
     earlier_entries = reading.read_entries_by_kind(record.task_key, entries.UnknownAssignee, limit=1000)
-    if any(
-        (entry.details.ti_id, entry.details.detail) == (record.ti_id, detail) for entry in earlier_entries
-    ):
+    reported_details = {
+        entry.details.detail for entry in earlier_entries if entry.details.ti_id == record.ti_id
+    }
+    if detail in reported_details:
         return
     log.warning("%s of %s, run %s: %s", record.task_id, record.dag_id, record.run_id, detail)
     audit_log.append_entry(entries.UnknownAssignee(detail=detail), record, "handoff")

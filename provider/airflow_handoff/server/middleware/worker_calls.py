@@ -135,9 +135,13 @@ def _store_pushed_value(record: RequestRecord, key: str, value: Any) -> None:
     elif key != XCom.RUN_NOTE:
         recording.record_outcome(record, value)
     # Airflow 3.4 lets a task replace the note but not read it, which would lose what users wrote.
-    elif is_handled_by_handoff(record) and not notes.append_to_run_note(
-        record.dag_id, record.run_id, str(value)
-    ):
+    elif is_handled_by_handoff(record):
+        _append_run_note(record, value)
+
+
+def _append_run_note(record: RequestRecord, value: object) -> None:
+    was_appended = notes.append_to_run_note(record.dag_id, record.run_id, str(value))
+    if not was_appended:
         log.warning("The note of Dag %s, run %s is too long to add %r", record.dag_id, record.run_id, value)
 
 
@@ -162,7 +166,8 @@ def _is_missing_xcom(reply: BufferedResponse) -> bool:
 def _read_calling_task(exchange: Exchange) -> RequestRecord | None:
     """Return the task instance in the token that Airflow verified, if the path refers to that task."""
     token = exchange.request.headers["authorization"].split()[-1]
-    record = records.read_attempt(str(jwt.decode(token, options={"verify_signature": False})["sub"]))
+    claims = jwt.decode(token, options={"verify_signature": False})
+    record = records.read_attempt(str(claims["sub"]))
     if record is None:
         return None
     own_path = f"/xcoms/{record.dag_id}/{record.run_id}/{record.task_id}/{_get_xcom_key(exchange)}"

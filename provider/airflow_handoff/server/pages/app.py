@@ -21,6 +21,7 @@ from starlette.types import ASGIApp
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers
@@ -238,7 +239,7 @@ async def go_back(request: Request, packed: str, _user: User) -> Response:
 def decode_return_path(text: str) -> str | None:
     """Decode the path that :func:`_redirect_to_login` has encoded, or return ``None``."""
     try:
-        path = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)).decode()
+        path = decode_unpadded_base64(text).decode()
     except ValueError:
         return None
     # Prevent redirects to other hosts.

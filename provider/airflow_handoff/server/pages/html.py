@@ -53,7 +53,14 @@ def get_base_path(request: Request) -> str:
 
 def build_page_url(request: Request, record: RequestRecord) -> str:
     """Return the path of the page on which a request is answered."""
-    return f"{get_base_path(request)}/answer?{build_request_query(*record.task_key[:4], record.iteration)}"
+    return f"{get_base_path(request)}/answer?{build_page_query(record)}"
+
+
+def build_page_query(record: RequestRecord) -> str:
+    """Return the query string that identifies a request."""
+    return build_request_query(
+        record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration
+    )
 
 
 def render_template(template: str, **values: object) -> str:

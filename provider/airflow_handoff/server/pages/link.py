@@ -174,7 +174,7 @@ def _load_request(link: VerifiedLink) -> StoredRequest:
     """Return a link's request. Raise if it was replaced or the user has lost access."""
     record = records.read_attempt(link.claim.ti_id)
     if record is None:
-        raise OutdatedLink(_GONE_MESSAGE, None)
+        raise OutdatedLink(_GONE_MESSAGE, record=None)
     if reason := find_link_denial(link.user, record.dag_id):
         raise ApiError(403, reason, code="barred")
     stored_request = StoredRequest.from_record(record)
@@ -368,9 +368,9 @@ def _render_confirmation(
     request: Request, link: VerifiedLink, stored_request: StoredRequest, answer: Submission
 ) -> Response:
     record = records.read_attempt(stored_request.record.ti_id)
-    current_request = (
-        StoredRequest.from_record_ignoring_errors(record) if record is not None else stored_request
-    )
+    current_request = stored_request
+    if record is not None:
+        current_request = StoredRequest.from_record_ignoring_errors(record)
     text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
     notice = {"kind": "good", "title": "Answer saved.", "text": text}
     notice["forget"] = browser_storage.build_storage_key(stored_request.record, link.user)

@@ -10,6 +10,7 @@ from fastapi.routing import APIRouter
 from starlette.concurrency import run_in_threadpool
 from starlette.responses import RedirectResponse
 
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.server.caller import User
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms, users
@@ -68,12 +69,11 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     if until is None or until <= datetime.now(timezone.utc):
         raise ApiError(400, "Enter a last day that is today or later.")
     delegation, pending_count = delegations.create_delegation(
-        user, None, users.resolve_username(receiver), until, start
+        user, delegator=None, receiver=users.resolve_username(receiver), until=until, start=start
     )
     text = ""
     if pending_count:
-        noun = "request" if pending_count == 1 else "requests"
-        text = f"It applies to {pending_count} pending {noun}."
+        text = f"It applies to {format_count_with_noun(pending_count, 'pending request')}."
     if not delegations.can_verify_user(delegation.receiver):
         text += " Airflow cannot verify this username, so check its spelling."
     return forms.build_notice_query(user, f"Delegation to {delegation.receiver} saved.", text)

@@ -229,8 +229,11 @@ def describe_task_result(request: StoredRequest, outcome: Outcome | None) -> str
         return result
     if has_failed and not (record.row and record.row.responded_at):
         return f"{attempt} failed"
-    if has_failed and record.task_id in approval_keys.read_approval_keys(
-        record.dag_id, record.dag_version_id
-    ):
+    if has_failed and _is_handoff_task(request):
         return f"{attempt} failed before processing the answer"
     return ""
+
+
+def _is_handoff_task(request: StoredRequest) -> bool:
+    record = request.record
+    return record.task_id in approval_keys.read_approval_keys(record.dag_id, record.dag_version_id)

@@ -23,12 +23,10 @@ if TYPE_CHECKING:
 def list_request_files(user: BaseUser, task_key: TaskKey, try_number: int | None) -> list[File]:
     """Return the files of an attempt, by default the latest."""
     record, attempts = _authorize_and_read(user, task_key)
-    if (
-        record
-        and try_number in (None, record.try_number)
-        and (state := StoredRequest.from_record(record).state)
-    ):
-        return list(state.files)
+    if record and try_number in (None, record.try_number):
+        state = StoredRequest.from_record(record).state
+        if state:
+            return list(state.files)
     for attempt in attempts:
         if try_number in (None, attempt.entries[0].try_number):
             return snapshots.list_files(attempt.question, is_released=attempt.is_released)

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.approvers import (
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import describe_missing_approvals
+from airflow_handoff.hitl.votes import has_quorum
 from airflow_handoff.server.services.request import StoredRequest
 
 
@@ -25,13 +25,21 @@ def describe_unreachable_quorums(requests: Sequence[StoredRequest]) -> list[str]
     """Return for each pending request why its quorum is out of reach, or an empty string."""
     states = [_get_state_with_quorum(request) for request in requests]
     names: set[str] = set()
-    for state in filter(None, states):
+    for state in states:
+        if state is None:
+            continue
         for user in list_assignees_and_delegates(state):
             names.update((user.id, user.name))
-    active_names = apiserver.filter_known_users(names) if names else None
-    if active_names is None:
-        return [""] * len(states)
-    return [_describe_unreachable_quorum(state, active_names) if state else "" for state in states]
+    warnings = [""] * len(states)
+    if not names:
+        return warnings
+    active_names = apiserver.filter_known_users(names)
+    if active_names is None:  # The auth manager cannot list users.
+        return warnings
+    for index, state in enumerate(states):
+        if state is not None:
+            warnings[index] = _describe_unreachable_quorum(state, active_names)
+    return warnings
 
 
 def _get_state_with_quorum(request: StoredRequest) -> RequestState | None:
@@ -63,11 +71,12 @@ def _describe_unreachable_quorum(state: RequestState, active_names: Collection[s
 
     approvals = [vote for vote in state.votes if vote.approved]
     later_assignees = [user for step in rules.levels[level:] for user in step.people]
-    slots = rules.able((*current_assignees, *later_assignees))
-    slots = tuple(slot for slot in slots if not slot.is_one_of(vote.counts_for for vote in approvals))
+    eligible_users = rules.able((*current_assignees, *later_assignees))
+    approvers = [vote.counts_for for vote in approvals]
+    slots = [user for user in eligible_users if not user.is_one_of(approvers)]
     possible_votes = [Vote(chosen_options=(APPROVE,), respondent=slot) for slot in slots if can_vote(slot)]
     inactive_names = [slot.name for slot in slots if not can_vote(slot)]
-    if not inactive_names or not describe_missing_approvals(rules, (*approvals, *possible_votes)):
+    if not inactive_names or has_quorum(rules, (*approvals, *possible_votes)):
         return ""
     verb = "have" if len(inactive_names) > 1 else "has"
     return (

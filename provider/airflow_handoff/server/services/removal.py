@@ -38,7 +38,7 @@ def to_standard(now: bool) -> None:
                 request = StoredRequest.from_record(record)
             except HandoffError as error:
                 failure_count += 1
-                print(f"{StoredRequest(record, None).task_key}: not migrated: {error}", file=out)
+                print(f"{record.task_key}: not migrated: {error}", file=out)
                 continue
             if (state := request.state) is None:
                 continue  # Created by another provider.

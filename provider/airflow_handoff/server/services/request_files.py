@@ -30,9 +30,8 @@ def read_file(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     :param source: The attempt, or the key of a task instance whose run may have been deleted.
     """
     if isinstance(source, RequestRecord):
-        if (
-            content := unpack_content(file_contents.read_from_xcom(source, file.sha256), file.sha256)
-        ) is not None:
+        content = unpack_content(file_contents.read_from_xcom(source, file.sha256), file.sha256)
+        if content is not None:
             return content
         source = source.task_key
     return unpack_content(file_contents.read_from_audit_log(source, file.sha256), file.sha256)
@@ -66,9 +65,8 @@ def archive_pushed_file(record: RequestRecord, sha256: str, xcom_value: object) 
     data = str(xcom_value.get("data"))
     if "parts" in xcom_value:
         data = file_contents.read_from_xcom(record, sha256)
-    if (xcom_value["is_table"] or len(data) <= _MAX_ARCHIVED_CHARS) and unpack_content(
-        data, sha256
-    ) is not None:
+    should_archive = xcom_value["is_table"] or len(data) <= _MAX_ARCHIVED_CHARS
+    if should_archive and unpack_content(data, sha256) is not None:
         _archive_if_missing(record, sha256, data)
 
 

@@ -263,9 +263,8 @@ def _authorize_interaction(interaction: Interaction) -> tuple[StoredRequest, Sig
     require_answerable(request)
     # A signature stays valid for five minutes, during which a replay could undo the user's later answer.
     for entry in recovery.read_attempt_entries(record, keys.Event.ANSWER):
-        if entry.logged_at.timestamp() >= click.at and user.respondent.is_same_as(
-            reading.get_respondent(entry)
-        ):
+        is_after_click = entry.logged_at.timestamp() >= click.at
+        if is_after_click and user.respondent.is_same_as(reading.get_respondent(entry)):
             raise ApiError(409, "You have already answered since this click.", code="voted")
     return request, user
 

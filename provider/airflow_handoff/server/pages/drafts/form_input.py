@@ -84,9 +84,10 @@ class FormInput:
         if browser_draft.ti_id == request.record.ti_id:
             displayed_question = _find_displayed_question(request, origin)
         if displayed_question is None:
-            user_input.conflicts += Draft.from_browser_draft(
-                browser_draft, None, Patch(), formats
-            ).describe_changes()
+            outdated_draft = Draft.from_browser_draft(
+                browser_draft, review=None, displayed_patch=Patch(), formats=formats
+            )
+            user_input.conflicts += outdated_draft.describe_changes()
             user_input.conflicts += [
                 f"You entered {quote_texts(texts)}" for texts in browser_draft.fields.values()
             ]
@@ -130,9 +131,9 @@ class FormInput:
             else:
                 self.conflicts += self.form.copy_edits(form)
         if self.review is not None and not (self.is_current and is_trusted):
-            displayed_values = (
-                display.get_default_values(displayed_question.form) if displayed_question else {}
-            )
+            displayed_values = {}
+            if displayed_question:
+                displayed_values = display.get_default_values(displayed_question.form)
             earlier_patch = Patch.from_form_values(displayed_values)
             self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current_patch, formats)
 

@@ -270,7 +270,9 @@ class Draft:
                         continue
                 else:
                     conflicts.append(
-                        controls.describe_conflict(f"{reveal_invisible(key)}, {column}", texts, None)
+                        controls.describe_conflict(
+                            f"{reveal_invisible(key)}, {column}", texts, current_texts=None
+                        )
                     )
                 self.edit_cell(key, column, displayed_texts, displayed_texts)
         for key in list(self.excluded):

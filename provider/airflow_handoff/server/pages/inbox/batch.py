@@ -22,6 +22,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store import records
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.presentation.markdown import render_text
@@ -132,23 +133,29 @@ def find_review_reason(request: StoredRequest, option: str = "") -> str:
 def encode_selection(request: StoredRequest) -> str:
     """Encode a request and the question that was read as the value of a checkbox."""
     record = request.record
-    selection = SelectedRequest(*record.task_key[:4], record.ti_id, request.digest, record.iteration)
+    selection = SelectedRequest(
+        record.dag_id,
+        record.run_id,
+        record.task_id,
+        record.map_index,
+        record.ti_id,
+        request.digest,
+        record.iteration,
+    )
     return base64.urlsafe_b64encode(json.dumps(selection).encode()).decode().rstrip("=")
 
 
 def decode_selection(text: str) -> tuple[TaskKey, dict[str, Any]]:
     """Decode the value of a checkbox."""
     try:
-        selection = _SELECTION_ADAPTER.validate_json(
-            base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), strict=True
-        )
+        selection = _SELECTION_ADAPTER.validate_json(decode_unpadded_base64(text), strict=True)
         UUID(selection.ti_id)
     except ValueError:
         raise ApiError(400, "The selection cannot be read. Reload the inbox.") from None
-    return TaskKey(*selection[:4], selection.iteration), {
-        "ti_id": selection.ti_id,
-        "digest": selection.digest,
-    }
+    task_key = TaskKey(
+        selection.dag_id, selection.run_id, selection.task_id, selection.map_index, selection.iteration
+    )
+    return task_key, {"ti_id": selection.ti_id, "digest": selection.digest}
 
 
 def _load_selected_requests(

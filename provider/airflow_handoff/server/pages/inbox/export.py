@@ -103,9 +103,11 @@ class _ExportWriter:
         new_entries = [entry for entry in visible_entries if entry.id not in self._repeatable_entry_ids]
         repeated_tasks = _find_tasks_with_several_attempts(batch.task_entries)
         written_ids = {entry.id for entry in visible_entries if entry.id in self._repeatable_entry_ids}
-        for entry, row in decisions.iter_decision_rows(
-            new_entries, effects.resolve_effects(batch.task_entries), self._restricted_dags, include_rows=True
-        ):
+        effects_by_id = effects.resolve_effects(batch.task_entries)
+        rows = decisions.iter_decision_rows(
+            new_entries, effects_by_id, self._restricted_dags, include_rows=True
+        )
+        for entry, row in rows:
             if row is not None:
                 self._book.add_decisions([row])
                 written_ids.add(entry.id)

@@ -63,7 +63,9 @@ def iter_history_rows(
             row["result"] = describe_task_result(stored_request, outcomes.get(attempt.ti_id))
         else:
             iteration = task_key.iteration if isinstance(task_key.iteration, int) else None
-            query = build_request_query(*task_key[:4], iteration)
+            query = build_request_query(
+                task_key.dag_id, task_key.run_id, task_key.task_id, task_key.map_index, iteration
+            )
             row["url"] = f"{get_base_path(request)}/record?{query}#{attempt.ti_id}"
         yield row
 

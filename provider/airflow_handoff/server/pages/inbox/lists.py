@@ -19,6 +19,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import flag_inactive_assignee_lists
 from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._store.inbox import Order, RequestFilters
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.hitl.fields import Formats, resolve_field_type
 from airflow_handoff.hitl.presentation.markdown import render_preview
 from airflow_handoff.hitl.presentation.result import (
@@ -327,8 +328,7 @@ def _build_preview(request: StoredRequest, formats: Formats) -> str:
         if state.table:
             parts.append(describe_row_counts(state.table, formats))
         if state.attachments:
-            noun = "attachments" if len(state.attachments) > 1 else "attachment"
-            parts.append(f"{len(state.attachments)} {noun}")
+            parts.append(format_count_with_noun(len(state.attachments), "attachment"))
         text = f"{get_description(state)}\n\n"
         if result:
             text += render_result(result, formats)

@@ -44,7 +44,7 @@ def read_request_files(request: StoredRequest) -> RequestFiles:
     if state is None:
         snapshot = _read_outcome_snapshot(request)
         if snapshot is None:
-            return RequestFiles(None, [])
+            return RequestFiles(table=None, attachments=[])
         table = snapshots.to_shown_table(snapshot.table) if snapshot.table else None
         return RequestFiles(table, [snapshots.from_stored_file(file) for file in snapshot.attachments])
     values = display.get_default_values(state.question.form)
@@ -104,7 +104,7 @@ def _build_result_content(
         "calculated": calculated_columns,
         "body": render_markdown(result.get_description(state)),
         "released": render_markdown(
-            result.render_result(shown_result, formats, keys_in_form, numbered=True), None
+            result.render_result(shown_result, formats, keys_in_form, numbered=True), limit=None
         ),
         "recalculated": is_pending and shown_result.is_correctable and '"readOnly"' in shown_result.types,
         "is_current": True,

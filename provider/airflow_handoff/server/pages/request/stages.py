@@ -12,12 +12,12 @@ from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import inbox, stages, xcoms
 from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.delivery.links import build_request_query
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.pages.request import timeline
 from airflow_handoff.server.pages.status import Status, describe_status, read_final_status
 from airflow_handoff.server.pages.users import DisplayNames
@@ -74,9 +74,9 @@ def read_earlier_stages(
         return Stages()
     matching_indexes = _match_map_indexes(record) if record.map_index >= 0 else {}
     finished = [
-        (ti_id, task_id, index)
-        for ti_id, task_id, index in finished
-        if task_id not in matching_indexes or matching_indexes[task_id] == index
+        stage
+        for stage in finished
+        if stage.task_id not in matching_indexes or matching_indexes[stage.task_id] == stage.map_index
     ]
     account = resolve_account(user)
     if account is None or not apiserver.may_access(account, "GET", "HITL_DETAIL", record.dag_id):
@@ -104,7 +104,7 @@ def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> lis
         return []
     now = datetime.now(timezone.utc)
     names = DisplayNames(account)
-    for stage in read_earlier_stages(StoredRequest(record, None), account, ENGLISH, now).shown:
+    for stage in read_earlier_stages(StoredRequest(record, state=None), account, ENGLISH, now).shown:
         lines.append(f"{truncate_at_word(stage.subject, 200)} \N{EM DASH} {stage.status.text}")
         if changes := [str(change) for entry in stage.entries for change in entry.changes]:
             listed_changes = changes[:_MAX_CHANGES] if _may_include_in_messages(stage.task_key) else []
@@ -168,7 +168,7 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
 
 
 def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) -> Stage:
-    query = build_request_query(*request.record.task_key[:4], request.record.iteration)
+    query = build_page_query(request.record)
     status = read_final_status(request, describe_status(request, names), names)
     answers, _ = timeline.build_answer_timeline(request, formats)
     return Stage(request.question.subject, query, status, answers, request.task_key)

@@ -33,7 +33,7 @@ from airflow_handoff.server.pages.drafts.form_input import (
     describe_unsent_changes,
 )
 from airflow_handoff.server.pages.drafts.table_draft import Draft
-from airflow_handoff.server.pages.html import render_markdown
+from airflow_handoff.server.pages.html import build_page_query, render_markdown
 from airflow_handoff.server.pages.request import attachments, content, receipt, stages, timeline
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.status import (
@@ -285,8 +285,7 @@ def _build_pending_content(
         defaults = row.defaults
     newer_query = None
     if newer_request:
-        newer_record = newer_request.record
-        newer_query = links.build_request_query(*newer_record.task_key[:4], newer_record.iteration)
+        newer_query = build_page_query(newer_request.record)
     row_fields = row.fields if row else ()
     return {
         "newer": newer_request,

@@ -117,20 +117,20 @@ class BulkEditor:
             "Narrow the filter or shorten the reason",
         )
         for key in keys:
-            self.draft.save_for_undo(key, None)
+            self.draft.save_for_undo(key, column=None)
             self.draft.exclude_row(key, self.current_patch, reason)
-        return f"Excluded {self._format_row_count(len(keys))}.", encode_undo_action(self.index, None, keys)
+        undo_value = encode_undo_action(self.index, column=None, keys=keys)
+        return f"Excluded {self._format_row_count(len(keys))}.", undo_value
 
     def _include_rows(self, keys: Sequence[str]) -> tuple[str, str]:
         keys = [key for key in keys if key in self.patch.excluded]
         if not keys:
             raise BulkActionError("None of these rows is excluded.")
         for key in keys:
-            self.draft.save_for_undo(key, None)
+            self.draft.save_for_undo(key, column=None)
             self.draft.include_row(key, self.current_patch)
-        return f"Included {self._format_row_count(len(keys))} again.", encode_undo_action(
-            self.index, None, keys
-        )
+        undo_value = encode_undo_action(self.index, column=None, keys=keys)
+        return f"Included {self._format_row_count(len(keys))} again.", undo_value
 
     def _set_column(
         self, keys: Sequence[str], column: str | None, form_data: forms.FormData

@@ -278,9 +278,9 @@ class Grid:
             if control is not None and control.widget != "fixed":
                 yield GridCell("", earlier_texts, control)
             else:
-                displayed_value = (
-                    review.get_patched_row(key, self.patch).get(name) if name in edits else value
-                )
+                displayed_value = value
+                if name in edits:
+                    displayed_value = review.get_patched_row(key, self.patch).get(name)
                 yield GridCell(
                     review.format_cell(name, displayed_value, self.formats), earlier_texts, control
                 )

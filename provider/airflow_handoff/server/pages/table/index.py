@@ -102,9 +102,10 @@ class TableIndex:
         if isinstance(kind, Choice):
             return "choice"
         cells = self.list_filled_cells(column)
-        if cells and all(
+        are_numbers = all(
             values.parse_number(cell) is not None and not _LEADING_ZERO.match(str(cell)) for cell in cells
-        ):
+        )
+        if cells and are_numbers:
             return "number"
         if cells and all(values.parse_date(cell, timezone.utc) for cell in cells):
             return "date"

@@ -498,9 +498,8 @@ def _store_answers(
     ]
     results = list[AcceptedAnswer | str]()
     write_results = _write_with_retries(valid_answers)
-    for (request, submission, decision), answer, write_result in zip(
-        validated, valid_answers, write_results, strict=True
-    ):
+    attempted_writes = zip(validated, valid_answers, write_results, strict=True)
+    for (request, submission, decision), answer, write_result in attempted_writes:
         if isinstance(write_result, str):
             results.append(write_result)
             continue

@@ -12,7 +12,7 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._store import answers, audit_log
 from airflow_handoff.compat.versions import HAS_ASYNC_AUDIT, HAS_REPLACED_QUESTIONS
-from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.services.answers.validation import Submission, complete_row_values
@@ -35,8 +35,8 @@ async def forward_answer(
     if HAS_REPLACED_QUESTIONS and record.row is not None:
         body["request_created_at"] = record.row.created_at.isoformat()
     reply = await airflow.call_api(
-        *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
-        *(str(record.map_index), "hitlDetails"),
+        *build_task_instance_path(record.task_key),
+        "hitlDetails",
         query=record.region.query if record.region else {},
         patch=body,
         in_second_loop=answers.is_sqlite() and not HAS_ASYNC_AUDIT,

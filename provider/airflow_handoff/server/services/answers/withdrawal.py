@@ -10,7 +10,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log
 from airflow_handoff.hitl.state import WITHDRAWN
-from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import resume_without_answer
 from airflow_handoff.server.services.answers.validation import build_outdated_error, require_pending
@@ -50,8 +50,8 @@ async def withdraw_request(
     record = request.record
     if record.ti_id != ti_id:
         raise build_outdated_error(request)
-    if message := await run_in_threadpool(describe_withdrawal, request):
-        raise ApiError(409, message)
+    if earlier_withdrawal := await run_in_threadpool(describe_withdrawal, request):
+        raise ApiError(409, earlier_withdrawal)
     if not await run_in_threadpool(may_withdraw, request, user):
         requester_name = record.started_by or "unknown"
         raise ApiError(
@@ -67,8 +67,7 @@ async def withdraw_request(
         is_resumed = await run_in_threadpool(resume_without_answer, ti_id, event)
     if not is_resumed:
         reply = await airflow.call_api(
-            *("dags", record.dag_id, "dagRuns", record.run_id, "taskInstances", record.task_id),
-            str(record.map_index),
+            *build_task_instance_path(record.task_key),
             query=record.region.query if record.region else {},
             patch={"new_state": "failed"},
         )

@@ -13,7 +13,7 @@ from airflow_handoff._airflow.permissions import filter_permitted_dags
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import dags, history
-from airflow_handoff._store.audit_log import AnyLogEntry, filter_by_kind
+from airflow_handoff._store.audit_log import AnyLogEntry
 from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff.hitl.export import RECORDED_COLUMNS, AuditSum, DecisionKind
 from airflow_handoff.hitl.presentation.markdown import render_text
@@ -93,18 +93,18 @@ def describe_gaps(user: BaseUser, filters: RequestFilters) -> list[str]:
         if dag_id in audited_dags
     ]
     if tasks:
-        task_names = reading.abbreviate_names(tasks, "tasks")
+        task_names = reading.summarize_names(tasks, "tasks")
         messages.append(
             f"Answers to {task_names} went to Airflow's own endpoint without passing through "
             f"Handoff, and may be missing. Airflow's audit log has them as {Event.AIRFLOW_ANSWER}."
         )
     logged_dags = history.read_dags_with_events(effects.EVENTS, filters)
-    missing_dags = logged_dags - dags.read_teams(logged_dags).keys()
+    missing_dags = logged_dags - dags.filter_existing_dags(logged_dags)
     deleted_dags = [
         dag_id for dag_id in missing_dags if apiserver.may_access(user, "GET", "AUDIT_LOG", dag_id)
     ]
     if deleted_dags:
-        dag_names = reading.abbreviate_names(deleted_dags, "Dags")
+        dag_names = reading.summarize_names(deleted_dags, "Dags")
         messages.append(
             f"The decisions of deleted Dags are not listed: {dag_names}. `handoff backup` "
             "saves their audit log entries."
@@ -132,6 +132,7 @@ def iter_decision_rows(
         if kind is None:
             yield entry, None
             continue
+        # The rows go with the last counted answer, which a user with restricted access may not see.
         has_rows = include_rows and (effect.is_last or entry.dag_id in restricted_dags)
         try:
             row = _build_row(entry, effect, to_plain_text, has_rows=has_rows)
@@ -164,25 +165,28 @@ def _build_row(
     if isinstance(entry.details, entries.Decision):
         own_snapshot = snapshots.get_entry_snapshot(entry.details)
     released_snapshot, lacks_release = _find_released_snapshot(entry, own_snapshot, effect)
-    first_snapshot = own_snapshot or released_snapshot
-    last_snapshot = released_snapshot or own_snapshot
+    # Export the question as it was asked, but the values as they were released.
+    question_snapshot = own_snapshot or released_snapshot
+    values_snapshot = released_snapshot or own_snapshot
 
     row["subject"] = None
     row["body"] = None
-    if first_snapshot:
-        row["subject"] = first_snapshot.subject
-        row["body"] = to_plain_text(snapshots.get_description(first_snapshot)) or None
-    if last_snapshot and last_snapshot.values:
-        row["values"] = last_snapshot.values
+    if question_snapshot:
+        row["subject"] = question_snapshot.subject
+        row["body"] = to_plain_text(snapshots.get_description(question_snapshot)) or None
+    if values_snapshot and values_snapshot.values:
+        row["values"] = values_snapshot.values
     else:
         row["values"] = _mask_submitted_values(row["params_input"], own_snapshot)
-    files = snapshots.list_files(last_snapshot, is_released=released_snapshot is not None)
+    files = snapshots.list_files(values_snapshot, is_released=released_snapshot is not None)
     row["files"] = [vars(file) for file in files]
 
-    snapshot_with_rows = released_snapshot if has_rows else None
-    has_all_files = _add_rows_and_changes(row, entry, snapshot_with_rows)
-    is_shortened = last_snapshot is not None and snapshots.is_truncated(last_snapshot)
-    row["truncated"] = lacks_release or is_shortened or not has_all_files or bool(entry.details.omitted)
+    is_shortened = values_snapshot is not None and snapshots.is_truncated(values_snapshot)
+    row["truncated"] = lacks_release or is_shortened or bool(entry.details.omitted)
+    _add_changes(row, entry)
+    row["tables"] = []
+    if has_rows and released_snapshot:
+        _add_released_tables(row, entry, released_snapshot)
     return row
 
 
@@ -213,10 +217,12 @@ def _find_released_snapshot(
     if own_snapshot is None:
         is_lost = released_snapshot is None and "question" in effect.released.omitted
         return released_snapshot, is_lost
-    if released_snapshot is not None and (released_snapshot.has_result or not own_snapshot.has_result):
-        return released_snapshot, False
-    # Earlier releases recorded no result with the outcome of a retry. The answer has it, but without the
-    # corrections of a table that it made itself.
+    if released_snapshot is not None:
+        lacks_result = own_snapshot.has_result and not released_snapshot.has_result
+        if not lacks_result:
+            return released_snapshot, False
+    # Earlier releases recorded no result with the outcome of a retry. The answer's snapshot can replace
+    # it, unless the answer corrected a table: the snapshot has the rows before those corrections.
     details = entry.details
     is_corrected = isinstance(details, entries.Answer) and bool(details.changes or details.changes_file)
     if own_snapshot.table and is_corrected:
@@ -233,22 +239,34 @@ def _mask_submitted_values(
     return masking.mask_values(values)
 
 
-def _add_rows_and_changes(row: DecisionRow, entry: AnyLogEntry, snapshot: entries.Snapshot | None) -> bool:
-    """Add the released rows and the changed cells, and return whether all their files are still stored."""
-    change_lists = [
-        corrected_cells.read_changes(answer) for answer in filter_by_kind([entry], entries.Answer)
-    ]
-    tables = snapshots.read_released_tables(entry.task_key, snapshot) if snapshot else []
-    row["tables"] = [vars(table) for table in tables or ()]
-    if snapshot and snapshot.table and tables:
-        review = request_files.read_table(entry.task_key, snapshots.to_shown_table(snapshot.table))
-        if review is None:
-            change_lists.append(None)
-        else:
-            change_lists.append(corrected_cells.list_calculated_cells(review))
-            row["tables"][0]["sums"] = [vars(total) for total in _sum_released_rows(review)]
-    row["changes"] = [vars(change) for changes in change_lists for change in changes or ()]
-    return tables is not None and None not in change_lists
+def _add_changes(row: DecisionRow, entry: AnyLogEntry) -> None:
+    """Add the cells that an answer changed. Mark the row as truncated if their file is missing."""
+    row["changes"] = []
+    if not isinstance(entry.details, entries.Answer):
+        return
+    changes = corrected_cells.read_changes(cast("effects.AnswerEntry", entry))
+    if changes is None:
+        row["truncated"] = True
+        return
+    row["changes"] = [vars(change) for change in changes]
+
+
+def _add_released_tables(row: DecisionRow, entry: AnyLogEntry, snapshot: entries.Snapshot) -> None:
+    """Add the released rows, sums and calculated cells. Mark the row as truncated if a file is missing."""
+    tables = snapshots.read_released_tables(entry.task_key, snapshot)
+    if tables is None:
+        row["truncated"] = True
+        return
+    row["tables"] = [vars(table) for table in tables]
+    if snapshot.table is None:
+        return
+    review = request_files.read_table(entry.task_key, snapshots.to_shown_table(snapshot.table))
+    if review is None:
+        row["truncated"] = True
+        return
+    row["changes"] += [vars(cell) for cell in corrected_cells.list_calculated_cells(review)]
+    reviewed_table = row["tables"][0]
+    reviewed_table["sums"] = [vars(total) for total in _sum_released_rows(review)]
 
 
 def _sum_released_rows(review: Review) -> Iterator[AuditSum]:

@@ -45,7 +45,7 @@ class Effect(NamedTuple):
     voter: entries.Voter | None = None
 
 
-_CANCELLED = Effect(False, "cancelled")
+_CANCELLED = Effect(counted=False, outcome="cancelled")
 
 
 def classify_decision(details: entries.Details) -> DecisionKind | None:
@@ -144,12 +144,12 @@ class _TaskReplay:
         is_callback = isinstance(closing, entries.Outcome) and closing.kind == "callback"
         released = closing if outcome in _RELEASING_OUTCOMES else None
         if classify_decision(closing) is not None:
-            self._effects[entry.id] = Effect(True, outcome, released)
+            self._effects[entry.id] = Effect(counted=True, outcome=outcome, released=released)
             released = None
         elif is_callback:
             released = None
         elif voter := self._find_unrecorded_voter(closing):
-            self._effects[entry.id] = Effect(True, outcome, released, voter=voter)
+            self._effects[entry.id] = Effect(counted=True, outcome=outcome, released=released, voter=voter)
             self._unrecorded_voters[entry.id] = voter
         self._record_answer_effects(
             answers, closing, released, is_final=entry.id not in self._unrecorded_voters
@@ -309,9 +309,10 @@ def _infer_effect_without_outcome(
 def _read_retry_attempt(entry: AnswerEntry) -> records.RequestRecord | None:
     """Return the attempt that took over an answer after a retry."""
     record = records.read_request(*entry.task_key._replace(iteration=entry.iteration))
-    if record and any(
-        attempt.id == entry.details.ti_id for attempt in attempts.read_attempts(record).current
-    ):
+    if record is None:
+        return None
+    attempt_ids = {attempt.id for attempt in attempts.read_attempts(record).current}
+    if entry.details.ti_id in attempt_ids:
         return record
     return None
 

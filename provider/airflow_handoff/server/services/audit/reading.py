@@ -17,6 +17,7 @@ from airflow_handoff._store import audit_log, dags, history
 from airflow_handoff._store.audit_log import AnyLogEntry, D, LogEntry
 from airflow_handoff._store.inbox import RequestFilters
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.models import Audit, AuditEntry, StoredEntries, StoredEntry
@@ -208,7 +209,7 @@ def read_visible_page(
 
 def _may_back_up_deleted_dag(user: BaseUser, query: AuditQuery) -> bool:
     """Return whether to answer with no decisions and a note about the deleted Dag, instead of a denial."""
-    if not query.full or query.dag_id is None or dags.read_teams([query.dag_id]):
+    if not query.full or query.dag_id is None or dags.filter_existing_dags([query.dag_id]):
         return False
     if not apiserver.may_access(user, "GET", "AUDIT_LOG", query.dag_id):
         return False
@@ -255,7 +256,7 @@ def describe_restricted_dags(dag_ids: set[str]) -> str | None:
     """Name the Dags for which a user sees only their own answers."""
     if not dag_ids:
         return None
-    names = abbreviate_names(dag_ids, "Dags")
+    names = summarize_names(dag_ids, "Dags")
     return f"Showing only your own answers for {names}. Other answers require permission to read audit logs."
 
 
@@ -264,16 +265,16 @@ def describe_unreadable_entries(log_entries: Iterable[AnyLogEntry]) -> list[str]
     unreadable_entries = audit_log.filter_by_kind(log_entries, entries.Unreadable)
     if len(unreadable_entries) <= 1:
         return [describe_unreadable_entry(entry) for entry in unreadable_entries]
-    entry_ids = abbreviate_names((str(entry.id) for entry in unreadable_entries), "entries")
+    entry_ids = summarize_names((str(entry.id) for entry in unreadable_entries), "entries")
     return [f"The audit log entries {entry_ids} cannot be read."]
 
 
-def abbreviate_names(names: Iterable[str], noun: str) -> str:
+def summarize_names(names: Iterable[str], noun: str) -> str:
     """List the first five names, and count the others."""
     sorted_names = sorted(names)
-    text = ", ".join(sorted_names[:5])
+    text = abbreviate_names(sorted_names, limit=5)
     if len(sorted_names) > 5:
-        text += f" and {len(sorted_names) - 5:,} more {noun}"
+        text += f" {noun}"
     return text
 
 

@@ -109,7 +109,7 @@ def record_request(record: RequestRecord) -> None:
     """Record a new request. Reopening it after a vote or an invalid answer adds no entry."""
     if record.row is None or _read_last_event(record) == Event.REQUESTED:
         return
-    request = StoredRequest(record, None)
+    request = StoredRequest(record, state=None)
     details = entries.Requested()
     _add_context(details, record, _build_snapshot_if_enabled(request, request.question, {}))
     audit_log.append_entry(details, record, "handoff")

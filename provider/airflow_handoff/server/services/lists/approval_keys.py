@@ -58,7 +58,7 @@ def read_graph(
     :raises UnreadableDag: If it has approvals, and a format that this release does not know.
     """
     if not dag_version_id:
-        return _load_graph(dag_id, None)
+        return _load_graph(dag_id, dag_version_id=None)
     return _load_cached_graph(
         dag_id, str(dag_version_id), dag_hash or dags.read_version_hash(str(dag_version_id))
     )

@@ -23,7 +23,7 @@ from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.votes import compute_progress, describe_vote
-from airflow_handoff.server.client import AirflowClient
+from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
 from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableFacts, Vote
@@ -215,8 +215,7 @@ async def read_hitl_detail(
         and apiserver.may_access(user, "GET", "HITL_DETAIL", task_key.dag_id)
     ):
         raise ApiError(404, f"There is no task instance {task_key}.")
-    path = ["dags", task_key.dag_id, "dagRuns", task_key.run_id, "taskInstances", task_key.task_id]
-    path += [str(task_key.map_index), "hitlDetails"]
+    path = [*build_task_instance_path(task_key), "hitlDetails"]
     if try_number is not None and HAS_ANSWER_HISTORY:
         path += ["tries", str(try_number)]
     query = record.region.query if record and record.region else {}

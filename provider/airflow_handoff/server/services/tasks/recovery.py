@@ -137,9 +137,8 @@ def recover_answers(record: RequestRecord, after_try: int) -> list[dict[str, Any
         and row.responded_at >= keys.decode_earliest_creation_time([current_attempts[0].id])
     ):
         row_answer = _build_answer_from_row(row)
-        if recovered_answers and _get_user_and_options(recovered_answers[-1]) == _get_user_and_options(
-            row_answer
-        ):
+        row_choice = _get_user_and_options(row_answer)
+        if recovered_answers and _get_user_and_options(recovered_answers[-1]) == row_choice:
             # Unlike the audit log, the row has a callback's payload.
             recovered_answers[-1].update(
                 {name: row_answer[name] for name in ("stands", "params_input", "responded_at")}

@@ -73,15 +73,15 @@ def find_superseding_run(record: RequestRecord, approval_key: str) -> dict[str, 
 
 def resume_older_requests(record: RequestRecord, approval_key: str) -> None:
     """Resume the older requests with ``supersede=True``. Each task then checks whether it is superseded."""
+    # The event poses as a timeout, because workers of every release accept that type.
     event = {"error": "A newer request was approved.", "error_type": "timeout", NOTIFY_KEY: True}
     for older_record in other_runs.read_task_instances(record, SUSPENDED_STATES, newer=False, limit=MAX_RUNS):
         request = StoredRequest.from_record_ignoring_errors(older_record)
         policy = request.state.policy if request.state else None
         if not (_has_approval_key(request, approval_key) and policy and policy.supersede):
             continue
-        if request.compute_wait_seconds(
-            datetime.now(timezone.utc), AnswerService.from_settings().resume_delay
-        ):
+        resume_delay = AnswerService.from_settings().resume_delay
+        if request.compute_wait_seconds(datetime.now(timezone.utc), resume_delay) > 0:
             # The worker's call would time out during the resume delay.
             threading.Thread(
                 target=resume_without_answer, args=(request.record.ti_id, event), daemon=True

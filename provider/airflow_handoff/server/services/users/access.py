@@ -123,7 +123,7 @@ class Viewer:
     def find_dag_denial(self, dag_id: str) -> Denial | None:
         """Return why the user may not answer any request of a Dag."""
         if accounts.is_deactivated(self.user):
-            return Denial("Your account is deactivated.", None)
+            return Denial("Your account is deactivated.", code=None)
         if dag_id not in self._dag_denials:
             self._dag_denials[dag_id] = self._look_up_dag_denial(dag_id)
         return self._dag_denials[dag_id]
@@ -134,7 +134,7 @@ class Viewer:
             return Denial(reason, "barred") if reason else None
         if apiserver.may_access(self.user, "PUT", "HITL_DETAIL", dag_id):
             return None
-        return Denial(f"You may not answer requests of the Dag {dag_id}.", None)
+        return Denial(f"You may not answer requests of the Dag {dag_id}.", code=None)
 
     def _find_row_denial(self, request: StoredRequest) -> Denial | None:
         """Apply Airflow's rule, which compares only IDs, to another provider's or a program's request."""

@@ -84,9 +84,9 @@ def create_delegation(
     if receiver in (delegator, delegator_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
     delegator_account = user if delegator_id else identity.find_account(Respondent.from_value(delegator))
-    if not _may_answer(delegator_account, None):
+    if not _may_answer(delegator_account, dag_id=None):
         raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
-    if not _may_answer(identity.find_account(receiving_user), None):
+    if not _may_answer(identity.find_account(receiving_user), dag_id=None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
     email = accounts.get_trusted_email(delegator_account) or None
     first_logins.record_accounts([delegator, receiver])
@@ -260,9 +260,9 @@ def reassign_request(
     kwargs = RequestState.amend_kwargs(record.next_kwargs, reassignments=reassignments)
     detail = f"{new_assignee.name} for {assignee.name}, reassigned by {caller.name}"
     details = entries.Reassigned(detail=detail, note=note, delegator=assignee.id, receiver=receiver)
-    if not answers.store_assignees(
-        record, kwargs, [assignee.model_dump() for assignee in users], caller.name, details
-    ):
+    assignees = [assignee.model_dump() for assignee in users]
+    was_stored = answers.store_assignees(record, kwargs, assignees, caller.name, details)
+    if not was_stored:
         raise ApiError(409, "This request has changed. Reload it and try again.")
     _notify_assignees(state, record.ti_id, note)
     return reassignment
@@ -297,7 +297,7 @@ def _find_reassignment_problem(state: RequestState, dag_id: str, user: Responden
 
 def may_delegate(user: BaseUser) -> bool:
     """Return whether *user* may answer the requests of any Dag, and so has something to delegate."""
-    return _may_answer(user, None)
+    return _may_answer(user, dag_id=None)
 
 
 def _may_answer(account: BaseUser | None, dag_id: str | None) -> bool:
@@ -340,7 +340,9 @@ def revoke_links(user: BaseUser, approver: str) -> tuple[datetime, int]:
     caller = to_respondent(user)
     now = datetime.now(timezone.utc)
     _require_self_or_variable_editor(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
-    entry = audit_log.build_entry(entries.LinksRevoked(person=approver, ended=now), None, caller.name)
+    entry = audit_log.build_entry(
+        entries.LinksRevoked(person=approver, ended=now), about=None, owner=caller.name
+    )
     variables.update_variable(
         revocations.VARIABLE,
         lambda variable_value: revocations.add_revocation(variable_value, approver, now),
@@ -368,14 +370,15 @@ def _update_delegations(
         return delegation.serialize_delegations(after)
 
     variables.update_variable(
-        delegation.VARIABLE, compute_value, audit_log.build_entry(details, None, caller.name)
+        delegation.VARIABLE, compute_value, audit_log.build_entry(details, about=None, owner=caller.name)
     )
     names = {name for grant in affected for name in grant.delegator_names}
     # A running task may have read the Variable just before the change, so let it suspend first.
     changed_at = datetime.now(timezone.utc)
-    while any(
-        _is_suspending(record, changed_at) for record in answers.iter_pending_requests(names, running=True)
-    ):
+    while True:
+        running_records = answers.iter_pending_requests(names, running=True)
+        if not any(_is_suspending(record, changed_at) for record in running_records):
+            break
         time.sleep(POLL_SECONDS)
     active_delegations = list_delegations()
     return [
