@@ -128,12 +128,9 @@ def find_literal_default_problems(operator_args: Mapping[str, Any]) -> list[str]
     """Validate the defaults among an operator's arguments, if they and the options are known."""
     options = operator_args.get("options")
     defaults = operator_args.get("defaults")
-    if (
-        defaults is None
-        or not options
-        or not isinstance(options, _LIST_TYPES)
-        or not is_literal([options, defaults])
-    ):
+    if defaults is None or not options:
+        return []
+    if not isinstance(options, _LIST_TYPES) or not is_literal([options, defaults]):
         return []
     return find_default_problems(to_string_list(defaults), list(options), bool(operator_args.get("multiple")))
 

@@ -93,7 +93,7 @@ def parse_users(value: object, name: str = "assigned_users") -> tuple[Respondent
 
     :raises InvalidQuestion: If an item is not a user.
     """
-    return resolve_references(parse_references(value, name), None)
+    return resolve_references(parse_references(value, name), resolver=None)
 
 
 def resolve_references(

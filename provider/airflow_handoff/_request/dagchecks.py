@@ -44,9 +44,9 @@ def _get_approval_key(task: Operator, hitl_class: type[BaseOperator]) -> object:
     mapped_kwargs: Any = task.expand_input.value
     if not isinstance(mapped_kwargs, (list, tuple)):
         mapped_kwargs = [mapped_kwargs]
-    if not issubclass(task.operator_class, hitl_class) or any(
-        "approval_key" in kwargs for kwargs in mapped_kwargs
-    ):
+    if not issubclass(task.operator_class, hitl_class):
+        return None
+    if any("approval_key" in kwargs for kwargs in mapped_kwargs):  # Each instance has its own key.
         return None
     return task.partial_kwargs.get("approval_key") or task.task_id
 

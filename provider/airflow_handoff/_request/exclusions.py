@@ -70,12 +70,9 @@ def find_identity_error(state: RequestState, answer: Answer, context: Context) -
     """Return an error if only an editable name separates the respondent from the requester."""
     user = answer.respondent
     rules = state.policy
-    if (
-        answer.channel
-        or user is None
-        or rules is None
-        or not rules.excludes_by_name(_get_requester_name(context))
-    ):
+    if answer.channel:  # The plugin has received the answer, and has identified the requester.
+        return None
+    if user is None or rules is None or not rules.excludes_by_name(_get_requester_name(context)):
         return None
     if not (user.id.isdecimal() and accounts.records_editable_names()):
         return None

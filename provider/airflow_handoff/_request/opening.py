@@ -41,9 +41,8 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
         users = ()
     else:
         try:
-            rules = policy.resolve_policy(
-                request_args.policy, vars(request_args), exclusions.find_excluded_users(request_args, context)
-            )
+            excluded_users = exclusions.find_excluded_users(request_args, context)
+            rules = policy.resolve_policy(request_args.policy, vars(request_args), excluded_users)
         except unanswerable.TooManyExcluded as error:
             if may_approve:  # Otherwise, the request is open already.
                 unanswerable.publish_reason(

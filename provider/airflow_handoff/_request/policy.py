@@ -87,9 +87,8 @@ class UnresolvedPolicy(msgspec.Struct, frozen=True):
                 _build_rules, self, assigned_users, lambda kind, name: {"id": f"{kind}:{name}"}
             )
         try:
-            return _find_contradictions(
-                _expand_all_approvals(_build_rules(self, assigned_users, None), fields), kind, operator_args
-            )
+            rules = _build_rules(self, assigned_users, resolver=None)
+            return _find_contradictions(_expand_all_approvals(rules, fields), kind, operator_args)
         except assignees.RoleNotResolved:
             return []
         except InvalidQuestion as error:
@@ -124,7 +123,8 @@ def merge_policy(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) ->
     for name in callables.keys() - {"revise", "approve_if", "resolver"}:
         callables[name] = parse_notifiers(callables[name], name)
     callables |= _subscribe_event_notifiers(callables)
-    if not (fields or callables or hours) and comment in (None, True, False, "optional"):
+    requires_comment = comment not in (None, True, False, "optional")
+    if not (fields or callables or hours or requires_comment):
         return None
     return UnresolvedPolicy(fields, callables, tuple(map(_parse_step_notifiers, steps)), hours)
 

@@ -99,7 +99,8 @@ class RecoveredAnswer:
         """Return whether this answer belongs to the current question."""
         user = self.answer.respondent
         assignees = state.question.assigned_users
-        if self.row_question and state.policy and assignees and not (user and user.is_one_of(assignees)):
+        may_be_delegate = assignees and not (user and user.is_one_of(assignees))
+        if self.row_question and state.policy and may_be_delegate:
             return False  # The row does not record whose quorum slot a delegate filled.
         if self.row_question is None:
             return self.answer.digest is None or state.has_digest(self.answer.digest)

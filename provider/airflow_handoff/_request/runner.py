@@ -169,21 +169,25 @@ class RequestRunner:
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
         state = self.task._create_state(self, may_approve=True)
-        if (self.arguments.notifiers or self.policy.callables) and self._began_before:
-            state = state.model_copy(
-                update={"threads": plugin_calls.fetch_notification_threads(self.context["ti"])}
-            )
+        may_have_notifiers = self.arguments.notifiers or self.policy.callables
+        if may_have_notifiers and self._began_before:
+            threads = plugin_calls.fetch_notification_threads(self.context["ti"])
+            state = state.model_copy(update={"threads": threads})
         self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
         if state.policy is None:
             return self.open_unless_answered(state)
-        if self.context["ti"].try_number > 1:
+        if self.context["ti"].try_number > 1:  # The request of the previous attempt is obsolete.
             self.notifications.send(state, "cancelled")
         if state.policy is opening.APPROVED_BY_RULE:
             return self.finish(self._approve_by_rule(state))
         if state.kind != "approval":
             return self.open_unless_answered(state)
         return self._recover_votes(state)
+
+    def _is_plugin_loaded(self) -> bool:
+        """Probe the API server with a call that only the plugin answers."""
+        return bool(plugin_calls.fetch_attempts(self.context["ti"]))
 
     def _recover_votes(self, state: RequestState) -> Any:
         """Count the votes of earlier attempts, and open the request unless they decide it."""
@@ -209,7 +213,7 @@ class RequestRunner:
         if not self.policy.fields.get("supersede"):
             return
         if (run_id := superseding.find_superseding_run(self.context["ti"], state.approval_key)) is not None:
-            self.report_outcome(state, "superseded", None)
+            self.report_outcome(state, "superseded", code=None)
             raise AirflowSkipException(f"Request {state.approval_key!r} was superseded by run {run_id}.")
 
     def _approve_by_rule(self, state: RequestState) -> DecidedRequest:
@@ -295,7 +299,7 @@ class RequestRunner:
             delegations = delegation.select_for_request(all_delegations, state, utcnow())
             # The inbox finds delegates through the row. With the plugin, no answer arrives while this runs.
             if not write and set(delegations) != set(state.delegations):
-                write = bool(plugin_calls.fetch_attempts(self.context["ti"]))
+                write = self._is_plugin_loaded()
             reassignments = state.reassignments or self._fetch_reassignments()
             state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
         self.task._expose_question(state)  # Notifiers read the question from the task.
@@ -386,7 +390,8 @@ class RequestRunner:
             case Remind():
                 state = timers.send_reminder(self.notifications, state, decision, now)
             case RetryNotifications() | events.AssigneesChanged():
-                self.notifications.note = getattr(decision, "note", "")
+                if isinstance(decision, events.AssigneesChanged):
+                    self.notifications.note = decision.note
                 notifiers = self.notifications.get_escalation_notifiers(range(state.level))
         # The user who caused the lookup is waiting for the row to list them.
         write = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
@@ -434,10 +439,10 @@ class RequestRunner:
         state = self.task._create_state(self)
         ti = self.context["ti"]
         # Without the index Airflow returns what all instances of a mapped task have pushed.
-        invalid_records, votes = (
-            ti.xcom_pull(key=key, task_ids=self.arguments.task_id, map_indexes=comms.get_map_index(ti))
-            for key in (keys.XCom.INVALID_ANSWERS, keys.XCom.VOTES)
-        )
+        task_id = self.arguments.task_id
+        map_index = comms.get_map_index(ti)
+        invalid_records = ti.xcom_pull(key=keys.XCom.INVALID_ANSWERS, task_ids=task_id, map_indexes=map_index)
+        votes = ti.xcom_pull(key=keys.XCom.VOTES, task_ids=task_id, map_indexes=map_index)
         state_with_votes = state
         digest = comms.pull_from_database(ti, keys.XCom.VOTED_ON) if votes else None
         for vote in votes or ():  # Without guard_airflow_api, the audit log does not have them.
@@ -523,7 +528,8 @@ class RequestRunner:
         state = apply_decision(state, verdict, utcnow())
         self._push_votes(state)
         if isinstance(verdict, Revised):
-            self.open_and_suspend(self.refresh_assignees(self._run_revision(state_before_vote, verdict)))
+            next_round = self._run_revision(state_before_vote, verdict)
+            self.open_and_suspend(self.refresh_assignees(next_round))
         if isinstance(verdict, Approved):
             return DecidedRequest(state, verdict.answer)
         if isinstance(verdict, Rejected):
@@ -549,7 +555,8 @@ class RequestRunner:
         :raises InvalidQuestion: If it returns an invalid question.
         """
         revision = self.policy.callables["revise"](self.context, verdict.vote.comment)
-        if isinstance(revision, QuestionChange) and "attachments" in (revised_fields := revision.said()):
+        revised_fields = revision.said() if isinstance(revision, QuestionChange) else {}
+        if "attachments" in revised_fields:
             attachments = uploads.store_attachments(self.context["ti"], revised_fields["attachments"])
             state = state.model_copy(update={"attachments": attachments})
         revised_state = self.task._apply_revision(self, state, revision)
@@ -582,9 +589,8 @@ class RequestRunner:
             return state
         state = state.model_copy(update={"people_at": utcnow()})
         try:
-            rules = current_rules.joined_by(
-                policy.resolve_policy(self.policy, vars(self.arguments), current_rules.excluded)
-            )
+            latest_rules = policy.resolve_policy(self.policy, vars(self.arguments), current_rules.excluded)
+            rules = current_rules.joined_by(latest_rules)
         except Exception as error:
             self.log.warning("Keeping the current assignees because the resolver failed: %s", error)
             return state

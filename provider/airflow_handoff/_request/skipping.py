@@ -79,9 +79,9 @@ def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInsta
             return False
         # Only the start check can count the tasks that may not have finished yet.
         needs_start_check = bool((names - upstream) & target.producers)
-        if needs_start_check and not (
-            target.task_id in start_checked and plugin_calls.is_start_check_enabled(ti)
-        ):
+        if needs_start_check and target.task_id not in start_checked:
+            return False
+        if needs_start_check and not plugin_calls.is_start_check_enabled(ti):
             return False
         return all(
             count_task_instances(name) == count_task_instances(task.task_id) for name in names & upstream
@@ -135,15 +135,14 @@ def exclude_tasks(
     followed = frozenset(task.downstream_task_ids - names) if later_tasks else None
     routing = Routing(names, followed, all_levels, policy)
     if comms.is_task_running(context):
-        routing = replace(
-            routing, absent=build_index_matcher(task).find_absent_tasks(names, has_result=value is not None)
-        )
+        absent_ids = build_index_matcher(task).find_absent_tasks(names, has_result=value is not None)
+        routing = replace(routing, absent=absent_ids)
         comms.push_to_database(context["ti"], keys.XCom.ROUTING, routing.serialize())
-        if targets and later_tasks and not all_levels and (warning := build_rejected_items_warning(task)):
+        skips_only_direct_tasks = targets and later_tasks and not all_levels
+        if skips_only_direct_tasks and (warning := build_rejected_items_warning(task)):
             log.warning("%s", warning)
-            plugin_calls.add_run_note(
-                context["ti"], text.escape_markdown(f"Item {context['ti'].map_index}: {warning}")
-            )
+            note = text.escape_markdown(f"Item {context['ti'].map_index}: {warning}")
+            plugin_calls.add_run_note(context["ti"], note)
     skip_tasks(task, context, value, targets, routing)
 
 
@@ -158,7 +157,7 @@ def skip_tasks(
     if not targets:
         task.log.info("There is nothing downstream to skip.")
         if children is not None and comms.is_task_running(context):
-            _record_skip(context["ti"], [], children)
+            _record_skip(context["ti"], skipped=[], children=children)
     elif comms.is_task_running(context):
         comms.push_result(context["ti"], value, task.log)
         plan = plan_skips(

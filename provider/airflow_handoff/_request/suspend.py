@@ -100,9 +100,10 @@ def _render_body_with_progress(state: RequestState) -> str | None:
     """Append the voting progress to the body, the only place where the Airflow UI can show it."""
     vote_progress = compute_progress(state)
     body = result.render_full_body(state)
-    if vote_progress is None or (
-        not state.votes and len(vote_progress.missing) == 1 and vote_progress.required_approvals == 1
-    ):
+    if vote_progress is None:
+        return body
+    needs_one_approval = vote_progress.required_approvals == 1 and len(vote_progress.missing) == 1
+    if needs_one_approval and not state.votes:
         return body
     return "\n\n".join(filter(None, (body, f"**{text.escape_markdown(vote_progress.sentence)}**")))
 

@@ -30,7 +30,7 @@ _UNEVEN_KEYS_WARNING = (
 def list_warnings(result: object) -> list[str]:
     """Return one warning for each kind of change, with the first place that it affects."""
     first_paths: dict[str, Path] = {}
-    for template, path in _find_changes(result, (), is_in_dataclass=False):
+    for template, path in _find_changes(result, path=(), is_in_dataclass=False):
         first_paths.setdefault(template, path)
     return [template.format(format_location(path)) for template, path in first_paths.items()]
 

@@ -71,9 +71,9 @@ def _find_mismatches(shown_side: _Side, received_side: _Side, path: Path) -> Ite
         yield Mismatch(path, shown_side.json, received_side.json, shown_side.python)
         return
     for step in steps:
-        for mismatch in _find_mismatches(
-            shown_side.get_child(step), received_side.get_child(step), (*path, step)
-        ):
+        shown_child = shown_side.get_child(step)
+        received_child = received_side.get_child(step)
+        for mismatch in _find_mismatches(shown_child, received_child, (*path, step)):
             if not _depends_on_the_clock(shown_side, step):
                 yield mismatch
 
@@ -100,9 +100,9 @@ def _is_equivalent(shown_side: _Side, received_side: _Side) -> bool:
 
 def _depends_on_the_clock(record: _Side, key: str | int) -> bool:
     """Return whether a computed field gives another value now than it did a moment ago."""
-    if not isinstance(record.python, BaseModel) or key not in keys.get_computed_attributes_by_key(
-        type(record.python)
-    ):
+    if not isinstance(record.python, BaseModel):
+        return False
+    if key not in keys.get_computed_attributes_by_key(type(record.python)):
         return False
     return bool(to_jsonable(record.python).get(key) != record.json.get(key))
 

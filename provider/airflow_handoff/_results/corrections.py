@@ -133,7 +133,7 @@ def correct_record(
     current_values = get_members(record)
     updates = dict(rows or {})
     for key, new in changes.items():
-        restored = shape.members.get(key, Shape([])).restore_type(new, current_values.get(key), (key,))
+        restored = shape.members.get(key, Shape(values=[])).restore_type(new, current_values.get(key), (key,))
         if restored is not current_values.get(key):
             updates[key] = restored
     if not updates:

@@ -82,9 +82,8 @@ def _encode_dataclass(record: Any, *, is_nested: bool) -> Any:
     fields = dataclasses.fields(record)
     prepared = copy.copy(record)
     for field in fields:
-        object.__setattr__(
-            prepared, field.name, prepare_for_xcom(getattr(record, field.name), is_in_dataclass=True)
-        )
+        value = prepare_for_xcom(getattr(record, field.name), is_in_dataclass=True)
+        object.__setattr__(prepared, field.name, value)  # The dataclass may be frozen.
     # Airflow turns a nested dataclass into a dictionary, so its constructor is never called.
     if is_nested or hasattr(record, "serialize") or all(field.init for field in fields):
         return prepared

@@ -219,7 +219,9 @@ def _list_index_levels(frame: pd.DataFrame, columns: list[FrameColumn]) -> list[
     for number, name in enumerate(frame.index.names):
         if name is None:
             name = INDEX if frame.index.nlevels == 1 else f"level_{number}"
-        level = FrameColumn.from_pandas(_format_label(name), None, frame.index.get_level_values(number))
+        level = FrameColumn.from_pandas(
+            _format_label(name), position=None, values=frame.index.get_level_values(number)
+        )
         namesake = by_name.get(level.name)
         if namesake is None:
             levels.append(level)

@@ -204,8 +204,8 @@ class FrameRows:
             labels = old.get_level_values(number)
             converted = _convert_values(labels, index.get_level_values(number).dtype)
             if (
-                FrameColumn.from_pandas("", None, converted).values
-                != FrameColumn.from_pandas("", None, labels).values
+                FrameColumn.from_pandas(name="", position=None, values=converted).values
+                != FrameColumn.from_pandas(name="", position=None, values=labels).values
             ):
                 raise ValueError("A label would change.")
             levels.append(converted)
@@ -244,7 +244,7 @@ def _set_cell(values: Any, column: FrameColumn, selected: SelectedRow) -> None:
         with np.errstate(over="raise"):
             values[selected.position] = value
         stored_column = FrameColumn.from_pandas(
-            column.name, None, pd.Series(values[[selected.position]], dtype=column.dtype)
+            column.name, position=None, values=pd.Series(values[[selected.position]], dtype=column.dtype)
         )
         fits = column_type.are_equal(to_jsonable(stored_column.values[0]), correction)
     except _CONVERSION_ERRORS:
@@ -261,9 +261,8 @@ def _build_input_schema(column: FrameColumn) -> dict[str, Any]:
     dtype = column.dtype
     if isinstance(dtype, pd.CategoricalDtype):
         if len(dtype.categories) <= _MAX_CHOICES:
-            schema["enum"] = to_jsonable(
-                FrameColumn.from_pandas(column.name, None, dtype.categories).shown_values
-            )
+            categories = FrameColumn.from_pandas(column.name, position=None, values=dtype.categories)
+            schema["enum"] = to_jsonable(categories.shown_values)
     elif schema["type"] == "integer":
         schema |= _get_integer_limits(column)
     elif schema.get("format") == "decimal":

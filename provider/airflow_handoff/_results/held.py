@@ -18,6 +18,7 @@ from airflow_handoff._results.proposal import Proposal
 from airflow_handoff._results.table import BEFORE_LABEL, RESULT_LABEL, ResultTable
 from airflow_handoff._results.values import is_frame, to_jsonable
 from airflow_handoff._schema import keys
+from airflow_handoff._text import abbreviate_names
 from airflow_handoff.compat import comms
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
@@ -235,20 +236,16 @@ class HeldResult:
     def publish_release(self, state: RequestState, answer: Answer, release: Release) -> Any:
         """Push the corrections and the excluded rows, and return the task's return value."""
         if self.fields or state.table:
-            self.runner.log.info(
-                "The reviewer corrected %s.", _abbreviate_names(list(release.diff)) or "nothing"
-            )
+            corrected_names = abbreviate_names(list(release.diff), limit=20)
+            self.runner.log.info("The reviewer corrected %s.", corrected_names or "nothing")
             self._push_output(DIFF_KEY, dict(release.diff), release.result)
         if release.table is not None:
             corrections = authors.list_released_corrections(state, release.table.review, answer)
             author_by_key = {
                 correction.key: correction.by for correction in corrections if correction.action == "excluded"
             }
-            self._push_output(
-                EXCLUDED_KEY,
-                prepare_for_xcom(release.table.list_excluded_rows(author_by_key)),
-                release.result,
-            )
+            excluded_rows = release.table.list_excluded_rows(author_by_key)
+            self._push_output(EXCLUDED_KEY, prepare_for_xcom(excluded_rows), release.result)
         if state.votes and self._is_replaced_by_output(keys.XCom.VOTES, release.result):
             self._push_output(keys.XCom.VOTES, self.read_stored_result(keys.XCom.VOTES), release.result)
         return prepare_for_xcom(release.result)
@@ -332,10 +329,3 @@ def _encode_for_hash(value: Any) -> Any:
 
 def _has_computed_fields(value: object) -> bool:
     return not is_frame(value) and bool(to_jsonable(value) != to_jsonable(value, round_trip=True))
-
-
-def _abbreviate_names(names: Sequence[str], max_names: int = 20) -> str:
-    text = ", ".join(names[:max_names])
-    if len(names) > max_names:
-        text += f" and {len(names) - max_names:,} more"
-    return text

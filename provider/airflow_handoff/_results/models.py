@@ -55,13 +55,14 @@ def _infer_serializer_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str
     Approvers see and correct the written value, so the annotation of such a field does not apply to it.
     """
     cls = type(models[0])
-    rows = [get_form_values(model) for model in models if type(model) is cls]
+    instances = [model for model in models if type(model) is cls]
+    rows = [get_form_values(model) for model in instances]
     schemas = {}
     for key, name in keys.get_attributes_by_key(cls).items():
         cells = [row[key] for row in rows]
         if any(isinstance(cell, dict | list) for cell in cells):
             continue
-        pairs = zip((model for model in models if type(model) is cls), cells, strict=True)
+        pairs = zip(instances, cells, strict=True)
         if any(_is_rewritten(model, name, cell) for model, cell in pairs):
             schema = display.infer_column_schema(cells)
             if schema and None in cells:
@@ -72,9 +73,8 @@ def _infer_serializer_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str
 
 def _is_rewritten(model: BaseModel, name: str, serialized: Any) -> bool:
     def differs_from_serialized(value: object) -> bool:
-        return not resolve_schema_type(display.infer_column_schema([value])).are_equal(
-            to_jsonable(value), serialized
-        )
+        value_type = resolve_schema_type(display.infer_column_schema([value]))
+        return not value_type.are_equal(to_jsonable(value), serialized)
 
     if not differs_from_serialized(getattr(model, name)):
         return False
@@ -90,7 +90,7 @@ def correct_model(
     """Return a model with corrections.
 
     :param changes: JSON values by key. Those that the model already has are ignored.
-    :param rows: Python values by key.
+    :param rows: The corrected rows of a table as Python objects, under the key of their field.
     :raises ValueError: If the model does not accept them.
     """
     edited = _drop_unchanged(model, changes) if changes else {}
@@ -102,20 +102,18 @@ def correct_model(
     if not _rebuilds_unchanged(model, arguments):
         arguments = _serialize_as_input(model)
         rows = to_form_value(rows)
-    return modelform.validate_as(
-        cls, arguments | keys.rename_to_input_keys(cls, {**edited, **(rows or {})}), path
-    )
+    new_arguments = keys.rename_to_input_keys(cls, {**edited, **(rows or {})})
+    return modelform.validate_as(cls, arguments | new_arguments, path)
 
 
 def _drop_unchanged(model: BaseModel, changes: Mapping[str, Any]) -> dict[str, Any]:
     current_values = get_form_values(model)
     with_computed = to_jsonable(model)  # The forms of 0.2 included nested computed fields.
-    return {
-        key: value
-        for key, value in changes.items()
-        if key not in current_values
-        or value not in (current_values[key], with_computed.get(key, current_values[key]))
-    }
+    edited = dict(changes)
+    for key, current_value in current_values.items():
+        if key in edited and edited[key] in (current_value, with_computed.get(key, current_value)):
+            del edited[key]
+    return edited
 
 
 def _rebuilds_unchanged(model: BaseModel, arguments: Mapping[str, Any]) -> bool:

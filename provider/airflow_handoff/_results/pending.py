@@ -57,7 +57,7 @@ class PendingResult:
         :raises ValueError: If they are invalid, or one would be lost or changed on the way.
         """
         if not self.fields and self.table is None:
-            return Release(self.result, {}, None, {})
+            return Release(self.result, diff={}, table=None, rows={})
         patched_table = self._patch_table(values)
         old_fields = self._serialize_fields(self.result)
         old_values = self._get_form_values(self.result)
@@ -79,7 +79,7 @@ class PendingResult:
         changed_keys = [key for key in old_fields | new_fields if old_fields.get(key) != new_fields.get(key)]
         diff = build_diff(old_fields, new_fields, changed_keys)
         if patched_table is None:
-            return Release(corrected_result, diff, None, {})
+            return Release(corrected_result, diff, table=None, rows={})
         released_rows = patched_table.verify_released_rows(rows, corrected_result, received_result)
         diff = _merge_row_diffs(diff, patched_table.build_row_diffs(released_rows), patched_table.table)
         return Release(corrected_result, diff, patched_table, released_rows)

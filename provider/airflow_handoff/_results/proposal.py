@@ -142,11 +142,12 @@ class _ProposalBuilder:
         )
         shown_result = build_display()
         content = None
-        if shown_result.value is None and (
-            large_fields := overflow.extract_large_fields(
+        large_fields = None
+        if shown_result.value is None:  # The fields beside the table are too large for a page.
+            large_fields = overflow.extract_large_fields(
                 result_table.result, result_table.field, fields, not_secret
             )
-        ):
+        if large_fields is not None:
             content = large_fields.content
             file = File.from_content(overflow.FILE_NAME, content)
             shown_result = build_display(
@@ -159,7 +160,9 @@ class _ProposalBuilder:
     def _build_without_table(self, result: Any, before: Any) -> Proposal:
         fields, read_only = self._build_form(result, self.options.edit)
         if result is None:
-            return Proposal(None, None, None, fields, read_only, None)
+            return Proposal(
+                result=None, before=None, table=None, fields=fields, read_only=read_only, shown_result=None
+            )
         is_the_body = isinstance(result, str) and self.body == result
         shown_result = display.build_shown_result(
             result,
@@ -168,7 +171,9 @@ class _ProposalBuilder:
             markdown=self.options.markdown,
             not_secret=sorted(self._resolve_not_secret_keys(result)),
         )
-        return Proposal(result, before, None, fields, read_only, shown_result)
+        return Proposal(
+            result, before, table=None, fields=fields, read_only=read_only, shown_result=shown_result
+        )
 
     def _resolve_not_secret_keys(self, result: Any) -> set[str]:
         name_parts = [table.split_column_name(name, result) for name in list_names(self.options.not_secret)]

@@ -25,9 +25,8 @@ def _convert_value(value: Any, label: str) -> Any:
     if isinstance(value, Iterator):
         value = _consume_iterator(value, label)
     if is_frame(value) and len(value.columns) == 0:
-        return comms.round_trip_xcom(
-            envelopes.make_frame_serializable(value)
-        )  # Parquet may drop rows that have no cells.
+        # Parquet may drop rows that have no cells.
+        return comms.round_trip_xcom(envelopes.make_frame_serializable(value))
     if _is_driver_row(value):
         return _convert_row_to_dict(value, label)
     if isinstance(value, list | tuple) and any(map(_is_driver_row, value)):

@@ -64,9 +64,8 @@ class Shape:
         types = {_find_leaf_type(cls) for cls in set(map(type, self.non_null_values))}
         # Python does not enforce annotations, so one that contradicts the values is ignored.
         widened = {int} if bare in (float, Decimal) else set()
-        if get_origin(bare) is Literal or (
-            bare and _find_leaf_type(bare) is bare and types <= {bare, *widened}
-        ):
+        hint_fits_values = bare and _find_leaf_type(bare) is bare and types <= {bare, *widened}
+        if get_origin(bare) is Literal or hint_fits_values:
             return self.hint
         if types == {int} and all(map(is_numpy_scalar, self.non_null_values)):
             return int
@@ -176,7 +175,8 @@ class Shape:
             return models.correct_model(old, new, path)
         value = modelform.validate_as(self.leaf_type, keys.rename_to_input_keys(self.leaf_type, new), path)
         example = old if old is not None else next(iter(self.non_null_values), None)
-        if type(example) is int and type(new) is int and self.leaf_type is float and self.hint is not float:
+        is_float_inferred = self.leaf_type is float and self.hint is not float
+        if is_float_inferred and type(example) is int and type(new) is int:
             return new
         if isinstance(value, datetime) and value.tzinfo:
             # XCom cannot serialize the time zone class that Pydantic uses.
@@ -187,7 +187,9 @@ class Shape:
         members = self.members
         old_members = get_members(old)
         restored = {
-            name: members.get(name, Shape([])).restore_type(new[name], old_members.get(name), (*path, name))
+            name: members.get(name, Shape(values=[])).restore_type(
+                new[name], old_members.get(name), (*path, name)
+            )
             for name in {**members, **new}
             if name in new
         }

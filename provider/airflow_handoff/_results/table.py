@@ -153,7 +153,7 @@ def _build_keyed_table(result: Any, before: Any, options: ResultOptions) -> Resu
     if before is not None:
         before = _convert_named_rows(before, field, BEFORE_LABEL)
         _check_rows(_get_rows(before, field), BEFORE_LABEL, names[0])
-    table = ResultTable(result, field, (), before, options.hint)
+    table = ResultTable(result, field, key_columns=(), before=before, hint=options.hint)
     return replace(table, key_columns=tuple(dict.fromkeys(map(table.resolve_column, names))))
 
 
@@ -162,7 +162,7 @@ def find_largest_table(result: Any, hint: Any) -> ResultTable | None:
     if _is_rows(result):
         if not is_frame(result) and not result:
             return None
-        return ResultTable(result, None, hint=hint)
+        return ResultTable(result, field=None, hint=hint)
     fields = keys.get_field_values(result) if keys.is_record(result) else {}
     candidates = [key for key in corrections.list_editable_keys(result) if _is_rows(fields.get(key))]
     candidates = [key for key in candidates if is_frame(fields[key]) or len(fields[key]) > 0]

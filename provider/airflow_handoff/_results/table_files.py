@@ -35,7 +35,8 @@ def summarize_table(review: Review) -> ShownTable:
         "released_rows": len(review.released),
         "change_count": len(changes),
         "changes": tuple(
-            truncate_at_word(str(change.format_change(ENGLISH)), 300) for change in changes[:_LISTED_CHANGES]
+            truncate_at_word(str(change.format_change(ENGLISH)), max_chars=300)
+            for change in changes[:_LISTED_CHANGES]
         ),
         "preview": preview,
         "preview_rows": len(rows),

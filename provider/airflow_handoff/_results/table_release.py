@@ -42,9 +42,11 @@ class PatchedTable:
         for key in self.review.list_released_keys(self.patch):
             position = self._positions.get(key)
             if key in self.patch.excluded:
-                selection.append(SelectedRow(key, position, self._old_positions[key], {}))
+                selection.append(SelectedRow(key, position, self._old_positions[key], cells={}))
             else:
-                selection.append(SelectedRow(key, position, None, self.patch.changes.get(key, {})))
+                selection.append(
+                    SelectedRow(key, position, old_position=None, cells=self.patch.changes.get(key, {}))
+                )
         return selection
 
     def build_rows(self) -> Any:
@@ -109,23 +111,23 @@ class PatchedTable:
             ]
             if None not in matches:
                 released = [row for row in matches if row is not None]
-        return index_rows(released, ())
+        return index_rows(released, columns=())
 
     def _check_correction(self, selected: SelectedRow, released: Row) -> None:
         stored_row = self._get_stored_row(selected)
         for name, value in selected.cells.items():
             if corrections.is_rounded(value, released.get(name)):
                 raise ValueError(f"row {selected.key!r}: column {name!r} cannot hold {value!r} exactly.")
-            if corrections.is_lost(
-                self.review.columns[name], stored_row.get(name), value, released.get(name)
-            ):
+            column_type = self.review.columns[name]
+            if corrections.is_lost(column_type, stored_row.get(name), value, released.get(name)):
                 raise ValueError(
                     f"row {selected.key!r}: column {name!r}: the correction would be lost, because the old "
                     "value is put back."
                 )
-        if new_columns := [
+        new_columns = [
             name for name in released if name not in self.review.columns and name not in stored_row
-        ]:
+        ]
+        if new_columns:
             raise ValueError(f"row {selected.key!r}: the correction would add the column {new_columns[0]!r}.")
 
     def _get_stored_row(self, selected: SelectedRow) -> Row:

@@ -88,7 +88,7 @@ def check_round_trip(value: Any, label: str) -> Any:
         difference = find_first_mismatch(value, received_value)
     except Exception as error:
         log.warning("Airflow cannot serialize %s.", label, exc_info=True)
-        path = next((path for path, part in _iter_parts(value, ()) if not _can_round_trip(part)), ())
+        path = next((path for path, part in _iter_parts(value, path=()) if not _can_round_trip(part)), ())
         location = format_location(path)
         raise ValueError(
             f"{label} has a value{location} that cannot be passed to the next task. Enter another value."
@@ -154,7 +154,7 @@ def _format_masked_value(value: object, path: Path) -> str:
         return "nothing"
     if any(isinstance(step, str) and masking.is_sensitive(step) for step in path):
         return masking.MASK
-    return shorten_text(json.dumps(masking.mask_secrets(value), ensure_ascii=False), 100)
+    return shorten_text(json.dumps(masking.mask_secrets(value), ensure_ascii=False), limit=100)
 
 
 def _describe_size_error(value: object, label: str) -> str:
@@ -168,7 +168,7 @@ def _describe_size_error(value: object, label: str) -> str:
 
 def check_storable(value: object, label: str) -> None:
     """Raise :class:`InvalidQuestion` for the first part of *value* that an XCom cannot carry."""
-    for path, part in _iter_parts(value, ()):
+    for path, part in _iter_parts(value, path=()):
         if problem := _find_storage_problem(part, path):
             raise InvalidQuestion(f"{label} {problem}")
 

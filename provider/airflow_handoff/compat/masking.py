@@ -33,7 +33,7 @@ class Masker:
 
     def mask_value(self, value: Any) -> Any:
         """Return a copy of *value* with its secrets masked."""
-        return self._mask_part(value, (), 0)
+        return self._mask_part(value, sensitive_names=(), depth=0)
 
     def _is_sensitive(self, name: Any) -> bool:
         return name not in self._not_secret and self._redact({name: "x"})[name] != "x"

@@ -36,8 +36,9 @@ def allow_deserialization(cls: type) -> None:
         from airflow.serialization import serde  # type: ignore[no-redef,attr-defined]
     # Version 0.1 stored the name with the hash.
     serde._extra_allowed.add(f"{cls.__module__}.{cls.__qualname__}")
-    alias, replacement_count = _DAG_MODULE_PREFIX.subn("handoff_dag_file_", cls.__module__)
-    if replacement_count and cls.__module__ in sys.modules and not _is_alias_taken(alias, cls.__module__):
+    alias = _DAG_MODULE_PREFIX.sub("handoff_dag_file_", cls.__module__)
+    is_from_dag_file = alias != cls.__module__ and cls.__module__ in sys.modules
+    if is_from_dag_file and not _is_alias_taken(alias, cls.__module__):
         sys.modules[alias] = sys.modules[cls.__module__]
         cls.__module__ = alias
         serde._extra_allowed.add(f"{alias}.{cls.__qualname__}")

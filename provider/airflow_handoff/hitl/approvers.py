@@ -91,9 +91,8 @@ def evaluate_eligibility(
 
 def _is_still_admitted(state: RequestState, user: Respondent, now: datetime) -> bool:
     # Airflow's row still lists a delegate after the delegation has expired.
-    expired = user.is_one_of(list_assignees_and_delegates(state)) and not user.is_one_of(
-        list_assignees_and_delegates(state, now)
-    )
+    is_listed = user.is_one_of(list_assignees_and_delegates(state))
+    expired = is_listed and not user.is_one_of(list_assignees_and_delegates(state, now))
     return was_admitted(state, user) and not expired
 
 

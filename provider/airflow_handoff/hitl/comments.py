@@ -23,7 +23,8 @@ def choose_comment_box(
     if COMMENT in question.form:
         return "declared"
     rules = state.policy if state else None
-    if COMMENT in row_fields or (rules and (rules.comment or rules.max_rounds > 1)):  # `revise` reads it.
+    policy_uses_comment = rules and (rules.comment or rules.max_rounds > 1)  # `revise` reads it.
+    if COMMENT in row_fields or policy_uses_comment:
         return "shown"
     result_fields = list_editing_fields(state) if state else ()
     has_text = any(_is_text(field) for name, field in question.form.items() if name not in result_fields)

@@ -16,6 +16,7 @@ from typing import Any, Literal, get_args
 
 from pydantic import BaseModel, ConfigDict
 
+from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.hitl import annotations as types
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.question import Respondent
@@ -300,8 +301,7 @@ def _find_assignee_problems(rules: Rules) -> list[str]:
     for group in groups:
         eligible_count = len(rules.able(group.people))
         if group.required > eligible_count:
-            noun = "approvals" if group.required > 1 else "approval"
-            needs = f"group {group.name} requires {group.required} {noun}"
+            needs = f"group {group.name} requires {format_count_with_noun(group.required, 'approval')}"
             problems.append(f"{needs}, but only {eligible_count} of its members may answer.")
     if not problems and everyone and (unfilled_slots := unfilled(groups, everyone)):
         needs = f"the groups require {sum(group.required for group in groups)} distinct users"
@@ -327,10 +327,8 @@ def _find_exclusive_step_problems(rules: Rules) -> Iterator[str]:
 
 
 def _describe_shortage(needed: int, noun: str, eligible_count: int) -> str:
-    users = "1 user" if eligible_count == 1 else f"{eligible_count} users"
-    if needed > 1:
-        noun += "s"
-    return f"{needed} {noun} required, but only {users} may answer"
+    users = format_count_with_noun(eligible_count, "user")
+    return f"{format_count_with_noun(needed, noun)} required, but only {users} may answer"
 
 
 def _describe_unfilled_slots(missing: Mapping[str, int]) -> str:

@@ -12,7 +12,6 @@ from typing import Any, Literal
 import jsonschema
 from pydantic import AliasChoices, BaseModel, ConfigDict, Field, model_validator
 
-from airflow_handoff.hitl import PATCH_FIELDS as PATCH_FIELDS
 from airflow_handoff.hitl.digest import hash_question, matches_question
 
 #: Keys reserved by Airflow's serialization. A value that contains one cannot be deserialized.
@@ -291,7 +290,7 @@ def find_form_problems(form: Mapping[str, FormField]) -> list[str]:
 
 def find_json_problems(value: object) -> list[str]:
     """Return the reasons why Airflow cannot store or serialize *value* as JSON."""
-    return list(dict.fromkeys(_walk_json_problems(value, 0)))
+    return list(dict.fromkeys(_walk_json_problems(value, depth=0)))
 
 
 def _walk_json_problems(value: object, depth: int) -> Iterator[str]:

@@ -194,7 +194,7 @@ def _find_schema_errors(
     except referencing.exceptions.Unresolvable as error:
         yield (), f"cannot be checked because the schema reference {error.ref!r} was not found"
     except TimeoutError as error:
-        cause = f"the pattern {shorten_text(str(error), 100)!r} took longer than {PATTERN_SECONDS:g} s"
+        cause = f"the pattern {shorten_text(str(error), limit=100)!r} took longer than {PATTERN_SECONDS:g} s"
         yield (), f"cannot be checked because {cause}. Ask the Dag author to simplify it"
     except RecursionError:
         yield (), "cannot be checked because the schema refers to itself endlessly"

@@ -139,7 +139,7 @@ def evaluate_event(
             return _evaluate_timers(state, now)
         case events.TimerFired():
             decision = _evaluate_timers(state, now)
-            # Without a policy or progress updates, the deadline is the only timer that can be early.
+            # If a fixed deadline is the only timer, the event means a timeout even if it seems early.
             has_timers = state.policy is not None or (state.callback and state.deadline)
             if isinstance(decision, Wait) and not has_timers:
                 return TimedOut()
@@ -162,12 +162,13 @@ def _evaluate_answer(state: RequestState, answer: Answer, now: datetime, admitte
     verdict = validate_answer(state, answer)
     rules = state.policy
     is_approval = state.kind == "approval"
-    if rules is None or isinstance(verdict, Refused) or (user is None and not is_approval):
+    if rules is None or isinstance(verdict, Refused):
+        return verdict
+    is_automatic = user is None or user.id == CALLBACK_ID
+    if is_automatic and not is_approval:
         return verdict
     if user is None:
-        return Refused(("the answer has no respondent.",), "person")
-    if user.id == CALLBACK_ID and not is_approval:
-        return verdict
+        return Refused(("the answer has no respondent.",), cause="person")
     valid_answer = verdict.answer
     if not (valid_answer.comment or "").strip():
         if rules.comment == "required":
@@ -205,7 +206,7 @@ def apply_decision(state: RequestState, decision: Decision, now: datetime) -> Re
             state = state.model_copy(update={"reminders": decision.reminders})
             return _add_trace_event(state, "reminded", decision.reminders, now)
         case TimedOut():
-            return _add_trace_event(state, "timed_out", "", now)
+            return _add_trace_event(state, "timed_out", detail="", timestamp=now)
     return state
 
 
@@ -228,11 +229,10 @@ def _apply_refusal(state: RequestState, reasons: tuple[str, ...], answer: Answer
     updates: dict[str, Any] = {"refused": (*state.refused, invalid)}
     if respondent is not None:  # Notify the respondent that the request is pending again.
         # An assignee is usually listed by name, and answers with the ID of their account.
-        ids = {
-            *respondent.known_by,
-            *(slot.id for slot in state.find_matching_assignees(respondent)),
-        } & state.notified.keys()
-        updates["notified"] = state.notified | dict.fromkeys(ids, "")
+        assignee_ids = {assignee.id for assignee in state.find_matching_assignees(respondent)}
+        notified_ids = state.notified.keys() & (assignee_ids | respondent.known_by)
+        # An empty digest matches no question, so these users count as not yet notified.
+        updates["notified"] = state.notified | dict.fromkeys(notified_ids, "")
     return state.model_copy(update=updates)
 
 
@@ -244,7 +244,8 @@ def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
         updates["earlier"] = (*state.earlier, *discarded)
         if state.result is not None:
             updates["result"] = state.result.model_copy(update={"is_outdated": True})
-        state = state.replace_question(state.question.filled_in(drop_comment(decision.vote.params_input)))
+        corrected_question = state.question.filled_in(drop_comment(decision.vote.params_input))
+        state = state.replace_question(corrected_question)
     elif isinstance(decision, Revised) and decision.question is not None:
         updates = {"votes": (), "earlier": (*state.earlier, *decision.votes), "round": state.round + 1}
         updates |= {"level": 0, "reminders": 0, "asked_at": None}
@@ -261,13 +262,15 @@ def _apply_vote(state: RequestState, decision: Counted) -> RequestState:
 def _count_vote(state: RequestState, rules: Rules, vote: Vote) -> Decision:
     if refusal := _refuse_repeated_vote(state, vote):
         return refusal
-    replaced = state.find_vote(vote.counts_for)
-    others = [other for other in state.votes if other is not replaced and not _replaces_vote(vote, other)]
-    retained = others
+    replaced_vote = state.find_vote(vote.counts_for)
+    other_votes = [
+        other for other in state.votes if other is not replaced_vote and not _replaces_vote(vote, other)
+    ]
+    retained_votes = other_votes
     if vote.approved:
         vote = _record_changes(state, vote)
-        retained = [other for other in others if _still_counts(other, new_approval=vote)]
-    votes = (*retained, vote)
+        retained_votes = [other for other in other_votes if _still_counts(other, new_approval=vote)]
+    votes = (*retained_votes, vote)
     if counting.count_votes(votes, "rejected") >= rules.required_rejections:
         if state.round < rules.max_rounds:
             return Revised(vote, votes)
@@ -276,7 +279,7 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote) -> Decision:
         return Approved(vote, votes)
     if counting.is_exhausted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
-    if vote.changed or retained != others:
+    if vote.changed or retained_votes != other_votes:
         return Corrected(vote, votes)
     return Counted(vote, votes)
 
@@ -298,9 +301,8 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
     by_another = not (existing_vote.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
         return Refused((str(counting.describe_vote(state, owner)),), "voted")
-    if existing_vote.chosen_options == vote.chosen_options and (
-        not vote.approved or _have_same_values(vote, existing_vote)
-    ):
+    is_correction = vote.approved and not _have_same_values(vote, existing_vote)
+    if existing_vote.chosen_options == vote.chosen_options and not is_correction:
         return Refused((str(counting.describe_vote(state, user)),), "voted")
     return None
 
@@ -327,10 +329,11 @@ def list_closed_options(
         return ()
     if delegator is not None and not (existing_vote.respondent or delegator).is_same_as(user):
         return state.question.options
-    can_correct = existing_vote.approved and any(
-        "const" not in field.schema for field in drop_comment(state.question.form).values()
-    )
-    return () if can_correct else existing_vote.chosen_options
+    fields = drop_comment(state.question.form).values()
+    has_editable_field = any("const" not in field.schema for field in fields)
+    if existing_vote.approved and has_editable_field:
+        return ()  # The user can approve again with other values.
+    return existing_vote.chosen_options
 
 
 def _have_same_values(vote: Vote, other: Vote) -> bool:
@@ -354,11 +357,11 @@ def _evaluate_timers(state: RequestState, now: datetime) -> Decision:
     if state.deadline is not None and state.deadline <= now:
         return TimedOut()
     level = approvers.compute_escalation_level(state, now)
-    reminders = sum(due_at <= now for due_at in _iter_reminder_times(state))
+    due_reminder_count = sum(due_at <= now for due_at in _iter_reminder_times(state))
     if level > state.level:
-        return Escalate(level, max(reminders, state.reminders))
-    if reminders > state.reminders:
-        return Remind(reminders)
+        return Escalate(level, max(due_reminder_count, state.reminders))
+    if due_reminder_count > state.reminders:
+        return Remind(due_reminder_count)
     retry_at = state.undelivered.again_at if state.undelivered else None
     if retry_at and retry_at <= now:
         return RetryNotifications()
@@ -449,12 +452,13 @@ def _build_undeclared_fields(
 ) -> dict[str, FormField]:
     """Return the fields outside the form that the standard operators accept from Airflow's endpoint.
 
-    Without a form they accept any. The task does not know the channel, which the API server has checked.
+    They accept any field if there is no form, and otherwise the Dag's params on Airflow 3.1. An answer
+    without a channel is being validated in the task, after the API server has checked its channel.
     """
     if state.policy is not None or state.callback is not None or answer.channel not in (None, "airflow"):
         return {}
-    accepted = (name for name in names if not state.question.form or name in state.dag_params)
-    return {name: FormField(name) for name in accepted if name not in FORBIDDEN_FIELDS}
+    accepted_names = (name for name in names if not state.question.form or name in state.dag_params)
+    return {name: FormField(name) for name in accepted_names if name not in FORBIDDEN_FIELDS}
 
 
 def validate_defaults(state: RequestState) -> Verdict:
@@ -526,7 +530,7 @@ def _has_valid_default(field: FormField) -> bool:
 
 def _abbreviate_names(names: Sequence[str], max_names: int = 10) -> str:
     """Format untrusted names, truncated because the message is stored with the request."""
-    text = ", ".join(shorten_text(repr(name), 100) for name in names[:max_names])
+    text = ", ".join(shorten_text(repr(name), limit=100) for name in names[:max_names])
     if len(names) > max_names:
         text += f" and {len(names) - max_names} more"
     return text

@@ -121,7 +121,7 @@ class Notification:
         if not (body_tables or form_tables):
             return self
         summary = replace(
-            self, body=body, form=form, body_text=markdown.render_text(body, None, aligned=self.aligned)
+            self, body=body, form=form, body_text=markdown.render_text(body, limit=None, aligned=self.aligned)
         )
         if keep_tables:
             return replace(summary, tables=f"{body_tables}\n\n{form_tables}")
@@ -130,7 +130,7 @@ class Notification:
     def for_chat(self, most: int) -> Notification:
         """Return a copy for a proportional font, without long tables if a text has over *most* characters."""
         unaligned = replace(
-            self, aligned=False, body_text=markdown.render_text(self.body, None, aligned=False)
+            self, aligned=False, body_text=markdown.render_text(self.body, limit=None, aligned=False)
         )
         if max(len(unaligned.body_text), len(unaligned.form_text)) > most:
             return unaligned.summarized()
@@ -159,7 +159,7 @@ class Notification:
     @property
     def form_text(self) -> str:
         """The form values as plain text."""
-        return markdown.render_text(self.form, None, aligned=self.aligned)
+        return markdown.render_text(self.form, limit=None, aligned=self.aligned)
 
     @property
     def body_html(self) -> str:
@@ -307,9 +307,8 @@ def build_notifications(
     keys = _load_masked_keys() if signed and state.signed_links else None
     notifications = [builder.build(person=None, address=channel, keys=None) for channel in shared]
     # Explicit recipients of unsigned notifications do not need an account.
-    deactivated_ids = (
-        _fetch_deactivated_ids(context, tuple(email_by_recipient)) if keys or people is None else ()
-    )
+    needs_accounts = keys or people is None
+    deactivated_ids = _fetch_deactivated_ids(context, tuple(email_by_recipient)) if needs_accounts else ()
     unlisted = [
         user for user in email_by_recipient if account_emails and not {user.id, user.name} & set(destinations)
     ]
@@ -322,9 +321,8 @@ def build_notifications(
             continue
         address = _find_address(recipient, email, destinations, address_of) or emails.get(recipient.id)
         # Avoid a duplicate if the requester is also an assignee under another name.
-        if address and (
-            builder.is_open or address not in [notification.address for notification in notifications]
-        ):
+        is_duplicate = not builder.is_open and any(other.address == address for other in notifications)
+        if address and not is_duplicate:
             notifications.append(builder.build(recipient, address, keys))
     return notifications
 
@@ -381,14 +379,13 @@ class _NotificationBuilder:
         run_type = getattr(self._dag_run, "run_type", None)
         name = getattr(self._dag_run, "triggering_user_name", None)
         self._started_by = text.describe_run_trigger(name, getattr(run_type, "value", run_type))
-        run_conf = secrets.redact_in_task(
-            to_jsonable_python(getattr(self._dag_run, "conf", None) or {}, fallback=str)
-        )
+        run_conf = getattr(self._dag_run, "conf", None) or {}
+        run_conf = secrets.redact_in_task(to_jsonable_python(run_conf, fallback=str))
         conf_text = rendering.render_value(run_conf, CANONICAL) if run_conf else ""
         self._conf = conf_text if len(conf_text) <= MAX_CONF_CHARS else ""
         self.is_open = self._event["event"] not in CLOSING_EVENTS
         self._body = content.render_body(state, is_open=self.is_open)
-        self._body_text = markdown.render_text(self._body, None)
+        self._body_text = markdown.render_text(self._body, limit=None)
         self._deadline = content.compute_deadline(state, context)
         self._at_deadline = deadlines.describe_timeout(state, self._deadline)
         self._logical_date = content.format_logical_date(self._dag_run)
@@ -405,9 +402,8 @@ class _NotificationBuilder:
             "task_id": self._ti.task_id,
             "map_index": comms.get_map_index(self._ti),
         }
-        task_page = links.join_url(
-            self._base_url, links.build_task_path(**task_key), urlencode(comms.build_region_params(self._ti))
-        )
+        region_query = urlencode(comms.build_region_params(self._ti))
+        task_page = links.join_url(self._base_url, links.build_task_path(**task_key), region_query)
         if (iteration := comms.get_iteration(self._ti)) is not None:
             task_key["iteration"] = iteration
         page = links.build_answer_page_url(self._base_url, **task_key)
@@ -471,7 +467,7 @@ class _NotificationBuilder:
             started_by=self._started_by,
             started_at=started_at,
             run_page=links.join_url(
-                self._base_url, links.build_run_path(self._ti.dag_id, self._ti.run_id), ""
+                self._base_url, links.build_run_path(self._ti.dag_id, self._ti.run_id), query=""
             ),
             task_page=task_page,
             conf=self._conf if person else "",

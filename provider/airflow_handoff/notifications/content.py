@@ -124,7 +124,7 @@ def _drop_patch_and_comment(state: RequestState, values: Mapping[str, Any]) -> d
 
 def _truncate_changes(changes: Sequence[str]) -> list[str]:
     omitted_count = len(changes) - MAX_CHANGES
-    lines = [truncate_at_word(change, 500) for change in changes[:MAX_CHANGES]]
+    lines = [truncate_at_word(change, max_chars=500) for change in changes[:MAX_CHANGES]]
     if omitted_count > 0:
         lines.append(f"And {omitted_count:,} more.")
     return lines
@@ -160,7 +160,7 @@ def _describe_escalation(state: RequestState, user: Respondent | None) -> tuple[
     if state.policy is None or state.level == 0:
         return None
     eligible = list_users_at_level(state.policy, state.level)
-    if not eligible or (user and user.is_one_of(list_users_at_level(state.policy, 0))):
+    if not eligible or (user and user.is_one_of(list_users_at_level(state.policy, level=0))):
         return None
     if user and user.is_one_of(eligible):
         return "Your turn", "This request was escalated to you."

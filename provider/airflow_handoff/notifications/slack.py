@@ -139,9 +139,8 @@ class RequestSlackMessage(RequestNotifier):
             try:
                 if notification.signed:
                     self._check_address_is_personal(notification, signed, reached)
-                message = self._build_message(
-                    notification, self._render_subject(notification, context), context, answerable=True
-                )
+                subject = self._render_subject(notification, context)
+                message = self._build_message(notification, subject, context, answerable=True)
                 self._call_api("chat.update", {"blocks": [], **message, **first_message})
             except NotSent as error:
                 self.log.warning("Could not update the message to %s: %s", notification.address, error)
@@ -269,4 +268,7 @@ def _build_answer_buttons(state: RequestState) -> list[dict[str, Any]]:
         buttons.append(
             _build_button(option, f"{action}-{index}", value=encode_value(index), **_STYLES.get(option, {}))
         )
-    return [*buttons, _build_button("Answer with comment", slack.OPEN_MODAL_ACTION, value=encode_value(None))]
+    return [
+        *buttons,
+        _build_button("Answer with comment", slack.OPEN_MODAL_ACTION, value=encode_value(option=None)),
+    ]

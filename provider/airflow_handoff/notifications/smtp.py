@@ -268,9 +268,8 @@ class RequestMail(RequestNotifier):
             text_version = version if self.text in (TEXT, HTML) else letter
             html_version = version if self.html in (TEXT, HTML) else letter
             message.set_content(self._render_for_recipient(self.text, text_version, context))
-            message.add_alternative(
-                self._render_for_recipient(self.html, html_version, context, html=True), subtype="html"
-            )
+            html = self._render_for_recipient(self.html, html_version, context, html=True)
+            message.add_alternative(html, subtype="html")
             if len(message.as_bytes()) <= MAX_BYTES:
                 break
         mail.send_email(self.smtp_conn_id, message, self.from_email)

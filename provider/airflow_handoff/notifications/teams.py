@@ -43,7 +43,10 @@ class RequestTeamsMessage(RequestNotifier):
         """Post one card."""
         if self.text == TEXT:
             letter = letter.for_chat(MAX_CHARS)
-            if len(_build_card(subject, f"{letter.body_text}\n{letter.form_text}", [])) > MAX_CHARS * 3 // 4:
+            if (
+                len(_build_card(subject, f"{letter.body_text}\n{letter.form_text}", links=[]))
+                > MAX_CHARS * 3 // 4
+            ):
                 letter = letter.summarized()
         texts = [*letter.news, letter.body_text, letter.form_text, letter.omission]
         facts = [f"Requested by {letter.started_by}"]
@@ -73,13 +76,13 @@ class RequestTeamsMessage(RequestNotifier):
 
 
 def _build_card(subject: str, text: str, links: list[tuple[str, str]]) -> str:
-    title = _build_text_block(truncate_at_word(subject, 250), size="Large", weight="Bolder")
+    title = _build_text_block(truncate_at_word(subject, max_chars=250), size="Large", weight="Bolder")
     card = {
         "type": "AdaptiveCard",
         "version": "1.4",
         "body": [title, *(_build_text_block(_preserve_spaces(line)) for line in text.splitlines())],
         "actions": [
-            {"type": "Action.OpenUrl", "title": truncate_at_word(label, 75), "url": url}
+            {"type": "Action.OpenUrl", "title": truncate_at_word(label, max_chars=75), "url": url}
             for label, url in links
         ],
     }

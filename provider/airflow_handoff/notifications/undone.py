@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.presentation.text import reveal_invisible, truncate_at_word
 from airflow_handoff.hitl.question import Respondent, Vote
@@ -83,17 +84,16 @@ def describe_for_author(state: RequestState, user: Respondent, *, names_rows: bo
         return [f"{approver} undid or replaced a change of yours." for approver in names_by_approver]
     lines = []
     for approver, names in names_by_approver.items():
-        suffix = f" and {len(names) - _MAX_NAMED:,} more" if len(names) > _MAX_NAMED else ""
-        lines.append(f"{approver} undid or replaced your {', '.join(names[:_MAX_NAMED])}{suffix}.")
+        lines.append(f"{approver} undid or replaced your {abbreviate_names(names, _MAX_NAMED)}.")
     return lines
 
 
 def _describe_correction(undone: UndoneCorrection) -> str:
     row_key, column = undone.place
-    column_label = reveal_invisible(truncate_at_word(column or "", 60))
+    column_label = reveal_invisible(truncate_at_word(column or "", max_chars=60))
     if row_key is None:
         return f"correction of {column_label}"
-    row_label = reveal_invisible(truncate_at_word(row_key, 60))
+    row_label = reveal_invisible(truncate_at_word(row_key, max_chars=60))
     if column is not None:
         return f"correction of {row_label} ({column_label})"
     _, exclusions_field = PATCH_FIELDS

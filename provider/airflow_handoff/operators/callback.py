@@ -153,9 +153,8 @@ class ExternalCallbackOperator(HITLOperator):
         # A retry needs the queue, so it is deleted only after Airflow has recorded the final state.
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
             setattr(self, name, [*getattr(self, name), self._get_early_callbacks(context).discard])
-        runner = _CallbackRunner(
-            self._build_request_arguments(context), self, context, self._resumed_state, extra_kwargs
-        )
+        request_args = self._build_request_arguments(context)
+        runner = _CallbackRunner(request_args, self, context, self._resumed_state, extra_kwargs)
         runner.consume_early_callbacks = partial(self.early, context)
         return runner
 
@@ -257,10 +256,8 @@ class ExternalCallbackOperator(HITLOperator):
 
     def _escalate_to_user(self, runner: RequestRunner, state: RequestState, post: Post) -> Any:
         """Escalate a fatal result, unless a user answered before the task was rescheduled."""
-        if not any(
-            recovered.is_in_row and recovered.matches_question(state)
-            for recovered in runner.fetch_earlier_answers()
-        ):
+        earlier_answers = runner.fetch_earlier_answers()
+        if not any(answer.is_in_row and answer.matches_question(state) for answer in earlier_answers):
             self._get_early_callbacks(runner.context).requeue_fatal(post)
         return runner.open_unless_answered(state)
 

@@ -315,7 +315,9 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
         runner = self._create_runner(context)
-        return self._run_conversation(Conversation(self, runner, [], list(runner.fetch_earlier_answers())))
+        recovered_answers = list(runner.fetch_earlier_answers())
+        conversation = Conversation(self, runner, answered=[], recovered_answers=recovered_answers)
+        return self._run_conversation(conversation)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer and replay the function.

@@ -427,9 +427,8 @@ class HITLOperator(BaseOperator):
         if is_extra_field and arguments.is_literal(content):
             environment = self.get_template_env()
             marks = (environment.variable_start_string, environment.block_start_string)
-            if not any(
-                mark in text for mark in marks for text in map(str, arguments.to_string_list(content))
-            ):
+            texts = [str(text) for text in arguments.to_string_list(content)]
+            if not any(mark in text for mark in marks for text in texts):
                 return content
         return super().render_template(content, context, *args, **kwargs)
 
@@ -865,14 +864,13 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         approved = self.APPROVE in answer.chosen_options
         self.hitl_summary_extra["approved"] = approved
         if self._continues_on_reject:
-            skipping.exclude_tasks(self, context, value, [], later_tasks=False)
+            skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             return
         branch = dagchecks.resolve_reject_branch(self, self.policy.get("on_reject"))
         if approved:
             if branch:
-                skipping.exclude_tasks(
-                    self, context, value, skipping.select_direct_downstream(self, branch), later_tasks=False
-                )
+                reject_tasks = skipping.select_direct_downstream(self, branch)
+                skipping.exclude_tasks(self, context, value, reject_tasks, later_tasks=False)
             return
         if self._fails_on_reject:
             if comms.is_task_running(context):
@@ -886,7 +884,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         else:
             targets = self._drop_summarized_tasks(dagchecks.list_skippable_tasks(self, all_levels=all_levels))
         if not branch and self._is_overridden("skip", ApprovalOperator):
-            skipping.exclude_tasks(self, context, value, [], later_tasks=False)
+            skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             self.skip(ti=context["ti"], tasks=targets)
             return
         skipping.exclude_tasks(self, context, value, targets, self.reject_policy, all_levels=all_levels)
@@ -964,7 +962,7 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
             self._is_overridden(name, HITLBranchOperator) for name in ("do_branch", "skip_all_except")
         )
         if self._is_routing_bypassed or has_own_branching:
-            skipping.exclude_tasks(self, context, value, [], later_tasks=False)
+            skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             if not self._is_routing_bypassed:
                 self.do_branch(
                     context, [self.options_mapping.get(option, option) for option in answer.chosen_options]
@@ -980,9 +978,8 @@ def _check_options_mapping(options: Any, options_mapping: Any) -> None:
     are_options_known = options is not None and arguments.is_literal(options)
     if are_options_known and (unknown := sorted(set(options_mapping) - set(options))):
         raise InvalidQuestion(f"`options_mapping` contains keys that are not in `options`: {unknown}")
-    if invalid_entries := {
-        key: value for key, value in options_mapping.items() if not isinstance(value, str)
-    }:
+    invalid_entries = {key: value for key, value in options_mapping.items() if not isinstance(value, str)}
+    if invalid_entries:
         raise InvalidQuestion(
             f"`options_mapping` values must be strings (task_ids).\nInvalid entries: {invalid_entries}"
         )

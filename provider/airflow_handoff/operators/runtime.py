@@ -108,7 +108,7 @@ class ExternalRuntimeOperator(BaseOperator):
 
     def execute(self, context: Context) -> Any:
         """Run the program."""
-        return self._run_program(context, None)
+        return self._run_program(context, resumed=None)
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """

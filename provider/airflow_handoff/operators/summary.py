@@ -100,9 +100,8 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         if self.on_reject == "fail":
             comms.push_result(ti, result, self.log)
             raise HumanRejected(self.task_id, f"A count of {approved} of {total}")
-        skipping.exclude_tasks(
-            self, context, result, dagchecks.list_skippable_tasks(self, all_levels=False), "any"
-        )
+        targets = dagchecks.list_skippable_tasks(self, all_levels=False)
+        skipping.exclude_tasks(self, context, result, targets, policy="any")
         return result
 
     def _count_needed_approvals(self, total: int) -> int:

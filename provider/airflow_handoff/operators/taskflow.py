@@ -125,9 +125,8 @@ class Question:
                 f'"revise" can change only the content of a request, not {", ".join(sorted(unsupported))}.'
             )
         if "form" in overrides:
-            overrides["form"] = arguments.build_form_fields(
-                modelform.convert_form_to_params(overrides["form"])
-            )
+            params = modelform.convert_form_to_params(overrides["form"])
+            overrides["form"] = arguments.build_form_fields(params)
         if "options" in overrides:
             overrides["options"] = tuple(overrides["options"])
         return asked.model_copy(update=overrides)
@@ -168,11 +167,9 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             modelform.register_model(form)
 
     def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        return self._build_question_state(
-            runner,
-            self._convert_to_question(runner, call_decorated_function(self, runner.context)),
-            may_approve,
-        )
+        value = call_decorated_function(self, runner.context)
+        question = self._convert_to_question(runner, value)
+        return self._build_question_state(runner, question, may_approve)
 
     def _build_question_state(
         self, runner: RequestRunner, question: Question, may_approve: bool
@@ -382,20 +379,15 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
                 "so that downstream tasks can deserialize the result."
             )
         body = question_fields.get("body", runner.arguments.body)
-        stored_proposal = self._get_held_result(runner).store_proposal(
-            result, question_fields.get("before"), body
-        )
+        held_result = self._get_held_result(runner)
+        stored_proposal = held_result.store_proposal(result, question_fields.get("before"), body)
         overrides = {name: value for name, value in question_fields.items() if name != "before"}
         if self.edit or stored_proposal.proposal.table:
             overrides["form"] = _build_review_form(runner, question_fields, stored_proposal)
         shown_result = stored_proposal.shown_result
         is_text = isinstance(result, str)
-        if (
-            shown_result is None
-            or shown_result.is_private
-            or shown_result.table
-            or (self.edit is True and not is_text)
-        ):
+        form_shows_result = self.edit is True and not is_text
+        if shown_result is None or shown_result.is_private or shown_result.table or form_shows_result:
             return Question(**overrides), stored_proposal
         if shown_result.value is None and question_fields.keys() == {"result"}:
             raise InvalidQuestion(
@@ -436,7 +428,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if result is _UNSET:
             rejected_result = held_result.read_stored_result()
             if rejected_result is None:
-                return state.replace_question(new_question, held=digest.hash_value(None))
+                return state.replace_question(new_question, held=digest.hash_value(value=None))
             self._check_body_is_result(state, rejected_result, changes.get("body"))
             result = new_question.body
         if "form" not in changes:
@@ -603,9 +595,8 @@ def apply_overrides(
     if isinstance(values.get("defaults"), str):
         values["defaults"] = [values["defaults"]]
     if "form" in values:
-        values["form"] = arguments.build_form_fields(
-            modelform.convert_form_to_params(values["form"]), dag=operator.get_dag()
-        )
+        params = modelform.convert_form_to_params(values["form"])
+        values["form"] = arguments.build_form_fields(params, dag=operator.get_dag())
         operator.params = arguments.build_default_params(values["form"])
     for name, value in values.items():
         setattr(operator, name, value)

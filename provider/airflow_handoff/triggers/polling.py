@@ -215,9 +215,8 @@ class Poller:
             if due:
                 await self._poll_up_to_two(nlargest(2, due, key=lambda waiter: waiter.compute_urgency(now)))
             else:
-                await self._wait_for_change(
-                    min(waiter.compute_due_time(self._next_fallback_at) for waiter in pollable) - now
-                )
+                next_due_at = min(waiter.compute_due_time(self._next_fallback_at) for waiter in pollable)
+                await self._wait_for_change(next_due_at - now)
 
     async def _wait_for_change(self, seconds: float) -> None:
         try:

@@ -169,7 +169,9 @@ def build_form() -> dict[str, FormField]:
     statuses = {"type": "string", "enum": ["success", "fatal"]}
     return {
         STATUS: FormField(STATUS, statuses, "How it ended", has_default=True, value="success"),
-        PAYLOAD: FormField(PAYLOAD, {}, "What the system returned, as JSON", has_default=True, value=None),
+        PAYLOAD: FormField(
+            PAYLOAD, schema={}, description="What the system returned, as JSON", has_default=True, value=None
+        ),
     }
 
 

@@ -70,9 +70,8 @@ def build_answer_page_url(
 
     :param iteration: The loop iteration. Defaults to the latest.
     """
-    return join_url(
-        base_url, "/handoff/answer", build_request_query(dag_id, run_id, task_id, map_index, iteration)
-    )
+    query = build_request_query(dag_id, run_id, task_id, map_index, iteration)
+    return join_url(base_url, "/handoff/answer", query)
 
 
 def build_signed_link_url(base_url: str, token: str) -> str:

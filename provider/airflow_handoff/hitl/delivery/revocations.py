@@ -86,7 +86,6 @@ def decode_users_key(key: str) -> list[Respondent]:
 
     :raises ValueError: If the key is malformed.
     """
-    users = TypeAdapter(list[tuple[str, str]]).validate_python(
-        decode_json(key.removeprefix(keys.Call.UNAVAILABLE_USERS))
-    )
+    pairs = decode_json(key.removeprefix(keys.Call.UNAVAILABLE_USERS))
+    users = TypeAdapter(list[tuple[str, str]]).validate_python(pairs)
     return [Respondent(id=user_id, name=name) for user_id, name in users]

@@ -16,6 +16,7 @@ from datetime import datetime, timezone
 from typing import Any
 
 from airflow_handoff._schema import formats
+from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl.question import Respondent
 
@@ -154,4 +155,4 @@ def decode_json(text: str) -> Any:
 
     :raises ValueError: If the input is malformed.
     """
-    return json.loads(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
+    return json.loads(decode_unpadded_base64(text))

@@ -19,7 +19,7 @@ class Record(FieldType):
 
     def get_member_type(self, name: str) -> FieldType:
         """Return the type of a property, which is any JSON value if the schema does not list it."""
-        return self.members.get(name) or FieldType({})
+        return self.members.get(name) or FieldType(schema={})
 
     def list_keys(self, *values: Mapping[str, Any]) -> list[str]:
         """Return the keys that occur in *values*, in the order of the schema."""

@@ -54,7 +54,7 @@ class _Notation(NamedTuple):
 @functools.cache
 def _load_notation(locale: str | None) -> _Notation:
     if locale is None:
-        return _Notation(".", "", 3, 3)
+        return _Notation(".", separator="", last_group_digits=3, other_group_digits=3)
     from babel import Locale, numbers
 
     sizes = Locale.parse(locale).decimal_formats[None].grouping

@@ -24,7 +24,7 @@ from airflow_handoff.hitl.presentation.text import escape_markdown, reveal_invis
 _MAX_COLUMNS = 12
 _MAX_NUMBERED_COLUMNS = 30
 _MAX_LIST_CHARS = 80
-_ANY_TYPE = FieldType({})
+_ANY_TYPE = FieldType(schema={})
 _NUMBER_TYPE = Number({})
 _BULLET = "\N{BULLET}"
 _PATH_SEPARATOR = "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
@@ -65,7 +65,7 @@ def render_value(
 
 def render_typed_value(value_type: FieldType, value: Any, formats: Formats, *, numbered: bool = False) -> str:
     """Like :func:`render_value`, for a field type."""
-    return "\n\n".join(_render_blocks(_Part("", value_type, value), formats, numbered))
+    return "\n\n".join(_render_blocks(_Part(label="", value_type=value_type, value=value), formats, numbered))
 
 
 def _render_blocks(part: _Part, formats: Formats, numbered: bool) -> Iterator[str]:
@@ -132,7 +132,7 @@ def build_labels(fields: Mapping[str, FieldType]) -> dict[str, str]:
 
 def format_cell(value_type: FieldType, value: Any, formats: Formats) -> str:
     """Format a single value as plain text."""
-    return _format_scalar(_Part("", value_type, value), formats)
+    return _format_scalar(_Part(label="", value_type=value_type, value=value), formats)
 
 
 def fits_control(value: object) -> bool:

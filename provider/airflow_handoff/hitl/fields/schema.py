@@ -45,7 +45,7 @@ def _build_type(
     schema: Any, sample: Any, definitions: Mapping[str, Any], nullable: bool = False
 ) -> FieldType:
     if not isinstance(schema, Mapping):
-        return FieldType({}, nullable, sample)
+        return FieldType(schema={}, nullable=nullable, sample=sample)
     nullable = nullable or "null" in list_json_types(schema) or None in schema.get("enum", ())
     own_keywords = {key: value for key, value in schema.items() if key not in _COMBINATORS}
     name = str(schema.get("$ref", "")).removeprefix("#/$defs/")

@@ -91,7 +91,9 @@ class Graph:
 
     def __init__(self, serialized: Mapping[str, Any]) -> None:
         tasks = {task["task_id"]: task for task in list_serialized_tasks(serialized)}
-        groups_and_loops = dict(_walk_task_groups(serialized.get("task_group") or {}, (), None))
+        groups_and_loops = dict(
+            _walk_task_groups(serialized.get("task_group") or {}, mapped_groups=(), loop=None)
+        )
         parents = _find_parents(tasks)
         if not any(parents.values()) and any(_has_task_id_list(task, tasks) for task in tasks.values()):
             raise UnreadableDag(f"The dependencies of Dag {serialized.get('dag_id')} have an unknown format.")

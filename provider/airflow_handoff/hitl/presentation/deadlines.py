@@ -30,7 +30,7 @@ def describe_timeout(state: RequestState, deadline: datetime | None) -> str:
         return _format_sentence(_ACTIONS[state.policy.on_timeout])
     if isinstance(validate_defaults(state), Accepted):
         return describe_timeout_defaults(state.defaults)
-    return describe_timeout_defaults(None)
+    return describe_timeout_defaults(defaults=None)
 
 
 def describe_timeout_defaults(defaults: Sequence[str] | None) -> str:

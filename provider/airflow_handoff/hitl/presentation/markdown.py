@@ -197,7 +197,7 @@ def split_tables(text: str, max_rows: int, note: str = "") -> tuple[str, str]:
         _Block(token.type, *token.map) for token in _get_parser().parse(text) if not token.level and token.map
     ]
     # Go backwards, so that a replacement does not move the blocks that are left.
-    for previous, block in reversed(list(pairwise([_Block("", 0, 0), *blocks]))):
+    for previous, block in reversed(list(pairwise([_Block(kind="", start=0, end=0), *blocks]))):
         row_count = block.end - block.start - 2  # The header takes two lines.
         if block.kind == "table_open" and row_count > max_rows and lines[block.start].strip("| "):
             follows_bold_line = previous.end == previous.start + 1 and lines[previous.start].startswith("**")

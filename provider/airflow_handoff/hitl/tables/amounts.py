@@ -77,7 +77,7 @@ class _Planner:
         is_requested = bool(table.sum_columns or table.sum_by)
         is_automatic = bool(table.key_columns) and len(currency_columns) < 2
         if table.sum_columns == () or not (is_requested or is_automatic):
-            return SumPlan(amounts, (), {})
+            return SumPlan(amounts, summed=(), withheld={})
         problems = {column.name: problem for column in amounts if (problem := self._find_problem(column))}
         if self._rows and not amounts and table.sum_by:
             problems[table.sum_by] = 'no column is clearly an amount, and the Dag sets no "sum_columns"'

@@ -20,7 +20,7 @@ Form = Mapping[str, FormField]
 Redact = Callable[[Mapping[str, Any]], Mapping[str, Any]]
 Action = Literal["changed", "added", "removed", "excluded", "restored", "calculated"]
 MASK = "***"
-_ANY_VALUE = FieldType({})
+_ANY_VALUE = FieldType(schema={})
 _TEXT = resolve_schema_type({"type": "string"})
 
 
@@ -110,7 +110,7 @@ class Correction:
             case _:
                 before = self._format_value(self.before, formats)
                 return Change(self.label, before, self._format_value(self.after, formats), self.path)
-        return Change(self.label, "", text, self.path)
+        return Change(self.label, before="", after=text, path=self.path)
 
     def _format_value(self, value: Any, formats: Formats) -> str:
         if self.is_cell:
@@ -158,21 +158,21 @@ def list_patch_corrections(vote: Vote) -> Iterator[Correction]:
     old_reasons, new_reasons = vote.changed.get(exclusions_field, ({}, {}))
     for key in old_reasons:
         if key not in new_reasons:
-            yield Correction("restored", "", key, before=old_reasons[key]).attribute_to(vote)
+            yield Correction("restored", field="", row=key, before=old_reasons[key]).attribute_to(vote)
     for key in new_reasons:
         old_reason = old_reasons.get(key)
         if new_reasons[key] != old_reason:
-            yield Correction("excluded", "", key, before=old_reason, after=new_reasons[key]).attribute_to(
-                vote
-            )
+            yield Correction(
+                "excluded", field="", row=key, before=old_reason, after=new_reasons[key]
+            ).attribute_to(vote)
     for key in {**old_changes, **new_changes}:
         before = _get_changed_cells(old_changes, key)
         after = _get_changed_cells(new_changes, key)
         for name in {**before, **after}:
             if name not in before or name not in after or before[name] != after[name]:
-                yield Correction("changed", "", key, name, before.get(name), after.get(name)).attribute_to(
-                    vote
-                )
+                yield Correction(
+                    "changed", field="", row=key, column=name, before=before.get(name), after=after.get(name)
+                ).attribute_to(vote)
 
 
 def _get_changed_cells(changes: Mapping[str, object], key: str) -> dict[str, Any]:
@@ -209,7 +209,7 @@ def _find_row_differences(
         before = None if old_index is None else old[old_index]
         after = None if new_index is None else new[new_index]
         row = before or after or {}
-        name = reveal_invisible(truncate_at_word(str(row.get(naming_column) or ""), 40))
+        name = reveal_invisible(truncate_at_word(str(row.get(naming_column) or ""), max_chars=40))
         index = new_index if old_index is None else old_index
         number = (index or 0) + 1
         if new_index is None:

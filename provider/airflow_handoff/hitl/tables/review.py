@@ -187,7 +187,7 @@ class Review:
         for key, cells in submitted.changes.items():
             for column, value in cells.items():
                 if problem := self._find_cell_problem(key, column, value):
-                    errors.append(f"row {shorten_text(key, 100)!r}: {problem}.")
+                    errors.append(f"row {shorten_text(key, limit=100)!r}: {problem}.")
                     continue
                 column_type = replace(self.columns[column], sample=self.proposed[key].get(column))
                 if not column_type.are_equal(column_type.sample, value):
@@ -195,7 +195,7 @@ class Review:
                     changes.setdefault(key, {})[column] = new_value
         for key, reason in submitted.excluded.items():
             if problem := self._find_exclusion_problem(key, reason):
-                errors.append(f"row {shorten_text(key, 100)!r}: {problem}.")
+                errors.append(f"row {shorten_text(key, limit=100)!r}: {problem}.")
         if submitted.excluded and not self.list_released_keys(submitted):
             errors.append("all rows are excluded. Reject the request instead.")
         excluded = {key: str(reason).strip() for key, reason in submitted.excluded.items()}
@@ -218,7 +218,9 @@ class Review:
             return "there is no such row"
         if column not in self.table.editable:
             editable = ", ".join(map(repr, self.table.editable)) or "none"
-            return f"column {shorten_text(column, 100)!r} cannot be changed (editable columns: {editable})"
+            return (
+                f"column {shorten_text(column, limit=100)!r} cannot be changed (editable columns: {editable})"
+            )
         if isinstance(value, Mapping | list | tuple):
             return f"column {column!r} must have a single value"
         errors = find_input_errors(self.build_cell_field(key, column), value)
