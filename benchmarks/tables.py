@@ -31,7 +31,7 @@ from dev import rows
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.server.services.request import OpenRequest
 for kind in {KINDS!r}:
-    state = OpenRequest.at(TaskKey("review_sizes", "run", kind, -1)).state
+    state = OpenRequest.load(TaskKey("review_sizes", "run", kind, -1)).state
     rows.add_dag(f"copies_{{kind}}")
     rows.add_run(f"copies_{{kind}}", "run")
     for number in range({PENDING}):

@@ -31,10 +31,11 @@ from dev.node import NODE  # noqa: E402
 from dev.rest import StackError  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
+from airflow_handoff.hitl import PATCH_FIELDS  # noqa: E402
 from airflow_handoff.hitl.delivery.links import build_answer_page_url, build_signed_link_url  # noqa: E402 - after the path is set
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys  # noqa: E402
 from airflow_handoff.hitl.presentation.markdown import render_text  # noqa: E402
-from airflow_handoff.hitl.question import PATCH_FIELDS, Respondent  # noqa: E402
+from airflow_handoff.hitl.question import Respondent  # noqa: E402
 
 APPROVE, REJECT = "Approve", "Reject"
 #: A new signing key for each run of the demo.

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import tempfile
 
 import pytest
 
 from tests.tools import require_tools
+
+# Airflow's modules hold a million objects, which the default threshold would scan again and again.
+gc.set_threshold(50_000)
 
 # No test sees the caller's Airflow, and no two processes fill one home.
 for _name in [name for name in os.environ if name.startswith("AIRFLOW_")]:

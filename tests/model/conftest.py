@@ -83,11 +83,11 @@ def cli(airflow, monkeypatch):
         headers = {"content-type": response.headers["content-type"]}
         return httpx.Response(response.status_code, content=response.content, headers=headers)
 
-    def client_of(_):
+    def create_client(_):
         return HandoffClient("http://airflow.example", transport=httpx.MockTransport(forward))
 
     for module in (client_cli, download, backup):
-        monkeypatch.setattr(module, "client_of", client_of)
+        monkeypatch.setattr(module, "create_client", create_client)
     return lambda *args: CliRunner().invoke(
         handoff, [*map(str, args), "--url=http://airflow.example", "--token=t"]
     )

@@ -223,7 +223,7 @@ def test_an_earlier_request_keeps_its_digest_and_votes_across_a_retry(airflow, m
         earlier.setattr(
             states.RequestState,
             "_compute_content_digest",
-            lambda self: states.digests.of_question(self.question, self.held),
+            lambda self: states.digests.hash_question(self.question, self.held),
         )
         run = Review(airflow, {"amount": 5}, edit=["amount"], required_approvals=2, retries=1, retry_delay=0)
     run.approve("ada", amount=6)

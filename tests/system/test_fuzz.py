@@ -153,28 +153,30 @@ class Babbler:
     def close(self) -> None:
         """Do nothing."""
 
-    def step(self, timeout: float) -> None:
+    def handle_events(self, timeout: float) -> None:
         """Connect, then send one input."""
         if self.phase is Phase.BOOTING:
             self.phase = Phase.RUNNING
-            self.run.connected()
+            self.run.handle_connect()
             return
         Babbler.said += 1
         kind = self.inputs.chance.randrange(4)
         if kind == 0:
-            self.run.logs(self.inputs.line())
+            self.run.receive_logs(self.inputs.line())
         elif kind == 1:
-            (self.run.stdout if self.inputs.chance.random() < 0.5 else self.run.stderr)(self.inputs.line())
+            (self.run.receive_stdout if self.inputs.chance.random() < 0.5 else self.run.receive_stderr)(
+                self.inputs.line()
+            )
         else:
-            self.run.comm(self.inputs.frame())
+            self.run.receive_comm(self.inputs.frame())
             assert self.run._session.open_requests == (), self.said
-            self.waiting = self.waiting + 1 if self.run._session._frames.pending else 0
+            self.waiting = self.waiting + 1 if self.run._session._frame_decoder.pending else 0
             if self.waiting > 3:  # for the rest of a frame that claims hundreds of megabytes
-                self.run.comm(b"")
+                self.run.receive_comm(b"")
         if self.stops or self.run.report_body:
             assert self.stops <= 1, self.said
-            self.run.comm(b"")
-            self.run.logs(b"")
+            self.run.receive_comm(b"")
+            self.run.receive_logs(b"")
             self.phase = Phase.ENDED
 
 

@@ -8,8 +8,8 @@ import pytest
 
 
 @pytest.fixture(autouse=True)
-def _complaints_are_new() -> None:
+def reset_warnings() -> None:
     """Reset the warnings that are logged once per process."""
     settings = sys.modules.get("airflow_handoff.compat.settings")
     if settings is not None:
-        settings._complain.cache_clear()  # type: ignore[attr-defined]
+        settings._log_invalid_value.cache_clear()  # type: ignore[attr-defined]

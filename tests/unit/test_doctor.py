@@ -399,15 +399,15 @@ HOSTED = """
 import os, sys
 from airflow_handoff.process import Host
 class Deaf:
-    def connected(self): pass
-    def comm(self, data): pass
-    logs = stdout = stderr = comm
+    def handle_connect(self): pass
+    def receive_comm(self, data): pass
+    receive_logs = receive_stdout = receive_stderr = receive_comm
 host = Host(Deaf())
 said = sys.argv[1]
 script = f"setsid sleep 600 & echo $! {host.pid} > {said}.new; mv {said}.new {said}; wait"
 host.launch(["sh", "-c", script], dict(os.environ), startup_timeout=600)
 while True:
-    host.step(1)
+    host.handle_events(1)
 """
 
 

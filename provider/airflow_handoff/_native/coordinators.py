@@ -19,7 +19,7 @@ from airflow.sdk.coordinators import executable, java, node
 
 from airflow_handoff._airflow.supervisor import dagbundles, import_errors, native
 from airflow_handoff._airflow.supervisor.config import (
-    build_logging_environment,
+    build_settings_environment,
     get_host_environment,
     read_newest_schema_version,
 )
@@ -86,7 +86,7 @@ class _DagParser(base.SubprocessCoordinator):
 
     def _build_parsing_environment(self, launch: Launch) -> dict[str, str]:
         queue = native.find_coordinator_queue(self)
-        variables = dict(build_logging_environment(self.logging_settings))
+        variables = dict(build_settings_environment(self.logging_settings))
         if queue:
             variables[QUEUE_VARIABLE] = queue
         variables.update(launch.environment)

@@ -86,9 +86,9 @@ class RecoveredAnswer:
             "level": level,
             "channel": self.answer.channel,
         }
-        return self.restore_digest(state).model_copy(update=updates)
+        return self.adopt_legacy_digest(state).model_copy(update=updates)
 
-    def restore_digest(self, state: RequestState) -> RequestState:
+    def adopt_legacy_digest(self, state: RequestState) -> RequestState:
         """Return *state* with this answer's digest, if the request began under the previous formula."""
         digest = self.answer.digest or ""
         if digest.startswith(V2_PREFIX) and state.has_digest(digest):

@@ -152,7 +152,7 @@ class RequestRunner:
         self.resumed_state = resumed
         self.extra_kwargs = dict(extra_kwargs)
         self.notifications = Notifications(request_args, context, self.log, task._expose_question)
-        self._is_due_date = arguments.parse_due_date(request_args.response_timeout) is not None
+        self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
         #: The ``HeldResult`` of ``@task.approval``. Its class is in a higher layer, which narrows the type.
         self.held_result: object = None
 
@@ -163,7 +163,7 @@ class RequestRunner:
 
         :param may_approve: Whether to evaluate ``approve_if``, which applies only before the request opens.
         """
-        self._is_due_date = arguments.parse_due_date(request_args.response_timeout) is not None
+        self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
         return opening.create_state(request_args, self.context, may_approve=may_approve)
 
     def begin(self) -> Any:
@@ -196,12 +196,12 @@ class RequestRunner:
             if not isinstance(decision, Counted):
                 continue
             vote = decision.vote
-            state = recovered.restore_digest(state)
+            state = recovered.adopt_legacy_digest(state)
             self.log.info("Recovered an earlier vote: %s %s.", vote.counts_for.name, vote.verb)
             if isinstance(decision, Revised):
                 state = self._run_revision(state, decision)
             elif isinstance(decision, (Approved, Rejected)):
-                return self.finish(self._count_vote(state, decision))
+                return self.finish(self._count_vote_or_suspend(state, decision))
             else:
                 state = transitions.add_recovered_vote(state, decision, utcnow())
         if state.votes:
@@ -309,7 +309,7 @@ class RequestRunner:
             state = self.notifications.send(state, "asked", selected_notifiers)
             state = telemetry.record_event(state, "notified", len(selected_notifiers))
         self.notifications.update_messages(state)
-        if not self._is_due_date:
+        if not self._has_fixed_deadline:
             state = transitions.extend_deadline(state, utcnow() - notifying_started_at)
         resumed_by_server = False
         params = self.task._expose_question(state)  # The deadline may have changed.
@@ -353,12 +353,12 @@ class RequestRunner:
         decision = evaluate_event(state, resume_event, now)
         match decision:
             case Refused():
-                self.discard_answer(state, replace(decision, answer=answer))
+                self.discard_answer_and_reopen(state, replace(decision, answer=answer))
             case Accepted() | Counted():
                 if reasons := self._find_answer_errors(state, decision.answer):
-                    self.discard_answer(state, Refused(tuple(reasons), answer=answer))
+                    self.discard_answer_and_reopen(state, Refused(tuple(reasons), answer=answer))
                 if isinstance(decision, Counted):
-                    return self._count_vote(state, decision)
+                    return self._count_vote_or_suspend(state, decision)
                 return DecidedRequest(state, decision.answer)
             case TimedOut():
                 if postponed := delayed.postpone_timeout(state, self.context["ti"], self.log):
@@ -372,7 +372,7 @@ class RequestRunner:
                 withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
                 self.report_outcome(state, "withdrawn", RequestWithdrawn.__name__, withdrawal)
                 raise RequestWithdrawn(state.approval_key, requester.name)
-            case events.Lost(error=error):
+            case events.WaitFailed(error=error):
                 self.task.hitl_summary_extra["error_type"] = event.get("error_type")
                 self.task._call_error_hook(event)
                 raise RequestLost(f"Failed while waiting for an answer to {state.approval_key!r}: {error}")
@@ -455,9 +455,9 @@ class RequestRunner:
         invalid_answers = tuple(InvalidAnswer.model_validate(record) for record in invalid_records or ())
         deadline = self.arguments.compute_deadline(ti.start_date)
         state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
-        self.discard_answer(state, Refused((f"the form input cannot be stored: {reason}.",)))
+        self.discard_answer_and_reopen(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
-    def discard_answer(self, state: RequestState, verdict: Refused) -> NoReturn:
+    def discard_answer_and_reopen(self, state: RequestState, verdict: Refused) -> NoReturn:
         """Record an invalid answer and reopen the request, or fail if there have been too many."""
         state = apply_decision(state, verdict, utcnow())
         invalid_answers = state.refused
@@ -522,7 +522,7 @@ class RequestRunner:
 
     # -- votes
 
-    def _count_vote(self, state: RequestState, verdict: Counted) -> DecidedRequest:
+    def _count_vote_or_suspend(self, state: RequestState, verdict: Counted) -> DecidedRequest:
         """Count a vote, then return the decision or reopen the request."""
         state_before_vote = state
         state = apply_decision(state, verdict, utcnow())

@@ -43,7 +43,7 @@ def build_correction_params(value: Any, edit: Any, hint: Any = None) -> dict[str
     else:
         result_shape = Shape([value], hint)
         shapes = {VALUE_FIELD: result_shape}
-        if display.is_edited_by_field(value, names):
+        if display.has_form_field_per_key(value, names):
             shapes = result_shape.members
         params = {key: _build_param(shape) for key, shape in shapes.items() if names is None or key in names}
         available = list(shapes)
@@ -81,14 +81,14 @@ def build_member_schemas(rows: Shape) -> dict[str, dict[str, Any]]:
 def list_editable_keys(value: object) -> list[str]:
     """Return the fields of a model, dataclass or mapping that are not calculated."""
     if isinstance(value, BaseModel):
-        return list(keys.get_attributes_by_key(type(value)))
+        return list(keys.get_attributes_by_json_key(type(value)))
     return list(get_members(value))
 
 
 def select_entered_values(value: Any, form: Mapping[str, Any], fields: Sequence[str]) -> dict[str, Any]:
     """Return the values of those form *fields* that correct *value*, by their key in it."""
     key_by_field_name = {to_field_name(key): key for key in list_editable_keys(value)}
-    if display.is_edited_by_field(value, fields):
+    if display.has_form_field_per_key(value, fields):
         return {
             key_by_field_name[name]: form[name]
             for name in fields
@@ -114,7 +114,7 @@ def apply_corrections(
     """
     changes = select_entered_values(value, form, fields)
     shape = Shape([value], hint)
-    if display.is_edited_by_field(value, fields):
+    if display.has_form_field_per_key(value, fields):
         return correct_record(shape, value, changes, rows)
     if not changes:
         return value
@@ -152,7 +152,7 @@ def get_form_values(value: Any, fields: Sequence[str], table_field: str | None) 
     """Return the JSON values that the form *fields* would start with, by key."""
     if isinstance(value, BaseModel):
         return models.get_form_values(value)
-    if display.is_edited_by_field(value, fields):
+    if display.has_form_field_per_key(value, fields):
         values: dict[str, Any] = display.to_jsonable_without(value, table_field, round_trip=True)
         return values
     return {VALUE_FIELD: to_form_value(value)}

@@ -51,7 +51,7 @@ def build_shown_result(
         if len(result) <= MAX_CHARS:
             text = json.dumps(masking.mask_secrets(result), ensure_ascii=False)
         return without_value.model_copy(update={"value": text, "edited": tuple(fields), "markdown": True})
-    if fields and not is_edited_by_field(result, fields):
+    if fields and not has_form_field_per_key(result, fields):
         result = {VALUE_FIELD: result}
     table_field = table.field if table else None
     json_result = to_jsonable_without(result, table_field)
@@ -74,7 +74,7 @@ def build_shown_result(
     return with_value
 
 
-def is_edited_by_field(value: object, names: Collection[str] | None) -> bool:
+def has_form_field_per_key(value: object, names: Collection[str] | None) -> bool:
     """Return whether each key is a field. A dataclass is one field, unless ``edit`` names its attributes."""
     if isinstance(value, BaseModel):
         return True
@@ -176,7 +176,7 @@ def collect_model_labels(records: Sequence[Any]) -> dict[str, dict[str, Any]]:
     for model in dict.fromkeys(map(type, records)):
         if not issubclass(model, BaseModel):
             continue
-        for key, name in keys.get_attributes_by_key(model).items():
+        for key, name in keys.get_attributes_by_json_key(model).items():
             labels.setdefault(key, {"title": _choose_title(model.model_fields[name].title, key)})
         for key, name in keys.get_computed_attributes_by_key(model).items():
             title = _choose_title(model.model_computed_fields[name].title, key)

@@ -38,7 +38,7 @@ def matches_shown_result(state: RequestState, pending: PendingResult) -> bool:
         return True  # Before 0.4, a DataFrame was shown by column, so its JSON cannot be compared.
     table_field = shown_result.table.field if shown_result.table else None
     stored_json = display.to_jsonable_without(pending.result, table_field, round_trip=True)
-    is_edited_as_whole = pending.fields and not display.is_edited_by_field(pending.result, pending.fields)
+    is_edited_as_whole = pending.fields and not display.has_form_field_per_key(pending.result, pending.fields)
     if is_edited_as_whole and not shown_result.markdown:
         stored_json = {display.VALUE_FIELD: stored_json}
     return _values_agree(json.loads(shown_result.value), stored_json)

@@ -36,7 +36,7 @@ def get_input_key(model: type[BaseModel], name: str) -> str:
 
 
 @functools.lru_cache(maxsize=256)
-def get_attributes_by_key(model: type[BaseModel]) -> Mapping[str, str]:
+def get_attributes_by_json_key(model: type[BaseModel]) -> Mapping[str, str]:
     """Return the attribute of each field that the model writes, by key. Computed fields are omitted."""
     return {
         get_json_key(model, name): name for name, field in model.model_fields.items() if not field.exclude
@@ -64,7 +64,7 @@ def get_field_values(value: Any) -> Mapping[str, Any]:
         return value
     if isinstance(value, BaseModel):
         model = type(value)
-        declared = {key: getattr(value, name) for key, name in get_attributes_by_key(model).items()}
+        declared = {key: getattr(value, name) for key, name in get_attributes_by_json_key(model).items()}
         computed = {key: getattr(value, name) for key, name in get_computed_attributes_by_key(model).items()}
         return {**declared, **(value.model_extra or {}), **computed}
     if is_record(value):
@@ -78,7 +78,7 @@ def get_keys_by_name(value: object) -> Mapping[str, str]:
     if not isinstance(value, BaseModel):
         return by_key
     model = type(value)
-    declared = {**get_attributes_by_key(model), **get_computed_attributes_by_key(model)}
+    declared = {**get_attributes_by_json_key(model), **get_computed_attributes_by_key(model)}
     by_input = {get_input_key(model, name): key for key, name in declared.items()}
     by_attribute = {name: key for key, name in declared.items()}
     return {**by_input, **by_attribute, **by_key}
@@ -106,10 +106,12 @@ def _rename_keys(annotations: Sequence[Any], data: Any) -> Any:
     models = [alternative for alternative in alternatives if _is_model(alternative)]
     if not models:
         return {key: _rename_keys(item_annotations, item) for key, item in data.items()}
-    model = max(models, key=lambda alternative: len(get_attributes_by_key(alternative).keys() & data.keys()))
+    model = max(
+        models, key=lambda alternative: len(get_attributes_by_json_key(alternative).keys() & data.keys())
+    )
     renamed = {}
     for key, item in data.items():
-        if name := get_attributes_by_key(model).get(key):
+        if name := get_attributes_by_json_key(model).get(key):
             renamed[get_input_key(model, name)] = _rename_keys([model.model_fields[name].annotation], item)
         else:
             renamed[key] = item

@@ -25,7 +25,7 @@ def get_form_values(model: BaseModel) -> dict[str, Any]:
     if not isinstance(serialized, dict):
         serialized = {}
     values = {}
-    for key, name in keys.get_attributes_by_key(type(model)).items():
+    for key, name in keys.get_attributes_by_json_key(type(model)).items():
         if key in serialized:
             values[key] = serialized[key]
         else:
@@ -58,12 +58,12 @@ def _infer_serializer_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str
     instances = [model for model in models if type(model) is cls]
     rows = [get_form_values(model) for model in instances]
     schemas = {}
-    for key, name in keys.get_attributes_by_key(cls).items():
+    for key, name in keys.get_attributes_by_json_key(cls).items():
         cells = [row[key] for row in rows]
         if any(isinstance(cell, dict | list) for cell in cells):
             continue
         pairs = zip(instances, cells, strict=True)
-        if any(_is_rewritten(model, name, cell) for model, cell in pairs):
+        if any(_is_changed_by_serializer(model, name, cell) for model, cell in pairs):
             schema = display.infer_column_schema(cells)
             if schema and None in cells:
                 schema = modelform.make_nullable(schema)
@@ -71,7 +71,7 @@ def _infer_serializer_schemas(models: Sequence[BaseModel]) -> dict[str, dict[str
     return schemas
 
 
-def _is_rewritten(model: BaseModel, name: str, serialized: Any) -> bool:
+def _is_changed_by_serializer(model: BaseModel, name: str, serialized: Any) -> bool:
     def differs_from_serialized(value: object) -> bool:
         value_type = resolve_schema_type(display.infer_column_schema([value]))
         return not value_type.are_equal(to_jsonable(value), serialized)

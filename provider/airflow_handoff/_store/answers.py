@@ -20,9 +20,9 @@ from airflow_handoff._store import audit_log, tickets
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
+    build_raw_kwargs_column,
     convert_id,
     parse_request_record,
-    select_raw_next_kwargs,
     select_request_columns,
 )
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -57,7 +57,7 @@ def _take_write_lock(session: Session, ti_ids: Sequence[Any]) -> None:
 
 def _lock_tasks(session: Session, ti_ids: Sequence[Any]) -> dict[str, Any]:
     """Lock task instances in ID order, and return their state and resume kwargs."""
-    query = select(TI.id, TI.state, select_raw_next_kwargs()).where(TI.id.in_(ti_ids)).order_by(TI.id)
+    query = select(TI.id, TI.state, build_raw_kwargs_column()).where(TI.id.in_(ti_ids)).order_by(TI.id)
     return {str(task.id): task for task in session.execute(query.with_for_update(of=TI))}
 
 

@@ -22,8 +22,8 @@ from airflow_handoff._store.records import (
     RequestRecord,
     RequestRow,
     convert_id,
+    list_row_columns,
     parse_request_row,
-    select_row_columns,
 )
 from airflow_handoff._store.sql import open_read_session
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -131,7 +131,7 @@ def read_latest_row(record: RequestRecord, attempts: Iterable[Attempt]) -> Reque
     if record.row is not None or not HAS_REGIONS:
         return record.row
     columns = HITLDetail.__table__.c
-    query = select(*select_row_columns(columns)).where(
+    query = select(*list_row_columns(columns)).where(
         columns.ti_id.in_([UUID(attempt.id) for attempt in attempts])
     )
     with open_read_session() as session:

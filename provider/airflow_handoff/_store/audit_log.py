@@ -25,8 +25,8 @@ from airflow_handoff._schema.keys import Event
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
+    build_iteration_column,
     convert_id,
-    select_iteration,
 )
 from airflow_handoff._store.sql import (
     MYSQL_MAX_BYTES,
@@ -329,5 +329,8 @@ def _select_entry_iteration() -> Any:
         return null()
     log_model: Any = Log
     return (
-        select(select_iteration()).where(TI.id == log_model.task_instance_id).correlate(Log).scalar_subquery()
+        select(build_iteration_column())
+        .where(TI.id == log_model.task_instance_id)
+        .correlate(Log)
+        .scalar_subquery()
     )

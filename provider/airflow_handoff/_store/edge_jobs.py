@@ -35,7 +35,7 @@ def has_job_table() -> bool:
     return _table_exists
 
 
-def select_is_unfinished() -> ColumnElement[bool]:
+def match_unfinished_job() -> ColumnElement[bool]:
     """Select whether the job of a task instance has a process that has not been reported as finished."""
     same_attempt = (_JOBS.c[name] == getattr(TI, name) for name in _KEY_COLUMNS)
     return exists().where(*same_attempt, _JOBS.c.state.in_(_UNFINISHED_STATES)).correlate(TI)

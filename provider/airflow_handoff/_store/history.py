@@ -28,7 +28,7 @@ from airflow_handoff._store.inbox import (
     match_word_in_request,
     select_requests,
 )
-from airflow_handoff._store.records import select_iteration, select_map_index
+from airflow_handoff._store.records import build_iteration_column, build_map_index_column
 from airflow_handoff._store.sql import (
     fetch_rows,
     fetch_scalar,
@@ -169,7 +169,7 @@ def build_entry_conditions(filters: RequestFilters) -> list[Any]:
         *_match_same_attempt(other_log), *(_match_word(other_log, word) for word in filters.words)
     )
     matching_rows = select_requests(filters, TI.id).where(
-        *_match_same_task(TI, Log), select_map_index() == Log.map_index
+        *_match_same_task(TI, Log), build_map_index_column() == Log.map_index
     )
     matching_rows = matching_rows.where(TI.try_number == Log.try_number)
     return [*filters.build_conditions(Log), matching_entries.exists() | matching_rows.correlate(Log).exists()]
@@ -193,14 +193,14 @@ def _select_answered(filters: RequestFilters) -> AnySelect:
         TI.state.in_(ACTIVE_STATES),
     )
     query = select_requests(
-        replace(filters, text=""), *task_columns, *detail_columns, true(), select_map_index()
+        replace(filters, text=""), *task_columns, *detail_columns, true(), build_map_index_column()
     )
     query = query.where(
         HITLDetail.responded_at.is_not(None),
         *match_time_range(HITLDetail.responded_at, filters.since, filters.until),
     )
     logged_attempts = select(Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
-    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, select_map_index(), TI.try_number)
+    attempt = tuple_(TI.dag_id, TI.run_id, TI.task_id, build_map_index_column(), TI.try_number)
     if filters.approver:
         in_row = match_substring(HITLDetail.responded_by_user_name, filters.approver)
         query = query.where(in_row | attempt.in_(logged_attempts.where(_match_approver(Log, filters))))
@@ -275,11 +275,13 @@ def _match_hitl_row(database: str) -> ColumnElement[bool]:
     is_same = func.replace(ti_id, "-", "") == func.replace(_select_attempt_id(Log), "-", "")
     is_answered = HITLDetail.responded_at.is_not(None)
     # Before Airflow 3.4, a cleared or retried task gets a new ID and keeps its row until it asks again.
-    is_inherited = is_answered & (HITLDetail.created_at <= Log.dttm) & (select_map_index() == Log.map_index)
+    is_inherited = (
+        is_answered & (HITLDetail.created_at <= Log.dttm) & (build_map_index_column() == Log.map_index)
+    )
     query = select_requests(RequestFilters(), TI.id).where(
         *_match_same_task(TI, Log),
         (is_same & (is_answered | TI.state.in_(ACTIVE_STATES)))
-        | (is_inherited & select_iteration().is_(None)),
+        | (is_inherited & build_iteration_column().is_(None)),
     )
     if HAS_REGIONS:
         query = query.where(TI.working_set.is_(True))

@@ -12,8 +12,8 @@ from sqlalchemy.orm import aliased
 
 from airflow_handoff._store.records import (
     RequestRecord,
+    build_map_index_column,
     parse_request_record,
-    select_map_index,
     select_request_columns,
 )
 from airflow_handoff._store.sql import sort_query
@@ -38,7 +38,7 @@ def read_task_instances(
             .where(
                 TI.dag_id == record.dag_id,
                 TI.task_id == record.task_id,
-                select_map_index() == record.map_index,
+                build_map_index_column() == record.map_index,
             )
             .where(TI.state.in_(states), run.id != own_run.id, is_wanted)
         )

@@ -191,13 +191,13 @@ class RunRecord:
     end_date: datetime | None
 
 
-def select_raw_next_kwargs() -> Any:
+def build_raw_kwargs_column() -> Any:
     """Select the serialized resume kwargs. Deserializing them could run code or fail."""
     return literal_column("task_instance.next_kwargs", JSON).label("next_kwargs")
 
 
 @functools.cache
-def select_map_index() -> Any:
+def build_map_index_column() -> Any:
     """Select the public map index. On Airflow 3.4 the column also holds loop iterations."""
     if not HAS_REGIONS:
         return TI.map_index
@@ -205,7 +205,7 @@ def select_map_index() -> Any:
 
 
 @functools.cache
-def select_iteration() -> Any:
+def build_iteration_column() -> Any:
     """Select the loop iteration. Instances of a mapped task are in a nested region."""
     if not HAS_REGIONS:
         return null()
@@ -232,19 +232,19 @@ def _parse_region(row: Any) -> Region | None:
 def _match_index_and_iteration(map_index: int, iteration: Iteration | None) -> Any:
     """Match a task instance by map index and iteration, or by region as Airflow does."""
     if iteration is None:
-        return select_map_index() == map_index
+        return build_map_index_column() == map_index
     if not isinstance(iteration, Region):
-        return and_(select_map_index() == map_index, select_iteration() == iteration)
+        return and_(build_map_index_column() == map_index, build_iteration_column() == iteration)
     ti_model: Any = TI
     is_in_region = ti_model.region_id == uuid.UUID(iteration.region_id)
     if iteration.region_index is None:
-        return and_(is_in_region, select_map_index() == map_index)
+        return and_(is_in_region, build_map_index_column() == map_index)
     if map_index not in (-1, iteration.region_index):
         return false()
     return and_(is_in_region, ti_model.region_index == iteration.region_index)
 
 
-def select_row_columns(table: Any) -> list[Any]:
+def list_row_columns(table: Any) -> list[Any]:
     """Select the columns of a :class:`RequestRow` from the ``hitl_detail`` model or its table's columns."""
     # Parsing JSON one row at a time, in parse_request_row(), spares the garbage collector in long lists.
     texts = [cast(getattr(table, name), Text).label(name) for name in _JSON_COLUMNS]
@@ -260,18 +260,18 @@ def select_task_columns() -> AnySelect:
         TI.dag_id,
         TI.run_id,
         TI.task_id,
-        select_map_index().label("map_index"),
-        select_iteration().label("iteration"),
+        build_map_index_column().label("map_index"),
+        build_iteration_column().label("iteration"),
         *_select_region_columns(),
         TI.id,
         TI.try_number,
         TI.state,
         TI.updated_at,
         TI.queued_dttm,
-        cast(select_raw_next_kwargs(), Text).label("next_kwargs"),
+        cast(build_raw_kwargs_column(), Text).label("next_kwargs"),
         TI.custom_operator_name,
         TI.trigger_timeout,
-        *select_row_columns(HITLDetail),
+        *list_row_columns(HITLDetail),
     ).outerjoin(HITLDetail, HITLDetail.ti_id == TI.id)
 
 
@@ -282,7 +282,7 @@ def select_request_columns() -> AnySelect:
 
 @functools.cache
 def _build_request_query(has_edge_jobs: bool) -> AnySelect:
-    edge_job_unfinished = edge_jobs.select_is_unfinished() if has_edge_jobs else null()
+    edge_job_unfinished = edge_jobs.match_unfinished_job() if has_edge_jobs else null()
     query = select_task_columns().add_columns(
         TI.dag_version_id,
         Job.latest_heartbeat.label("scheduler_seen_at"),
@@ -310,7 +310,7 @@ def _build_result_type() -> Any:
 
 
 def parse_request_row(row: Any) -> RequestRow:
-    """Convert a result row of :func:`select_row_columns`."""
+    """Convert a result row of :func:`list_row_columns`."""
     return RequestRow(
         subject=row.subject,
         body=row.body,
@@ -387,7 +387,7 @@ def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
     """Read several task instances, including all of their loop iterations."""
     if not keys:
         return []
-    key = tuple_(TI.dag_id, TI.run_id, TI.task_id, select_map_index())
+    key = tuple_(TI.dag_id, TI.run_id, TI.task_id, build_map_index_column())
     query = select_request_columns().where(key.in_([task_key[:4] for task_key in keys]))
     with open_read_session() as session:
         return [parse_request_record(row) for row in session.execute(query)]
@@ -423,7 +423,7 @@ def _get_creation_order(record: RequestRecord) -> tuple[bool, datetime | None, s
 
 def read_instance_indexes(dag_id: str, run_id: str) -> dict[str, tuple[int, int | None]]:
     """Map the attempt IDs of a run to their map index and iteration."""
-    query = select(TI.id, select_map_index(), select_iteration()).where(
+    query = select(TI.id, build_map_index_column(), build_iteration_column()).where(
         TI.dag_id == dag_id, TI.run_id == run_id
     )
     with open_read_session() as session:

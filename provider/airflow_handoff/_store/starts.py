@@ -18,7 +18,12 @@ from airflow_handoff._schema.entries import Details, StartDenied, parse_details
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._schema.keys import Event, XCom
 from airflow_handoff._store import audit_log
-from airflow_handoff._store.records import RequestRecord, convert_id, select_iteration, select_map_index
+from airflow_handoff._store.records import (
+    RequestRecord,
+    build_iteration_column,
+    build_map_index_column,
+    convert_id,
+)
 from airflow_handoff._store.sql import fetch_rows, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
@@ -44,7 +49,7 @@ def _match_instances(task_id: str, selector: InstanceSelector) -> ColumnElement[
     if selector.map_index is not None:
         conditions.append(TI.map_index == selector.map_index)
     if selector.iteration is not None:
-        conditions.append(select_iteration() == selector.iteration)
+        conditions.append(build_iteration_column() == selector.iteration)
     return and_(*conditions)
 
 
@@ -121,7 +126,7 @@ class InstanceReader:
         query = self._select_columns(TI.id, Log.event, Log.extra).join(
             Log, is_same_task & (Log.try_number == TI.try_number)
         )
-        is_own_index = or_(Log.map_index == select_map_index(), Log.map_index.is_(None))
+        is_own_index = or_(Log.map_index == build_map_index_column(), Log.map_index.is_(None))
         entries = []
         rows = fetch_rows(query.where(Log.event.in_(_CLOSING_EVENTS), is_own_index))
         for task_id, index, ti_id, event, extra in rows:
@@ -131,7 +136,7 @@ class InstanceReader:
         return entries
 
     def _select_columns(self, *columns: Any) -> AnySelect:
-        return select(TI.task_id, select_map_index(), *columns).select_from(TI).where(self._where)
+        return select(TI.task_id, build_map_index_column(), *columns).select_from(TI).where(self._where)
 
     def _join_xcoms(self, query: AnySelect) -> AnySelect:
         xcom_model: Any = XComModel
@@ -166,7 +171,7 @@ def read_effective_dag_version(ti_id: str) -> tuple[str, str, Any, str | None] |
 
 def read_latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:
     """Return the last iteration of the loop that contains these tasks."""
-    query = select(select_iteration()).select_from(TI).where(TI.task_id.in_(task_ids))
+    query = select(build_iteration_column()).select_from(TI).where(TI.task_id.in_(task_ids))
     rows = fetch_rows(query.where(TI.dag_id == dag_id, TI.run_id == run_id))
     return max((number for (number,) in rows if number is not None), default=None)
 

@@ -13,7 +13,7 @@ from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import Text, cast, event, inspect, select
 from sqlalchemy.orm import Session, object_session
 
-from airflow_handoff._store.records import select_iteration, select_map_index
+from airflow_handoff._store.records import build_iteration_column, build_map_index_column
 from airflow_handoff._store.sql import borrow_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
@@ -149,7 +149,7 @@ def _list_key_columns() -> list[str]:
 def _read_run_instances(session: Session, dag_id: str, run_id: str) -> dict[Any, tuple[Any, ...]]:
     from airflow.models.hitl import HITLDetail
 
-    columns = (TI.task_id, select_map_index(), select_iteration(), TI.state)
+    columns = (TI.task_id, build_map_index_column(), build_iteration_column(), TI.state)
     dates = (TI.start_date, TI.end_date, TI.updated_at)
     key = [getattr(TI, name).label(f"key_{name}") for name in _list_key_columns()]
     query = select(*key, *columns, *dates, cast(HITLDetail.options, Text)).select_from(TI)

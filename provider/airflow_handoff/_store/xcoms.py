@@ -15,8 +15,8 @@ from sqlalchemy import Text, cast, func, select, tuple_
 from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
-    select_iteration,
-    select_map_index,
+    build_iteration_column,
+    build_map_index_column,
 )
 from airflow_handoff._store.sql import fetch_rows, open_read_session, sort_query
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -98,7 +98,7 @@ def _fetch_by_task_key(query: AnySelect, decode_value: Callable[[Any], Any]) -> 
 
 
 def _select_xcom_map_index() -> Any:
-    return select_map_index() if HAS_REGIONS else XComModel.map_index
+    return build_map_index_column() if HAS_REGIONS else XComModel.map_index
 
 
 def _select_xcoms(key: str) -> AnySelect:
@@ -109,7 +109,7 @@ def _select_xcoms(key: str) -> AnySelect:
         XComModel.task_id,
         _select_xcom_map_index().label("map_index"),
     )
-    query = select(*task_columns, select_iteration().label("iteration"), XComModel.value).where(
+    query = select(*task_columns, build_iteration_column().label("iteration"), XComModel.value).where(
         XComModel.key == key
     )
     if not HAS_REGIONS:

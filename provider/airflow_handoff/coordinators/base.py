@@ -18,9 +18,9 @@ from airflow_handoff._airflow.supervisor.config import (
     HAS_COORDINATORS,
     BaseCoordinator,
     NoCoordinators,
-    build_logging_environment,
+    build_settings_environment,
     get_host_environment,
-    list_known_schema_versions,
+    list_candidate_schemas,
     read_newest_schema_version,
 )
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
@@ -293,14 +293,12 @@ class SubprocessCoordinator(Language, Coordinator):
         check_accepts_arguments(self, arguments, launch)
         notes += [(_WARNING, note) for note in launch.notes]
         schema = launch.effective_schema(read_newest_schema_version())
-        version, policy_note = apply_schema_policy(
-            self.schema_policy, schema, list_known_schema_versions(schema)
-        )
+        version, policy_note = apply_schema_policy(self.schema_policy, schema, list_candidate_schemas(schema))
         notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
         environment = build_allowed_environment(
             get_host_environment(),
             pass_env=self.pass_env,
-            env={**build_logging_environment(self.logging_settings), **launch.environment, **self.env},
+            env={**build_settings_environment(self.logging_settings), **launch.environment, **self.env},
         )
         if environment.withheld_names and not self._logged_withheld.is_set():
             self._logged_withheld.set()

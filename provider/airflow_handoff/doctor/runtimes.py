@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, list_known_schema_versions
+from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, list_candidate_schemas
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.bundles.index import Catalogue
 from airflow_handoff.coordinators.languages import Language
@@ -330,7 +330,7 @@ def _check_schema_versions(coordinator: object, catalogue: Catalogue) -> Iterato
             chosen_schema, explanation = apply_schema_policy(
                 getattr(coordinator, "schema_policy", "newest-known"),
                 schema,
-                list_known_schema_versions(schema),
+                list_candidate_schemas(schema),
             )
         except UnsupportedSchema as error:
             yield Finding("schema-skew", "error", str(bundle.path), str(error), "set schema_policy")

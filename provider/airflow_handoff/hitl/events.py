@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from airflow_handoff.hitl.question import SEEN_KEY, Answer, Respondent
-from airflow_handoff.hitl.state import NOTIFY_KEY, REFRESH_ASSIGNEES_KEY, WITHDRAWN, RequestState
+from airflow_handoff.hitl.state import NOTIFY_KEY, REFRESH_ASSIGNEES_KEY, WITHDRAWN_ERROR_TYPE, RequestState
 
 
 class TimerFired(msgspec.Struct, frozen=True):
@@ -21,7 +21,7 @@ class DefaultsApplied(msgspec.Struct, frozen=True):
     """Airflow has answered with the defaults at the deadline."""
 
 
-class Undeliverable(msgspec.Struct, frozen=True):
+class AnswerUndeliverable(msgspec.Struct, frozen=True):
     """An answer was stored that cannot be passed to the task."""
 
     reason: str
@@ -44,7 +44,7 @@ class Withdrawn(msgspec.Struct, frozen=True):
     note: str | None
 
 
-class Lost(msgspec.Struct, frozen=True):
+class WaitFailed(msgspec.Struct, frozen=True):
     """The wait has failed, for example in the trigger."""
 
     error: str
@@ -54,11 +54,11 @@ ResumeEvent = (
     Answer
     | TimerFired
     | DefaultsApplied
-    | Undeliverable
+    | AnswerUndeliverable
     | RefreshAssignees
     | AssigneesChanged
     | Withdrawn
-    | Lost
+    | WaitFailed
 )
 
 
@@ -70,11 +70,11 @@ def parse_event(event: Mapping[str, Any], state: RequestState) -> ResumeEvent:
     error_type = event.get("error_type")
     if error_type == "timeout":
         return _parse_timeout(event)
-    if error_type == WITHDRAWN:
+    if error_type == WITHDRAWN_ERROR_TYPE:
         return Withdrawn(Respondent.from_value(event["by"]), event["note"])
     if error_type == "validation":
-        return Undeliverable(str(event["error"]))
-    return Lost(str(event["error"]))
+        return AnswerUndeliverable(str(event["error"]))
+    return WaitFailed(str(event["error"]))
 
 
 def _parse_timeout(event: Mapping[str, Any]) -> ResumeEvent:

@@ -32,7 +32,7 @@ REFRESH_ASSIGNEES_KEY = "look_up"
 #: Marks a resume event that makes the task notify a new assignee.
 NOTIFY_KEY = "tell"
 #: The ``error_type`` of the resume event for a withdrawn request. The event also has ``by`` and ``note``.
-WITHDRAWN = "withdrawn"
+WITHDRAWN_ERROR_TYPE = "withdrawn"
 #: The XCom key that a task reads to get the previous attempt's ``threads``.
 THREADS = keys.Call.THREADS
 #: Form fields that a callback fills in.

@@ -120,7 +120,7 @@ class TimedOut(msgspec.Struct, frozen=True):
 Verdict = Accepted | Refused
 Timer = Wait | Remind | Escalate | RetryNotifications
 #: These events need no evaluation.
-Instruction = events.RefreshAssignees | events.AssigneesChanged | events.Withdrawn | events.Lost
+Instruction = events.RefreshAssignees | events.AssigneesChanged | events.Withdrawn | events.WaitFailed
 Decision = Verdict | Counted | Timer | TimedOut | Instruction
 
 
@@ -146,7 +146,7 @@ def evaluate_event(
             return decision
         case events.DefaultsApplied():
             return TimedOut()
-        case events.Undeliverable():
+        case events.AnswerUndeliverable():
             return Refused((event.reason,))
     return event
 
@@ -277,7 +277,7 @@ def _count_vote(state: RequestState, rules: Rules, vote: Vote) -> Decision:
         return Rejected(vote, votes)
     if counting.has_quorum(rules, votes):
         return Approved(vote, votes)
-    if counting.is_exhausted(rules, votes, vote.level):
+    if counting.have_all_voted(rules, votes, vote.level):
         return Rejected(vote, votes, exhausted=True)
     if vote.changed or retained_votes != other_votes:
         return Corrected(vote, votes)
@@ -300,10 +300,10 @@ def _refuse_repeated_vote(state: RequestState, vote: Vote) -> Refused | None:
         return None
     by_another = not (existing_vote.respondent or owner).is_same_as(user)
     if by_another and vote.on_behalf_of is not None:
-        return Refused((str(counting.describe_vote(state, owner)),), "voted")
+        return Refused((str(counting.describe_vote_to_voter(state, owner)),), "voted")
     is_correction = vote.approved and not _have_same_values(vote, existing_vote)
     if existing_vote.chosen_options == vote.chosen_options and not is_correction:
-        return Refused((str(counting.describe_vote(state, user)),), "voted")
+        return Refused((str(counting.describe_vote_to_voter(state, user)),), "voted")
     return None
 
 

@@ -107,7 +107,7 @@ def can_fill_slot(rules: Rules, votes: Sequence[Vote], user: Respondent) -> bool
     ) > count_filled_slots(rules, votes)
 
 
-def describe_vote(state: RequestState, user: Respondent) -> str | None:
+def describe_vote_to_voter(state: RequestState, user: Respondent) -> str | None:
     """Describe a user's vote to them: ``you approved; one more is needed.``"""
     vote = state.find_vote(user)
     if vote is None or state.policy is None:
@@ -140,7 +140,7 @@ def describe_missing_approvals(rules: Rules, votes: Sequence[Vote]) -> tuple[str
     return tuple(phrases)
 
 
-def is_exhausted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
+def have_all_voted(rules: Rules, votes: Sequence[Vote], level: int) -> bool:
     """Return whether all users who are eligible at *level* or later have voted."""
     current_users = list_users_at_level(rules, level)
     if not current_users:

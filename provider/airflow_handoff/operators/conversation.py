@@ -160,7 +160,7 @@ class Conversation:
         del self.answered[-1]
         self.finish_latest = None
         self._save_progress(identity)
-        self.runner.discard_answer(resumed_state, Refused((reason,), answer=answer))
+        self.runner.discard_answer_and_reopen(resumed_state, Refused((reason,), answer=answer))
 
     def _save_progress(self, identity: Mapping[str, Any]) -> None:
         """Save the answers so far and the current question in the resume kwargs."""

@@ -470,7 +470,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if new_state.result is not None:
             retained["result"] = new_state.result.model_copy(update={"notice": notice})
         new_state = new_state.model_copy(update=retained).replace_question(question)
-        runner.discard_answer(new_state, Refused((reason,), answer=answer))
+        runner.discard_answer_and_reopen(new_state, Refused((reason,), answer=answer))
 
     def _build_return_value(
         self, runner: RequestRunner, state: RequestState, answer: Answer, standard_result: dict[str, Any]

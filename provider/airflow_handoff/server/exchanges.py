@@ -38,7 +38,7 @@ class BufferedResponse:
         except ValueError:
             return None
 
-    def replace_json(self, content: Any, status: int = 0) -> BufferedResponse:
+    def copy_with_json(self, content: Any, status: int = 0) -> BufferedResponse:
         """Return a copy with a new JSON body and, optionally, a new status."""
         body = json.dumps(content).encode()
         headers = [header for header in self.headers if header[0].lower() not in _BODY_HEADERS]

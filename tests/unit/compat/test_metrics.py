@@ -28,7 +28,7 @@ def series(monkeypatch: pytest.MonkeyPatch) -> Mapping[str, set[str]]:
     logger: Any = importlib.import_module(f"{place}.otel_logger").SafeOtelLogger
     reader = InMemoryMetricReader()
     stats = logger(MeterProvider(metric_readers=[reader], shutdown_on_exit=False), "airflow")
-    for name, value in {"are_on": True, "_tagged": True, "_stats": stats}.items():
+    for name, value in {"is_enabled": True, "_supports_tags": True, "_get_stats_client": stats}.items():
         monkeypatch.setattr(metrics, name, lambda value=value: value)
     page = (FOLDER.parent / "operations/observability.md").read_text()
     for name, kind, tags in re.findall(

@@ -17,7 +17,7 @@ class Vault(BaseSecretsBackend):
     def get_config(self, key):
         return {"handoff/links": "from-the-backend"}.get(key)
 """
-READ = "from airflow_handoff.compat.secrets import link_keys; print(link_keys())"
+READ = "from airflow_handoff.compat.secrets import read_link_keys; print(read_link_keys())"
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,9 @@ def assert_conforms(report, manifest):
     remedy = "Run `make evidence` and commit the result."
     recorded = read_evidence_beside(manifest)
     assert recorded is not None, remedy
-    current = report.evidence(recorded.supervisor, recorded.date)  # Only different results need new evidence.
+    current = report.build_evidence(
+        recorded.supervisor, recorded.date
+    )  # Only different results need new evidence.
     assert evidence_text(current) == evidence_text(recorded), remedy
 
 

@@ -28,7 +28,7 @@ from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
 from airflow_handoff.hitl.policy import EscalationStep
 from airflow_handoff.hitl.question import FormField, Question, Respondent
 from airflow_handoff.hitl.signature import is_genuine
-from airflow_handoff.hitl.state import THREADS, WITHDRAWN, RequestState, ShownResult
+from airflow_handoff.hitl.state import THREADS, WITHDRAWN_ERROR_TYPE, RequestState, ShownResult
 from airflow_handoff.notifications import builder as builder_module
 from airflow_handoff.notifications.base import NotSent, RequestNotifier, truncate_at_word
 from airflow_handoff.notifications.builder import NothingAsked, Notification, build_notifications
@@ -523,7 +523,12 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
         for _ in range(2):
             later = aged(suspended_with(suspended), timedelta(hours=1))
             suspended = driver.resume_with(task, {**suspended.kwargs, **later.to_kwargs(), "event": TIMEOUT})
-        withdrawn = {"error": "", "error_type": WITHDRAWN, "by": "zoe [EU]", "note": "Ordered twice"}
+        withdrawn = {
+            "error": "",
+            "error_type": WITHDRAWN_ERROR_TYPE,
+            "by": "zoe [EU]",
+            "note": "Ordered twice",
+        }
         assert driver.resume(task, suspended, withdrawn).state == "failed"
         driver.resume(
             task, suspended, event("Approve", user={"id": "mira", "name": "mira"}, comment="<b>Fine.")

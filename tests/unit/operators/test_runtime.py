@@ -186,7 +186,7 @@ def test_the_decorator_binds_by_the_signature():
     assert operator.task_id == "price"
     assert operator.retries == 3
     assert operator.runtime == "pricing"
-    assert dict(operator._arguments({})) == {"day": "{{ ds }}", "rows": [1], "limit": 10}
+    assert dict(operator._collect_arguments({})) == {"day": "{{ ds }}", "rows": [1], "limit": 10}
     assert "op_kwargs" in operator.template_fields
 
 
@@ -199,7 +199,7 @@ def test_context_parameters_are_passed():
 
         asked = price([1]).operator, price([1], ds="2026-01-01").operator
     context = {"run_id": "march", "ds": "2026-03-02", "ti": object()}
-    assert [list(operator._arguments(context).values()) for operator in asked] == [
+    assert [list(operator._collect_arguments(context).values()) for operator in asked] == [
         [[1], "2026-03-02", "march"],
         [[1], "2026-01-01", "march"],
     ]

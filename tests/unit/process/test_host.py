@@ -47,7 +47,7 @@ class Listener:
         self.is_connected = False
         self.on_comm: Callable[[bytes], None] = lambda data: None
 
-    def connected(self) -> None:
+    def handle_connect(self) -> None:
         """Record the connection."""
         self.is_connected = True
 
@@ -56,20 +56,20 @@ class Listener:
         if not data:
             self.ended.add(name)
 
-    def comm(self, data: bytes) -> None:
+    def receive_comm(self, data: bytes) -> None:
         """Record the data."""
         self._hear("comm", data)
         self.on_comm(data)
 
-    def logs(self, data: bytes) -> None:
+    def receive_logs(self, data: bytes) -> None:
         """Record the data."""
         self._hear("logs", data)
 
-    def stdout(self, data: bytes) -> None:
+    def receive_stdout(self, data: bytes) -> None:
         """Record the data."""
         self._hear("stdout", data)
 
-    def stderr(self, data: bytes) -> None:
+    def receive_stderr(self, data: bytes) -> None:
         """Record the data."""
         self._hear("stderr", data)
 
@@ -322,7 +322,7 @@ def test_slow_receiver_gets_all_output(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host_module, "time", SimpleNamespace(monotonic=lambda: clock[0]))
 
     class Slow(Listener):
-        def logs(self, data: bytes) -> None:
+        def receive_logs(self, data: bytes) -> None:
             time.sleep(0.05)  # meanwhile the runtime ends, and its watchdog says so
             clock[0] += 2 * host_module.DRAIN_IDLE_SECONDS
             super().logs(data)

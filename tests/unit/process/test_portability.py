@@ -37,8 +37,12 @@ def test_program_runs_without_linux_features(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.delattr(socket, "AF_NETLINK", raising=False)
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     output, messages = bytearray(), []
-    channels = dict.fromkeys(("comm", "logs", "stdout", "stderr"), output.extend)
-    with contextlib.closing(Host(SimpleNamespace(connected=lambda: host.send(b"!"), **channels))) as host:
+    channels = dict.fromkeys(
+        ("receive_comm", "receive_logs", "receive_stdout", "receive_stderr"), output.extend
+    )
+    with contextlib.closing(
+        Host(SimpleNamespace(handle_connect=lambda: host.send(b"!"), **channels))
+    ) as host:
         handle = host._handle_control
         host._handle_control = lambda message: (messages.append(message), handle(message))
         host.launch([sys.executable, "-c", PROGRAM], {"PATH": os.environ["PATH"]}, startup_timeout=60)

@@ -180,7 +180,7 @@ def test_rows_cannot_be_excluded_unless_that_is_allowed(driver):
     """Airflow's endpoint accepts any form values."""
     approval = Approval(driver, items(A=1, B=2), list[Item], row_key="id", edit=True)
     assert "excluded_rows" in approval.approve(excluded_rows={"B": "No"}).refusal
-    assert approval.review.checked({"excluded_rows": {"B": "No"}})[1]
+    assert approval.review.validate_patch({"excluded_rows": {"B": "No"}})[1]
 
 
 class Overdue(BaseModel):

@@ -100,7 +100,7 @@ def running(env: Mapping[str, str], build: Callable[[], Api]) -> Iterator[tuple[
         connect()
         from airflow_handoff.server.services.answers.answer import AnswerService
 
-        AnswerService.from_settings.cache_clear()  # another test may have built our routes with other settings
+        AnswerService.from_settings.cache_clear()  # Another test may have used other settings.
         app = build()
     try:
         yield app, env

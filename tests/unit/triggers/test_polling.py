@@ -56,11 +56,11 @@ class ScriptedRequest:
         self.heard_in: list[str] = []
         self.hung: list[float] = []
 
-    def seconds_left(self) -> float | None:
+    def get_seconds_left(self) -> float | None:
         """Return what is left of the deadline."""
         return None if self.deadline is None else self.deadline - now()
 
-    async def read(self) -> str | None:
+    async def poll(self) -> str | None:
         """Answer as scripted."""
         self.ledger.reads.append((now(), self.name))
         try:
@@ -74,11 +74,11 @@ class ScriptedRequest:
             return "answered"
         return "timed out" if self.deadline is not None and self.deadline <= now() else None
 
-    def read_hangs(self, seconds: float) -> None:
+    def report_stuck_poll(self, seconds: float) -> None:
         """Record the reported failure."""
         self.hung.append(seconds)
 
-    def read_failed(self, error: Exception, failures: int) -> None:
+    def report_poll_error(self, error: Exception, failures: int) -> None:
         """Record the reported failure and its context."""
         self.failures.append(failures)
         self.heard_in.append(WHO.get())
@@ -126,7 +126,7 @@ class BusyAfterwards(ScriptedRequest):
 
     free_at = 0.0
 
-    async def read(self) -> str | None:
+    async def poll(self) -> str | None:
         """Wait until the channel is free, so a poll's duration does not reveal its cost."""
         await asyncio.sleep(max(BusyAfterwards.free_at - now(), 0.0))
         BusyAfterwards.free_at = now() + self.takes

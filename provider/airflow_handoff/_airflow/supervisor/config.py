@@ -19,9 +19,9 @@ __all__ = [
     "SCHEMA_WITH_ARGUMENTS",
     "BaseCoordinator",
     "NoCoordinators",
-    "build_logging_environment",
+    "build_settings_environment",
     "get_host_environment",
-    "list_known_schema_versions",
+    "list_candidate_schemas",
     "read_json_option",
 ]
 
@@ -87,7 +87,7 @@ def _list_translatable_schemas() -> tuple[str, ...]:
     return tuple(str(version) for version in get_schema_version_migrator()._version_values)
 
 
-def list_known_schema_versions(schema: str | None = None) -> tuple[str, ...]:
+def list_candidate_schemas(schema: str | None = None) -> tuple[str, ...]:
     """
     Return the supervisor schemas that Airflow can translate, newest first.
 
@@ -107,7 +107,7 @@ def _import_conf() -> Any:
     return conf
 
 
-def build_logging_environment(settings: Iterable[str] = ()) -> dict[str, str]:
+def build_settings_environment(settings: Iterable[str] = ()) -> dict[str, str]:
     """
     Return Airflow's logging settings, and others that SDKs read, as environment variables.
 

@@ -73,7 +73,7 @@ def extend_hitl_details(exchange: Exchange) -> BufferedResponse:
                 _hide_patch_fields(detail, requests)
     if is_guarded:
         shown_question.add_markers(details, requests)
-    return reply.replace_json(content)
+    return reply.copy_with_json(content)
 
 
 def _add_marker_cookie(

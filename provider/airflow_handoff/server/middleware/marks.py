@@ -249,7 +249,7 @@ async def _remove_denied_runs(
     async def add_errors(reply: BufferedResponse) -> None:
         content = reply.parse_json()
         content["update"]["errors"] += errors
-        reply = reply.replace_json(content)
+        reply = reply.copy_with_json(content)
         await send({"type": "http.response.start", "status": reply.status, "headers": list(reply.headers)})
         await send({"type": "http.response.body", "body": reply.body})
 

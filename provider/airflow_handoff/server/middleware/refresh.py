@@ -53,7 +53,7 @@ def _replace_question(exchange: Exchange, ti_id: str, question: dict[str, Any]) 
     if resumes_at_once and isinstance(content.get("params"), dict):
         # This flag is for the task only, and is not stored in the row.
         content["params"] = {**content["params"], RESUMES_KEY: {"value": True}}
-    return exchange.response.replace_json(content)
+    return exchange.response.copy_with_json(content)
 
 
 def _record_unknown_assignees(record: records.RequestRecord, upsert: dict[str, Any]) -> None:

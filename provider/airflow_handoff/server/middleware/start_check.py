@@ -39,7 +39,7 @@ def check_start(exchange: Exchange) -> BufferedResponse:
             UNCHECKED_START_COUNTS[type(error).__name__] += 1
             return reply
         # The worker repeats the call, and Airflow accepts a duplicate start.
-        return reply.replace_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
+        return reply.copy_with_json({"detail": "The Handoff plugin failed. Check the API server log."}, 503)
     if denial is None:
         return reply
     state, reason = denial
@@ -47,6 +47,6 @@ def check_start(exchange: Exchange) -> BufferedResponse:
         # With any other state, the container fails, and the executor keeps it or launches another.
         # This one makes the worker log that the task was cleared, so other executors get the real state.
         state = "restarting"
-    return reply.replace_json(
+    return reply.copy_with_json(
         {"detail": {"reason": "invalid_state", "message": reason, "previous_state": state}}, 409
     )

@@ -51,7 +51,7 @@ def _list_requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
 
 
 _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
-    Call.ATTEMPTS: recovery.describe_attempts,
+    Call.ATTEMPTS: recovery.read_attempts_info,
     Call.CHECKS_STARTS: lambda _: settings.get_boolean("start_check"),
     Call.DELAYED_ANSWERS: lambda record: {"tickets": len(tickets.read_tickets(record))},
     Call.REASSIGNMENTS: recovery.read_reassignments,
@@ -75,7 +75,7 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
         {"id": account.id, "name": account.username}
         for account in accounts.list_role_members(decode_json(argument))
     ],
-    Call.SUPERSEDED_BY: lambda record, argument: superseding.find_superseding_run(
+    Call.SUPERSEDED_BY: lambda record, argument: superseding.build_superseded_reply(
         record, decode_json(argument)
     ),
     # Airflow would log an empty list as a missing XCom.
@@ -103,7 +103,7 @@ def serve_read(exchange: Exchange) -> BufferedResponse:
     except Exception:
         return _build_retry_response(exchange)
     if value or reply.status == 200:
-        return reply.replace_json({"key": key, "value": value or None}, 200)
+        return reply.copy_with_json({"key": key, "value": value or None}, 200)
     return reply
 
 
@@ -148,7 +148,7 @@ def _append_run_note(record: RequestRecord, value: object) -> None:
 def _build_retry_response(exchange: Exchange) -> BufferedResponse:
     """Make the worker retry. Airflow's own response would look as if nothing had been recorded."""
     log.exception("Could not serve %s for a worker", _get_xcom_key(exchange))
-    return exchange.response.replace_json(
+    return exchange.response.copy_with_json(
         {"detail": "The Handoff plugin failed. Check the API server log."}, 503
     )
 

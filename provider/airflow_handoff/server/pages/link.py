@@ -23,7 +23,7 @@ from airflow_handoff._store import records
 from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import describe_vote, list_current_votes
+from airflow_handoff.hitl.votes import describe_vote_to_voter, list_current_votes
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.limits import RateLimiter
 from airflow_handoff.server.pages import forms
@@ -31,7 +31,7 @@ from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.localization import read_browser_formats
 from airflow_handoff.server.pages.request import downloads, receipt, view
-from airflow_handoff.server.pages.status import describe_status, explain_closure
+from airflow_handoff.server.pages.status import read_closure_reason, read_status
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
@@ -103,7 +103,7 @@ class VerifiedLink:
 
     def is_used(self, request: StoredRequest) -> bool:
         """Return whether its user has voted through a link since this one was sent."""
-        state = request.apply_pending_vote().state
+        state = request.copy_with_vote_counted().state
         made_at = self.claim.created_at
         if state is None:
             return False
@@ -122,7 +122,7 @@ class VerifiedLink:
         """Return whether the link must no longer give access to the request's content."""
         if self.is_expired or self.is_used(request):
             return True
-        return describe_status(request.apply_pending_vote()).kind != "pending"
+        return read_status(request.copy_with_vote_counted()).kind != "pending"
 
 
 def _verify_link(
@@ -194,12 +194,12 @@ def _load_request(link: VerifiedLink) -> StoredRequest:
 def _explain_outdated_link(link: VerifiedLink, request: StoredRequest) -> str:
     row = request.record.row
     if request.status is RequestStatus.OVER and row and not row.responded_at:
-        return explain_closure(request)
+        return read_closure_reason(request)
     vote = request.state.find_vote(to_respondent(link.user)) if request.state else None
     if vote is not None and vote.changed:
         next_approvers = receipt.describe_next_approvers(request)
         return f"Your approval has counted, with your corrections. {next_approvers}".strip()
-    return _explain_change(request.apply_pending_vote().state) or _GONE_MESSAGE
+    return _explain_change(request.copy_with_vote_counted().state) or _GONE_MESSAGE
 
 
 def _load_request_keeping_input(link: VerifiedLink, form_data: forms.FormData) -> StoredRequest:
@@ -289,7 +289,7 @@ def _render_outcome_page(
     )
     if stored_request.status is RequestStatus.OVER:
         page["current"] = find_pending_page_url(request, stored_request.record)
-    state = stored_request.apply_pending_vote().state
+    state = stored_request.copy_with_vote_counted().state
     page["title"] = "This request is closed"
     if page["status"].kind == "checking":
         page["title"] = "The answer is being validated"
@@ -298,8 +298,8 @@ def _render_outcome_page(
     if state and page["status"].kind == "pending":
         user = to_respondent(link.user, state.question.assigned_users)
         vote = state.find_vote(user)
-        page["own_vote"] = capitalize_first(describe_vote(state, user) or "") if vote else ""
-        is_valid = not link.is_expired and stored_request.apply_pending_vote().digest == link.claim.digest
+        page["own_vote"] = capitalize_first(describe_vote_to_voter(state, user) or "") if vote else ""
+        is_valid = not link.is_expired and stored_request.copy_with_vote_counted().digest == link.claim.digest
         page["may_reject"] = is_valid and vote is not None and vote.approved
     return render_page(request, "outcome.html", status, page=page, who=link.claim.user.name, by_link=True)
 

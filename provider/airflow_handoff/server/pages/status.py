@@ -65,7 +65,7 @@ def describe_choice(options: Sequence[str]) -> str:
     return _VERBS.get(tuple(options)) or f"chose {', '.join(options)}"
 
 
-def describe_status(request: StoredRequest, names: DisplayNames | None = None) -> Status:
+def read_status(request: StoredRequest, names: DisplayNames | None = None) -> Status:
     """Summarize who the request is waiting for, who answered it, or why it is closed."""
     row = request.record.row
     status = request.status
@@ -83,8 +83,8 @@ def describe_status(request: StoredRequest, names: DisplayNames | None = None) -
         respondent_name = names[row.responded_by["name"]] if row.responded_by else None
         return build_answer_status(row.chosen_options, respondent_name)
     if status is RequestStatus.OVER:
-        return Status("closed", explain_closure(request))
-    if status is RequestStatus.BUSY and (withdrawal_message := withdrawal.describe_withdrawal(request)):
+        return Status("closed", read_closure_reason(request))
+    if status is RequestStatus.BUSY and (withdrawal_message := withdrawal.read_withdrawal_message(request)):
         return Status("closed", withdrawal_message)
     return Status("pending", _describe_pending_assignees(request, names))
 
@@ -95,7 +95,7 @@ def _describe_task_that_never_asked(request: StoredRequest) -> Status:
         kind = outcome.removesuffix("_by_rule")
         return Status(kind, f"{kind.capitalize()} by rule, without asking")
     if outcome:
-        return Status("closed", explain_closure(request))
+        return Status("closed", read_closure_reason(request))
     if request.record.state == "failed":
         return Status("closed", "This task failed before asking.")
     return Status("closed", "This task finished without asking.")
@@ -190,9 +190,9 @@ def _join_names(names: list[str], conjunction: str, display_names: DisplayNames)
     return "".join(labels) or "an answer"
 
 
-def explain_closure(request: StoredRequest) -> str:
+def read_closure_reason(request: StoredRequest) -> str:
     """Explain why a request ended without an answer."""
-    if withdrawal_message := withdrawal.describe_withdrawal(request):
+    if withdrawal_message := withdrawal.read_withdrawal_message(request):
         return withdrawal_message
     outcome = read_outcomes([request]).get(request.record.ti_id)
     if outcome is None:

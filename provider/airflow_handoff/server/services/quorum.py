@@ -21,7 +21,7 @@ from airflow_handoff.hitl.votes import has_quorum
 from airflow_handoff.server.services.request import StoredRequest
 
 
-def describe_unreachable_quorums(requests: Sequence[StoredRequest]) -> list[str]:
+def find_quorum_warnings(requests: Sequence[StoredRequest]) -> list[str]:
     """Return for each pending request why its quorum is out of reach, or an empty string."""
     states = [_get_state_with_quorum(request) for request in requests]
     names: set[str] = set()
@@ -44,7 +44,7 @@ def describe_unreachable_quorums(requests: Sequence[StoredRequest]) -> list[str]
 
 def _get_state_with_quorum(request: StoredRequest) -> RequestState | None:
     """Return the state of a request, or ``None`` unless it needs several approvals."""
-    state = request.apply_pending_vote().state
+    state = request.copy_with_vote_counted().state
     if state and state.policy and needed_approvals(state.policy) > 1:
         return state
     return None

@@ -124,7 +124,7 @@ class StoredRequest:
             return RequestStatus.ANSWERED
         return RequestStatus.OPEN if is_suspended else RequestStatus.BUSY
 
-    def compute_wait_seconds(self, now: datetime, resume_delay: timedelta) -> float:
+    def compute_resume_wait(self, now: datetime, resume_delay: timedelta) -> float:
         """Return the seconds to wait before checking again, or 0 if it is safe to answer.
 
         Up to Airflow 3.3, the scheduler fails a task that is queued again before it has seen the previous
@@ -209,7 +209,7 @@ class StoredRequest:
         )
         return decision if will_reopen else None
 
-    def apply_pending_vote(self) -> StoredRequest:
+    def copy_with_vote_counted(self) -> StoredRequest:
         """Return the request as it will be once the vote in its row is counted."""
         decision = self.vote_being_counted
         row = self.record.row

@@ -37,7 +37,7 @@ def read_file(source: RequestRecord | TaskKey, file: File) -> bytes | None:
     return unpack_content(file_contents.read_from_audit_log(source, file.sha256), file.sha256)
 
 
-def read_table(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
+def load_table_review(source: RequestRecord | TaskKey, table: ShownTable) -> Review | None:
     """Return a table with its rows, or ``None`` if no copy of them is left."""
     return Review.load(table, lambda file: read_file(source, file))
 

@@ -30,8 +30,8 @@ from airflow_handoff.server.services.answers.answer import AnswerService, NotSav
 from airflow_handoff.server.services.answers.validation import (
     Submission,
     capitalize_first,
-    describe_restriction,
     evaluate_answer,
+    find_restriction,
     require_answerable,
 )
 from airflow_handoff.server.services.audit import reading
@@ -214,7 +214,7 @@ def _open_modal(client: Any, interaction: Interaction) -> None:
     )
     try:
         request, user = _authorize_interaction(interaction)
-        restriction = describe_restriction(request, Viewer(user))
+        restriction = find_restriction(request, Viewer(user))
         click = interaction.click
         if set(restriction.options) >= set(request.question.options):
             raise ApiError(403, restriction.reason)
@@ -242,7 +242,7 @@ def _authorize_interaction(interaction: Interaction) -> tuple[StoredRequest, Sig
     click = interaction.click
     if (record := records.read_attempt(str(click.ti_id))) is None:
         raise ApiError(410, _OUTDATED_MESSAGE)
-    request = StoredRequest.from_record(record).apply_pending_vote()
+    request = StoredRequest.from_record(record).copy_with_vote_counted()
     state = request.state
     if state is None or record.row is None:
         if record.state == "running":

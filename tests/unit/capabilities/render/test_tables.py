@@ -164,10 +164,11 @@ def test_output_is_deterministic(form: str) -> None:
     """Also in another process with another hash seed."""
     program = (
         "import sys; from pathlib import Path\n"
-        "from airflow_handoff.capabilities.config import SdkSource, Target\n"
+        "from airflow_handoff.capabilities.config import SdkSource, MatrixTarget\n"
         "from airflow_handoff.capabilities.project import Project\n"
-        "p = Project(tuple(SdkSource(Path(a)) for a in sys.argv[2:])); t = Target(Path('-'), sys.argv[1])\n"
-        "w = p.file_renderer(t); sys.stdout.buffer.write((w() if w else p.section(t)('matrix')).encode())"
+        "p = Project(tuple(SdkSource(Path(a)) for a in sys.argv[2:])); t = MatrixTarget(Path('-'), sys.argv[1])\n"
+        "w = p.build_file_renderer(t); "
+        "sys.stdout.buffer.write((w() if w else p.build_region_renderer(t)('matrix')).encode())"
     )
     manifests = [str(DATA / name) for name in MANIFESTS[:3]]
     outputs = {

@@ -46,8 +46,8 @@ class InProcessHost:
     def launch(self, command, environment, directory, **options):
         """Prepare the modules through which the program reaches its surroundings."""
         sockets = {
-            1: SimpleNamespace(sendall=partial(self._deliver, self._run.comm), recv=self._receive),
-            2: SimpleNamespace(sendall=partial(self._deliver, self._run.logs)),
+            1: SimpleNamespace(sendall=partial(self._deliver, self._run.receive_comm), recv=self._receive),
+            2: SimpleNamespace(sendall=partial(self._deliver, self._run.receive_logs)),
         }
         unpack = partial(msgpack.unpackb, object_hook=partial(WatchedMap, self._keys_read))
         self._modules = {
@@ -57,9 +57,9 @@ class InProcessHost:
             "msgpack": SimpleNamespace(packb=msgpack.packb, unpackb=unpack),
         }
 
-    def step(self, timeout):
+    def handle_events(self, timeout):
         """Run the whole program."""
-        self._run.connected()
+        self._run.handle_connect()
         try:
             exec(PROGRAM, {"__builtins__": {**vars(builtins), "__import__": self._import_module}})
             self.exit_code = 0

@@ -86,26 +86,26 @@ def test_without_a_row_nothing_was_asked():
 def test_resume_delay_elapses():
     """An answer is accepted once the delay has passed."""
     assert (
-        StoredRequest.from_record(replace(SUSPENDED, updated_at=ago(3))).compute_wait_seconds(NOW, SETTLE)
+        StoredRequest.from_record(replace(SUSPENDED, updated_at=ago(3))).compute_resume_wait(NOW, SETTLE)
         == 5.0
     )
-    assert StoredRequest.from_record(SUSPENDED).compute_wait_seconds(NOW, SETTLE) == 0.0
+    assert StoredRequest.from_record(SUSPENDED).compute_resume_wait(NOW, SETTLE) == 0.0
 
 
 def test_resume_delay_waits_for_scheduler():
     """A lagging scheduler has not handled the process exit yet."""
     old = replace(SUSPENDED, updated_at=ago(20))
     assert (
-        StoredRequest.from_record(replace(old, scheduler_seen_at=ago(15))).compute_wait_seconds(NOW, SETTLE)
+        StoredRequest.from_record(replace(old, scheduler_seen_at=ago(15))).compute_resume_wait(NOW, SETTLE)
         == HEARTBEAT_POLL_SECONDS
     )
     assert (
-        StoredRequest.from_record(replace(old, scheduler_seen_at=ago(12))).compute_wait_seconds(NOW, SETTLE)
+        StoredRequest.from_record(replace(old, scheduler_seen_at=ago(12))).compute_resume_wait(NOW, SETTLE)
         == 0.0
     )
     much = replace(old, updated_at=ago(40), scheduler_seen_at=ago(10))
     assert (
-        StoredRequest.from_record(much).compute_wait_seconds(NOW, timedelta(seconds=33))
+        StoredRequest.from_record(much).compute_resume_wait(NOW, timedelta(seconds=33))
         == HEARTBEAT_POLL_SECONDS
     )
 
@@ -114,13 +114,13 @@ def test_resume_delay_waits_for_scheduler():
 def test_a_scheduler_that_is_gone_is_not_waited_for(seen):
     """Its successor knows nothing of the old process."""
     old = replace(SUSPENDED, updated_at=ago(20), scheduler_seen_at=seen)
-    assert StoredRequest.from_record(old).compute_wait_seconds(NOW, SETTLE) == 0.0
+    assert StoredRequest.from_record(old).compute_resume_wait(NOW, SETTLE) == 0.0
 
 
 def test_zero_disables_resume_delay():
     """Answers are delivered immediately."""
     assert (
-        StoredRequest.from_record(replace(SUSPENDED, updated_at=NOW)).compute_wait_seconds(NOW, timedelta(0))
+        StoredRequest.from_record(replace(SUSPENDED, updated_at=NOW)).compute_resume_wait(NOW, timedelta(0))
         == 0.0
     )
 

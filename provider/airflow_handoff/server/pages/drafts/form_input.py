@@ -269,7 +269,7 @@ def build_submission(
     :raises InvalidForm: If a field is invalid, unless the user rejects an approval.
     :raises ConfirmationRequired: If the form is not the summary, and the answer needs one.
     """
-    current_request = request.apply_pending_vote()
+    current_request = request.copy_with_vote_counted()
     require_answerable(current_request)
     user_input = FormInput.from_form_data(current_request, form_data)
     if not user_input.is_current and (current_request.question.form or user_input.review):

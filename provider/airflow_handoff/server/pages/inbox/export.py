@@ -123,7 +123,7 @@ class _ExportWriter:
 
     def _authorize_dags(self, dag_ids: set[str]) -> None:
         if new_dags := dag_ids - self._checked_dags:
-            audited_dags, restricted_dags = reading.split_dags_by_permission(self._user, new_dags)
+            audited_dags, restricted_dags = reading.find_audited_and_restricted_dags(self._user, new_dags)
             self._checked_dags |= new_dags
             self._audited_dags |= audited_dags
             self._restricted_dags |= restricted_dags
@@ -141,6 +141,6 @@ class _ExportWriter:
         warnings = [
             reading.describe_restricted_dags(self._restricted_dags),
             *reading.describe_unreadable_entries(self._unreadable_entries),
-            *decisions.describe_gaps(self._user, filters),
+            *decisions.find_export_gaps(self._user, filters),
         ]
         self._book.add_about_sheet(about, [text for text in warnings if text])

@@ -32,7 +32,7 @@ from airflow_handoff.server.pages.status import (
     build_answer_status,
     classify_answer,
     describe_task_result,
-    explain_closure,
+    read_closure_reason,
 )
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import corrected_cells, effects, history, reading, snapshots
@@ -128,7 +128,7 @@ def _describe_status(attempt: RecordedAttempt, names: users.DisplayNames) -> Sta
             return Status("closed", "Closed, but its record cannot be read")
         return Status("closed", "Closed without a recorded outcome")
     if row.responded_at is None:
-        return Status("closed", explain_closure(attempt.request))
+        return Status("closed", read_closure_reason(attempt.request))
     respondent_name = names[row.responded_by["name"]] if row.responded_by else None
     return build_answer_status(row.chosen_options, respondent_name)
 

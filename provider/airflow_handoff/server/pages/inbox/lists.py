@@ -46,12 +46,12 @@ from airflow_handoff.server.pages.localization import parse_date_range, read_bro
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.status import (
     build_outcome_status,
-    describe_status,
     describe_task_result,
     read_requester_names,
+    read_status,
 )
 from airflow_handoff.server.services import quorum
-from airflow_handoff.server.services.answers.validation import describe_restriction
+from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import history
 from airflow_handoff.server.services.lists import inbox
 from airflow_handoff.server.services.lists.runs import Outcome, read_outcomes
@@ -259,7 +259,7 @@ def _build_inbox_content(request: Request, user: BaseUser, query: ListQuery) -> 
     abandoned = flag_inactive_assignee_lists(
         [hitl_row.assignees if hitl_row else () for hitl_row in hitl_rows]
     )
-    quorum_warnings = quorum.describe_unreachable_quorums(page.requests)
+    quorum_warnings = quorum.find_quorum_warnings(page.requests)
     rows = []
     viewer = Viewer(user)
     dag_ids = {stored_request.record.dag_id for stored_request in page.requests if is_selectable}
@@ -269,7 +269,7 @@ def _build_inbox_content(request: Request, user: BaseUser, query: ListQuery) -> 
     names = users.DisplayNames(user)
     requesters = read_requester_names(page.requests)
     for index, stored_request in enumerate(page.requests):
-        row = _build_row(stored_request.apply_pending_vote(), formats, abandoned[index], names)
+        row = _build_row(stored_request.copy_with_vote_counted(), formats, abandoned[index], names)
         row |= {"url": build_page_url(request, stored_request.record), "requester": names[requesters[index]]}
         if quorum_warnings[index] and row["status"].kind == "pending":
             row |= {"warning": row["warning"] or "Quorum cannot be met", "notes": [quorum_warnings[index]]}
@@ -293,7 +293,7 @@ def _get_batch_audience(user: BaseUser) -> str:
 def _build_row(
     request: StoredRequest, formats: Formats, abandoned: bool, names: users.DisplayNames
 ) -> dict[str, Any]:
-    status = describe_status(request, names)
+    status = read_status(request, names)
     state = request.state
     row = {
         "subject": request.question.subject,
@@ -345,7 +345,7 @@ def _build_preview(request: StoredRequest, formats: Formats) -> str:
 
 
 def _build_selection_fields(request: StoredRequest, viewer: Viewer, formats: Formats) -> dict[str, Any]:
-    restriction = describe_restriction(request, viewer)
+    restriction = find_restriction(request, viewer)
     reason = batch.find_review_reason(request)
     is_denied = set(restriction.options) >= set(request.question.options)
     return {
@@ -364,7 +364,7 @@ def _build_answer_fields(
         return {}
     return {
         "subject": row.subject,
-        "status": build_outcome_status(outcome, describe_status(request, names), names),
+        "status": build_outcome_status(outcome, read_status(request, names), names),
         "answered_at": row.responded_at,
         "deadline": None,
         "result": describe_task_result(request, outcome),

@@ -11,7 +11,7 @@ from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
 from airflow_handoff.hitl.question import APPROVE, REJECT, Respondent
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.hitl.values import shorten_text
-from airflow_handoff.server.pages.status import Status, classify_answer, describe_choice, describe_status
+from airflow_handoff.server.pages.status import Status, classify_answer, describe_choice, read_status
 from airflow_handoff.server.pages.table import index, sums
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest
@@ -65,7 +65,7 @@ def describe_released_rows(review: Review, patch: Patch, formats: Formats) -> st
 
 def describe_next_approvers(request: StoredRequest) -> str:
     """Return who must answer once the latest vote has counted, or an empty string if no one must."""
-    status = describe_status(request.apply_pending_vote())
+    status = read_status(request.copy_with_vote_counted())
     return f"{status.text}." if status.kind == "pending" else ""
 
 

@@ -19,7 +19,7 @@ from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.pages.request import timeline
-from airflow_handoff.server.pages.status import Status, describe_status, read_final_status
+from airflow_handoff.server.pages.status import Status, read_final_status, read_status
 from airflow_handoff.server.pages.users import DisplayNames
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists import approval_keys
@@ -169,6 +169,6 @@ def _match_map_indexes(record: RequestRecord) -> dict[str, int]:
 
 def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) -> Stage:
     query = build_page_query(request.record)
-    status = read_final_status(request, describe_status(request, names), names)
+    status = read_final_status(request, read_status(request, names), names)
     answers, _ = timeline.build_answer_timeline(request, formats)
     return Stage(request.question.subject, query, status, answers, request.task_key)

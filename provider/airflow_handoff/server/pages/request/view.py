@@ -38,17 +38,17 @@ from airflow_handoff.server.pages.request import attachments, content, receipt, 
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.status import (
     Status,
-    describe_status,
     describe_task_result,
     read_final_status,
     read_requester_name,
+    read_status,
 )
 from airflow_handoff.server.pages.table import actions, corrections, index, summary
 from airflow_handoff.server.pages.table.grid import Grid
 from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
-from airflow_handoff.server.services.answers.validation import capitalize_first, describe_restriction
+from airflow_handoff.server.services.answers.validation import capitalize_first, find_restriction
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -88,7 +88,7 @@ def build_page(
     names = users.DisplayNames(logged_in_user)
     page["names"] = names
     row = request.record.row
-    status = describe_status(request, names)
+    status = read_status(request, names)
     page |= {"request": request, "requester": names[read_requester_name(request)], "status": status}
     page["timeline"], page["withheld"] = timeline.build_timeline(request, formats, logged_in_user)
     page["stages"] = stages.read_earlier_stages(request, user, formats)
@@ -146,7 +146,7 @@ def build_outcome_page(
     """Like :func:`build_page`, but with only the status, for a link that has ended."""
     request = _apply_visible_vote(request, user)
     names = users.DisplayNames()
-    status = describe_status(request, names)
+    status = read_status(request, names)
     page |= {"request": request, "names": names, "status": status}
     page |= _build_error_feedback(page, user, form_data, error, keeps_input=False)
     if status.kind != "pending":
@@ -162,7 +162,7 @@ def _apply_visible_vote(request: StoredRequest, user: BaseUser | SignedUser) -> 
         vote = decision.vote
         if vote.changed and vote.respondent and vote.respondent.is_same_as(to_respondent(user)):
             return request
-    return request.apply_pending_vote()
+    return request.copy_with_vote_counted()
 
 
 def _build_error_feedback(
@@ -275,7 +275,7 @@ def _build_pending_content(
         option_widget = "buttons"
     else:
         option_widget = "radio"
-    restriction = describe_restriction(request, Viewer(user))
+    restriction = find_restriction(request, Viewer(user))
     newer_request = superseding.find_request_to_warn_about(request)
     state = request.state
     defaults: Sequence[str] | None = None
@@ -291,10 +291,10 @@ def _build_pending_content(
         "newer": newer_request,
         "newer_query": newer_query,
         "abandoned": row is not None and flag_inactive_assignee_lists([row.assignees])[0],
-        "out_of_reach": quorum.describe_unreachable_quorums([request])[0],
+        "out_of_reach": quorum.find_quorum_warnings([request])[0],
         "disabled": restriction,
         "read_only": set(offered_options) <= set(restriction.options),
-        "delay": math.ceil(request.compute_wait_seconds(now, AnswerService.from_settings().resume_delay)),
+        "delay": math.ceil(request.compute_resume_wait(now, AnswerService.from_settings().resume_delay)),
         "pick": option_widget,
         "options": offered_options,
         "defaults": [option for option in defaults or () if option in offered_options],

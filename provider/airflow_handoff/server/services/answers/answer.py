@@ -41,8 +41,8 @@ from airflow_handoff.server.services.answers import other_providers
 from airflow_handoff.server.services.answers.tickets import QueuePlace
 from airflow_handoff.server.services.answers.validation import (
     Submission,
-    apply_evaluated_patch,
     build_outdated_error,
+    copy_with_evaluated_patch,
     evaluate_answer,
     is_late,
 )
@@ -133,7 +133,7 @@ class _RequestWatcher:
         expected_digest = self._expected.get("digest")
         if request.state is None or not self._expected.get("ti_id") or expected_digest == request.digest:
             return request
-        if expected_digest == request.apply_pending_vote().digest:
+        if expected_digest == request.copy_with_vote_counted().digest:
             return None
         return request
 
@@ -218,7 +218,7 @@ class AnswerService:
     ) -> tuple[StoredRequest, Decision | None] | None:
         """Return the validated answer if its task is ready. Only the write then looks for tickets."""
         is_open = request.state is not None and request.status is RequestStatus.OPEN
-        if is_open and not request.compute_wait_seconds(datetime.now(timezone.utc), self.resume_delay):
+        if is_open and not request.compute_resume_wait(datetime.now(timezone.utc), self.resume_delay):
             with contextlib.suppress(ApiError):
                 return _authorize_and_evaluate(request, submission)
         return None
@@ -297,7 +297,7 @@ class AnswerService:
             return _Delay("earlier", POLL_SECONDS)
         if (validated := await self._validate_answer(request, place.submission)) is None:
             return _Delay("running", 0)
-        if (wait_seconds := request.compute_wait_seconds(datetime.now(timezone.utc), self.resume_delay)) > 0:
+        if (wait_seconds := request.compute_resume_wait(datetime.now(timezone.utc), self.resume_delay)) > 0:
             # Add a margin, because the resume delay must be strictly exceeded.
             return _Delay("settling", wait_seconds + 0.02)
         if not place.is_first:
@@ -325,7 +325,7 @@ class AnswerService:
         A resolver is Dag code, so it must never run in the API server.
         """
         now = datetime.now(timezone.utc)
-        if isinstance(user, SignedUser) or request.compute_wait_seconds(now, self.resume_delay) > 0:
+        if isinstance(user, SignedUser) or request.compute_resume_wait(now, self.resume_delay) > 0:
             return False
         if not request.can_refresh_assignees(now):
             return False
@@ -397,7 +397,7 @@ async def _load_request(task_key: TaskKey, baseline: StoredRequest | None = None
     request = await run_in_threadpool(StoredRequest.load, task_key)
     is_over = request.status is RequestStatus.OVER  # Validation explains why.
     if baseline is not None and not is_over and not request.has_same_question(baseline):
-        raise build_outdated_error(request.apply_pending_vote())
+        raise build_outdated_error(request.copy_with_vote_counted())
     return request
 
 
@@ -412,7 +412,7 @@ def resume_without_answer(ti_id: str, event: Mapping[str, Any]) -> bool:
         request = StoredRequest.from_record_ignoring_errors(record)
         if request.status is not RequestStatus.OPEN or request.state is None:
             break
-        wait_seconds = request.compute_wait_seconds(datetime.now(timezone.utc), delay)
+        wait_seconds = request.compute_resume_wait(datetime.now(timezone.utc), delay)
         if not wait_seconds:
             return answers.resume_with_event(record, event, RESUMABLE_TRIGGERS)
         time.sleep(wait_seconds + 0.02)
@@ -489,7 +489,7 @@ def _store_answers(
     :returns: For each answer, the result or the reason why its request no longer accepts it.
     """
     validated = [
-        (request, apply_evaluated_patch(request, submission, decision), decision)
+        (request, copy_with_evaluated_patch(request, submission, decision), decision)
         for request, submission, decision in validated
     ]
     valid_answers = [

@@ -17,7 +17,7 @@ def validate_corrections(record: RequestRecord, state: RequestState, answer: Ans
     """
     if not state.files or (state.kind == "approval" and REJECT in answer.chosen_options):
         return answer
-    review = request_files.read_table(record, state.table) if state.table else None
+    review = request_files.load_table_review(record, state.table) if state.table else None
     missing_files = [
         repr(file.name) for file in state.attachments if request_files.read_file(record, file) is None
     ]

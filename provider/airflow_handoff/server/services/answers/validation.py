@@ -27,7 +27,7 @@ from airflow_handoff.hitl.verdict import (
     evaluate_event,
     validate_answer,
 )
-from airflow_handoff.hitl.votes import describe_vote
+from airflow_handoff.hitl.votes import describe_vote_to_voter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import shown_question, tables
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
@@ -136,7 +136,7 @@ def _convert_refusal(refusal: Refused, state: RequestState) -> ApiError:
     return ApiError(status, text, code=refusal.cause)
 
 
-def apply_evaluated_patch(
+def copy_with_evaluated_patch(
     request: StoredRequest, submission: Submission, decision: Decision | None
 ) -> Submission:
     """Return the answer to store, which has a table's patch as it was evaluated."""
@@ -358,7 +358,7 @@ class Restriction:
     on_behalf_of: str = ""
 
 
-def describe_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
+def find_restriction(request: StoredRequest, viewer: Viewer) -> Restriction:
     """Explain a user's access to a request. Blocks on the database."""
     access = viewer.check_access(request)
     now = datetime.now(timezone.utc)
@@ -390,9 +390,9 @@ def _describe_earlier_vote(access: Access, closed_options: tuple[str, ...]) -> R
     delegator = access.on_behalf_of
     vote_description = None
     if state is not None:
-        vote_description = describe_vote(state, access.respondent)
+        vote_description = describe_vote_to_voter(state, access.respondent)
         if not vote_description and delegator:
-            vote_description = describe_vote(state, delegator)
+            vote_description = describe_vote_to_voter(state, delegator)
     if not vote_description:
         return Restriction(on_behalf_of=delegator.name if delegator else "")
     text = capitalize_first(vote_description)

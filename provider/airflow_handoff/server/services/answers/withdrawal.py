@@ -9,7 +9,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log
-from airflow_handoff.hitl.state import WITHDRAWN
+from airflow_handoff.hitl.state import WITHDRAWN_ERROR_TYPE
 from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import resume_without_answer
@@ -28,7 +28,7 @@ def may_withdraw(request: StoredRequest, user: BaseUser) -> bool:
     requester = identity.identify_requester(record)
     is_requester = record.started_by == user.get_name()
     if requester.candidates:  # Accounts are more reliable than the name that Airflow recorded.
-        is_requester = requester.has_candidate(user)
+        is_requester = requester.could_be_user(user)
     return (
         is_requester
         and request.status is RequestStatus.OPEN
@@ -50,7 +50,7 @@ async def withdraw_request(
     record = request.record
     if record.ti_id != ti_id:
         raise build_outdated_error(request)
-    if earlier_withdrawal := await run_in_threadpool(describe_withdrawal, request):
+    if earlier_withdrawal := await run_in_threadpool(read_withdrawal_message, request):
         raise ApiError(409, earlier_withdrawal)
     if not await run_in_threadpool(may_withdraw, request, user):
         requester_name = record.started_by or "unknown"
@@ -58,9 +58,14 @@ async def withdraw_request(
             403, f"Only the user who triggered this run ({requester_name}) can withdraw its requests."
         )
     username = str(user.get_name())
-    event = {"error": f"{username} has withdrawn it.", "error_type": WITHDRAWN, "by": username, "note": note}
+    event = {
+        "error": f"{username} has withdrawn it.",
+        "error_type": WITHDRAWN_ERROR_TYPE,
+        "by": username,
+        "note": note,
+    }
     details = await run_in_threadpool(
-        recording.complete_closing_details, entries.Withdrawn(note=note, channel="page"), request
+        recording.add_voters_and_snapshot, entries.Withdrawn(note=note, channel="page"), request
     )
     is_resumed = False
     if request.state is not None and request.state.notified:
@@ -76,7 +81,7 @@ async def withdraw_request(
     await run_in_threadpool(audit_log.append_entry, details, record, username)
 
 
-def describe_withdrawal(request: StoredRequest) -> str | None:
+def read_withdrawal_message(request: StoredRequest) -> str | None:
     """Describe who withdrew a request and why, if it was withdrawn. Blocks on the database."""
     for entry in reading.read_entries_by_kind(request.task_key, entries.Withdrawn, limit=100):
         if entry.details.ti_id == request.record.ti_id:

@@ -38,7 +38,11 @@ def record_changes(details: entries.Answer, request: StoredRequest, values: Mapp
         cells += _split_field_correction(correction)
     old_patch = Patch.from_form_values(shown_values)
     new_patch = Patch.from_form_values({**shown_values, **values})
-    if table and old_patch != new_patch and (review := request_files.read_table(request.record, table)):
+    if (
+        table
+        and old_patch != new_patch
+        and (review := request_files.load_table_review(request.record, table))
+    ):
         not_secret = result.not_secret if result else ()
         for correction in review.compare_patches(old_patch, new_patch):
             cells += _mask_cells(

@@ -57,7 +57,7 @@ def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
     page.oldest = history.read_oldest_entry_time()
     restricted_dags: set[str] = set()
     if query.rows:
-        _, restricted_dags = reading.split_dags_by_permission(
+        _, restricted_dags = reading.find_audited_and_restricted_dags(
             user, {entry.dag_id or "" for entry in log_entries}
         )
     row_count = 0
@@ -76,11 +76,11 @@ def read_decisions(user: BaseUser, query: reading.AuditQuery) -> Audit:
             break
     page.incomplete = reading.describe_unreadable_entries(page_entries)
     if query.cursor is None and not query.offset:
-        page.incomplete += describe_gaps(user, query.filters)
+        page.incomplete += find_export_gaps(user, query.filters)
     return page
 
 
-def describe_gaps(user: BaseUser, filters: RequestFilters) -> list[str]:
+def find_export_gaps(user: BaseUser, filters: RequestFilters) -> list[str]:
     """Describe the decisions that the export cannot list. Filters by text and approver do not apply."""
     messages = []
     unrecorded_counts = history.count_unrecorded_answers(filters)
@@ -133,7 +133,7 @@ def iter_decision_rows(
             yield entry, None
             continue
         # The rows go with the last counted answer, which a user with restricted access may not see.
-        has_rows = include_rows and (effect.is_last or entry.dag_id in restricted_dags)
+        has_rows = include_rows and (effect.is_last_counted or entry.dag_id in restricted_dags)
         try:
             row = _build_row(entry, effect, to_plain_text, has_rows=has_rows)
         except _CONTENT_ERRORS:
@@ -260,7 +260,7 @@ def _add_released_tables(row: DecisionRow, entry: AnyLogEntry, snapshot: entries
     row["tables"] = [vars(table) for table in tables]
     if snapshot.table is None:
         return
-    review = request_files.read_table(entry.task_key, snapshots.to_shown_table(snapshot.table))
+    review = request_files.load_table_review(entry.task_key, snapshots.to_shown_table(snapshot.table))
     if review is None:
         row["truncated"] = True
         return

@@ -34,14 +34,14 @@ class Effect(NamedTuple):
 
     :param released: For a decision that released values, the closing entry. It has the task's recalculations
         and exact digits.
-    :param is_last: Whether no later answer counted.
+    :param is_last_counted: Whether no later answer counted.
     :param voter: For an outcome, the deciding answer, if that has no entry of its own.
     """
 
     counted: bool | None = None
     outcome: str | None = None
     released: entries.Closing | None = None
-    is_last: bool = True
+    is_last_counted: bool = True
     voter: entries.Voter | None = None
 
 
@@ -181,7 +181,7 @@ class _TaskReplay:
                 counted=None if closing.voters is None else entry.id in counted_ids,
                 outcome=outcome,
                 released=released if entry.id in agreeing_ids else None,
-                is_last=is_final and entry.id == last_id,
+                is_last_counted=is_final and entry.id == last_id,
             )
 
     def _find_unrecorded_voter(self, closing: entries.Closing) -> entries.Voter | None:
@@ -298,7 +298,7 @@ def _infer_effect_without_outcome(
     if record is None and awaits_outcome:
         record = _read_retry_attempt(entry)
     if record is not None:
-        request = StoredRequest.from_record_ignoring_errors(record).apply_pending_vote()
+        request = StoredRequest.from_record_ignoring_errors(record).copy_with_vote_counted()
         if request.status is not RequestStatus.OVER and (awaits_outcome or request.state):
             return Effect(_is_vote_counted(entry, request), "pending")
     if awaits_outcome and is_watched:

@@ -182,12 +182,12 @@ def read_visible_page(
     if after and query.dag_id is None:
         # Listing the Dags scans all answers. Authorize only this page's, so that an export takes linear time.
         log_entries = read_page(dag_ids=None)
-        dag_ids, restricted_dags = split_dags_by_permission(
+        dag_ids, restricted_dags = find_audited_and_restricted_dags(
             user, {entry.dag_id or "" for entry in log_entries}
         )
     else:
         candidate_dags = {query.dag_id} if query.dag_id is not None else audit_log.read_audited_dags(events)
-        dag_ids, restricted_dags = split_dags_by_permission(user, candidate_dags)
+        dag_ids, restricted_dags = find_audited_and_restricted_dags(user, candidate_dags)
         may_read_any = bool(dag_ids or restricted_dags)
         if query.dag_id is not None and not may_read_any and not _may_back_up_deleted_dag(user, query):
             raise ApiError(403, f"You do not have permission to read Dag {query.dag_id}.")
@@ -243,7 +243,7 @@ def _parse_cursor(cursor: str | None) -> tuple[datetime, int] | None:
     return _EPOCH + microseconds * _MICROSECOND, entry_id
 
 
-def split_dags_by_permission(user: BaseUser, dag_ids: set[str]) -> tuple[set[str], set[str]]:
+def find_audited_and_restricted_dags(user: BaseUser, dag_ids: set[str]) -> tuple[set[str], set[str]]:
     """Split the readable Dags into those with and without audit log permission."""
     audited_dags = filter_permitted_dags(user, dag_ids, ("GET", "AUDIT_LOG"))
     restricted_dags = filter_permitted_dags(user, dag_ids - audited_dags)

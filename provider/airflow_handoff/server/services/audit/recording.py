@@ -194,9 +194,9 @@ def _read_deciding_snapshot(record: RequestRecord, details: entries.Outcome) -> 
     return entry.details.question if entry else None
 
 
-def complete_closing_details(details: C, request: StoredRequest) -> C:
+def add_voters_and_snapshot(details: C, request: StoredRequest) -> C:
     """Complete the details of an entry with which a user closes a request without answering it."""
-    state = request.apply_pending_vote().state
+    state = request.copy_with_vote_counted().state
     details.approval_key = state.approval_key if state else None
     votes = state.votes if state else ()
     details.voters = [
@@ -216,7 +216,7 @@ def build_mark_entry(ti_id: str, user: BaseUser | None) -> Log | None:
     if (record := records.read_attempt(ti_id)) is None or record.state == "success":
         return None
     request = StoredRequest.from_record_ignoring_errors(record)
-    details = complete_closing_details(entries.Marked(channel="airflow"), request)
+    details = add_voters_and_snapshot(entries.Marked(channel="airflow"), request)
     if request.state is None and details.question:  # Once the task has ended, only the log has its result.
         for entry in audit_log.filter_by_kind(_read_attempt_entries(record), entries.AboutRequest):
             details.question = entry.details.question or details.question

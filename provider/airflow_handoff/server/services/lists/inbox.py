@@ -91,7 +91,9 @@ def _load_resumed_pending(keys: Sequence[inbox.RequestKey]) -> dict[str, StoredR
     """Return the pending requests whose task has been resumed. In a paused Dag, they stay in that state."""
     records = inbox.load_records([key.ti_id for key in keys if not key.is_open])
     requests = {ti_id: StoredRequest.from_record_ignoring_errors(record) for ti_id, record in records.items()}
-    return {ti_id: request.apply_pending_vote() for ti_id, request in requests.items() if is_pending(request)}
+    return {
+        ti_id: request.copy_with_vote_counted() for ti_id, request in requests.items() if is_pending(request)
+    }
 
 
 def _iter_answerable_keys(

@@ -22,7 +22,7 @@ from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.votes import compute_progress, describe_vote
+from airflow_handoff.hitl.votes import compute_progress, describe_vote_to_voter
 from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.exchanges import BufferedResponse
@@ -166,7 +166,8 @@ def render_pending_page(user: BaseUser, query: PendingQuery) -> bytes:
 def _serialize_page(requests: Iterable[StoredRequest], viewer: _ListViewer, cursor: str | None) -> bytes:
     items = (
         to_json(
-            _build_hitl_detail(request.record) | _build_handoff_fields(request.apply_pending_vote(), viewer),
+            _build_hitl_detail(request.record)
+            | _build_handoff_fields(request.copy_with_vote_counted(), viewer),
             inf_nan_mode="null",
         )
         for request in filter(is_pending, requests)
@@ -302,7 +303,7 @@ def _build_facts(state: RequestState, access: Access, viewer: _ListViewer) -> Ha
             for vote in state.votes
         ],
         progress=vote_progress,
-        voted=describe_vote(state, access.respondent),
+        voted=describe_vote_to_voter(state, access.respondent),
         refused=[
             Vote(
                 by=refusal.respondent.name if refusal.respondent else None,

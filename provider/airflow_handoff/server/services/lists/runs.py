@@ -199,7 +199,7 @@ def _awaits_answer(request: StoredRequest) -> bool:
     has_same_row = record.state == "scheduled" or (
         record.queued_at and record.row.created_at < record.queued_at
     )
-    return bool(has_same_row) and withdrawal.describe_withdrawal(request) is None
+    return bool(has_same_row) and withdrawal.read_withdrawal_message(request) is None
 
 
 def _build_interrupt(run_request: RunRequest) -> Interrupt:

@@ -46,7 +46,7 @@ def read_attempt_entries(
     return list(filter(belongs_to_attempts, log_entries))
 
 
-def describe_attempts(record: RequestRecord) -> AttemptsInfo:
+def read_attempts_info(record: RequestRecord) -> AttemptsInfo:
     """Describe the attempts since the last clear."""
     ids = [attempt.id for attempt in attempts.read_attempts(record).current]
     queued_entries = read_early_callbacks(record.task_key, record)

@@ -63,7 +63,7 @@ def find_newer_request(
     return None
 
 
-def find_superseding_run(record: RequestRecord, approval_key: str) -> dict[str, str | None]:
+def build_superseded_reply(record: RequestRecord, approval_key: str) -> dict[str, str | None]:
     """Return the newer run that was approved, if any."""
     newer_request = find_newer_request(record, approval_key)
     if newer_request and newer_request.approved:
@@ -81,7 +81,7 @@ def resume_older_requests(record: RequestRecord, approval_key: str) -> None:
         if not (_has_approval_key(request, approval_key) and policy and policy.supersede):
             continue
         resume_delay = AnswerService.from_settings().resume_delay
-        if request.compute_wait_seconds(datetime.now(timezone.utc), resume_delay) > 0:
+        if request.compute_resume_wait(datetime.now(timezone.utc), resume_delay) > 0:
             # The worker's call would time out during the resume delay.
             threading.Thread(
                 target=resume_without_answer, args=(request.record.ti_id, event), daemon=True

@@ -34,7 +34,7 @@ from airflow_handoff.server.services.users import first_logins, identity
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import to_respondent
 from airflow_handoff.server.services.users.respondents import (
-    apply_current_rules,
+    copy_with_current_rules,
     drop_inherited_delegations,
     find_unknown_users,
 )
@@ -246,7 +246,7 @@ def reassign_request(
             "user requires permission to edit Variables.",
         )
     assignee = candidates[0]
-    current_state = apply_current_rules(request, user).state or state
+    current_state = copy_with_current_rules(request, user).state or state
     if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):
         raise ApiError(400, objection)
     reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)

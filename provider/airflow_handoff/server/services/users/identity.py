@@ -128,7 +128,7 @@ class Requester(NamedTuple):
         """Whether any user could be the requester."""
         return self.is_user and not self.candidates and accounts.has_user_directory()
 
-    def has_candidate(self, user: BaseUser | SignedUser) -> bool:
+    def could_be_user(self, user: BaseUser | SignedUser) -> bool:
         """Return whether *user* is one of the candidates."""
         return any(
             to_respondent(user).is_same_as(list_aliases(candidate)[0]) for candidate in self.candidates

@@ -104,7 +104,7 @@ def describe_unknown_user(user: Respondent) -> str:
     return f"Unknown user {label} is assigned to this request. Check the username."
 
 
-def apply_current_rules(
+def copy_with_current_rules(
     request: StoredRequest, user: BaseUser | SignedUser, delegations: Delegations | None = None
 ) -> StoredRequest:
     """Update a request's state with the current delegations and the requester's identity.

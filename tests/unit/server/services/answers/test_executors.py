@@ -47,7 +47,7 @@ async def test_an_answer_waits_for_the_edge_job(edge, dag_id, state, index, age,
 
     def must_wait():
         return (
-            StoredRequest.load(TaskKey(dag_id, "run", "ask", 1)).compute_wait_seconds(
+            StoredRequest.load(TaskKey(dag_id, "run", "ask", 1)).compute_resume_wait(
                 rows.utcnow(), timedelta(0)
             )
             > 0
