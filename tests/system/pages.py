@@ -48,7 +48,7 @@ def link_of(run: Any, task_id: str, **changed: Any) -> str:
     facts = {
         "ti_id": seen["task_instance"]["id"],
         "digest": seen["handoff"]["digest"],
-        "person": MONA,
+        "user": MONA,
         "expires_at": datetime.now(timezone.utc) + timedelta(hours=1),
         **changed,
     }

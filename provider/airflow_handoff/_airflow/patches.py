@@ -131,7 +131,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "stale-tabs",
-            ("server.services.shown_question",),
+            ("server.services.answers.shown_question",),
             "Appends invisible spaces to `map_index` in that response.",
             "Prevents a stale browser tab from answering a newer request, or approving a value that was "
             "corrected since. Airflow 3.4 also sends `request_created_at`, but that changes with every vote.",

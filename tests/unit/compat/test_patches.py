@@ -35,7 +35,7 @@ def test_registry_lists_modules_that_patch_airflow() -> None:
     # The Slack relay handles signals in its own process, which does not run Airflow.
     # coordinators.base replaces the constructor of its own attrs subclasses, not an Airflow class.
     # hitl.markdown configures its own parser.
-    assert patching - registered <= {"client.slack_relay", "coordinators.base", "hitl.markdown"}
+    assert patching - registered <= {"client.slack_relay", "coordinators.base", "hitl.presentation.markdown"}
 
 
 @pytest.mark.slow

@@ -325,7 +325,7 @@ def test_slow_receiver_gets_all_output(monkeypatch: pytest.MonkeyPatch) -> None:
         def receive_logs(self, data: bytes) -> None:
             time.sleep(0.05)  # meanwhile the runtime ends, and its watchdog says so
             clock[0] += 2 * host_module.DRAIN_IDLE_SECONDS
-            super().logs(data)
+            super().receive_logs(data)
 
     stage = Stage(Slow())
     stage.python("comm, logs = meet(); logs.sendall(b'.' * 500_000)")

@@ -166,7 +166,8 @@ def test_output_is_deterministic(form: str) -> None:
         "import sys; from pathlib import Path\n"
         "from airflow_handoff.capabilities.config import SdkSource, MatrixTarget\n"
         "from airflow_handoff.capabilities.project import Project\n"
-        "p = Project(tuple(SdkSource(Path(a)) for a in sys.argv[2:])); t = MatrixTarget(Path('-'), sys.argv[1])\n"
+        "p = Project(tuple(SdkSource(Path(a)) for a in sys.argv[2:]))\n"
+        "t = MatrixTarget(Path('-'), sys.argv[1])\n"
         "w = p.build_file_renderer(t); "
         "sys.stdout.buffer.write((w() if w else p.build_region_renderer(t)('matrix')).encode())"
     )

@@ -30,7 +30,7 @@ def claim(**changed: object) -> LinkClaim:
     facts = {
         "ti_id": "01994f6e-0000-7000-8000-000000000001",
         "digest": "d" * 64,
-        "person": Respondent(id="7", name="mona"),
+        "user": Respondent(id="7", name="mona"),
         "expires_at": NOW + timedelta(days=1),
         **changed,
     }
@@ -42,9 +42,9 @@ def test_claim_round_trips() -> None:
     made = NOW + timedelta(microseconds=123_456)
     for wanted in (
         claim(),
-        claim(made_at=made),
+        claim(created_at=made),
         claim(option="a b é"),
-        claim(person=Respondent(id="ü", name="Ünal 王")),
+        claim(user=Respondent(id="ü", name="Ünal 王")),
     ):
         assert KEYS.verify_token(KEYS.sign_claim(wanted), NOW) == wanted
 
@@ -88,7 +88,7 @@ def test_weak_and_missing_keys_are_reported() -> None:
 def test_invalid_tokens_are_rejected() -> None:
     """Ten thousand forged, altered, expired or swapped tokens fail verification."""
     genuine = KEYS.sign_claim(claim())
-    other = KEYS.sign_claim(claim(person=Respondent(id="8", name="otto"), option="Approve"))
+    other = KEYS.sign_claim(claim(user=Respondent(id="8", name="otto"), option="Approve"))
     named, body, signature = genuine.split(".")
     forged = {
         f"{compute_key_id(OLD)}.{body}.{signature}",

@@ -49,7 +49,7 @@ def token_of(ti_id: str, digest: str, **changed: Any) -> str:
     facts = {
         "ti_id": ti_id,
         "digest": digest,
-        "person": MONA,
+        "user": MONA,
         "expires_at": datetime.now(timezone.utc) + timedelta(hours=1),
         **changed,
     }
@@ -372,7 +372,7 @@ async def test_link_and_login_share_one_vote(api: Api, dag_id: str) -> None:
     people = (Respondent(id="7", name="alice"), Respondent(id="bob", name="bob"))
     asked = rows.question(assigned_users=people, form={})
     ti_id, digest = linked(dag_id, asked=asked, policy=Rules(first=people, required_approvals=2))
-    link = f"/handoff/link?token={token_of(ti_id, digest, person=people[0])}"
+    link = f"/handoff/link?token={token_of(ti_id, digest, user=people[0])}"
     page = await api.call("GET", link, user=None)
     sent = await send(api, "/handoff/link", {**form_of(page), "option": "Approve"}, user=None)
     assert sent.status_code == 200
@@ -388,9 +388,7 @@ async def test_link_uses_role_of_known_user(api: Api, dag_id: str) -> None:
     ti_id, digest = linked(dag_id)
     for name, status in (("viewer", 403), ("alice", 200), ("nobody here", 200)):
         person = Respondent(id="7", name=name)
-        page = await api.call(
-            "GET", f"/handoff/link?token={token_of(ti_id, digest, person=person)}", user=None
-        )
+        page = await api.call("GET", f"/handoff/link?token={token_of(ti_id, digest, user=person)}", user=None)
         assert page.status_code == status, page.text
 
 
@@ -416,7 +414,7 @@ async def test_outdated_links_have_no_effect(api: Api, dag_id: str) -> None:
         assert page.status_code == status, token
         sent = await send(api, "/handoff/link", {**genuine, "token": token, "option": "Approve"}, user=None)
         assert sent.status_code in (403, 410)
-    other = token_of(ti_id, digest, person=Respondent(id="8", name="otto"))
+    other = token_of(ti_id, digest, user=Respondent(id="8", name="otto"))
     swapped = await send(api, "/handoff/link", {**genuine, "token": other, "option": "Approve"}, user=None)
     assert swapped.status_code == 403, "one link's form with another's token"
     only = token_of(ti_id, digest, option="Reject")
