@@ -121,7 +121,7 @@ def test_other_providers_tasks_have_no_state(kwargs: dict[str, Any] | None) -> N
     assert RequestState.from_kwargs(kwargs) is None
 
 
-@pytest.mark.parametrize("version", [6, "1", None])
+@pytest.mark.parametrize("version", [7, "1", None])
 def test_newer_state_version_is_reported(version: object) -> None:
     """The error says what to upgrade."""
     kwargs = STATE.to_kwargs()
