@@ -22,32 +22,41 @@ PACKAGE = ROOT / "provider" / "airflow_handoff"
 #: Each mutation replaces a string that occurs exactly once in the provider.
 MUTATIONS = {
     # The rules
-    "quorum-of-one": ("if not counting.missing(rules, votes):", "if vote.approved:"),
+    "quorum-of-one": ("if counting.has_quorum(rules, votes):", "if vote.approved:"),
     "rejection-needs-one-more": (
         '"rejected") >= rules.required_rejections',
         '"rejected") > rules.required_rejections',
     ),
-    "correction-keeps-votes": ("(_agree(vote, other) if other.approved", "(True if other.approved"),
+    "correction-keeps-votes": ("return _have_same_values(new_approval, vote)", "return True"),
     "groups-ignored": ("slots = unfilled(rules.groups, approved)", "slots = {}"),
-    "exclusions-ignored": ("return bool(theirs & own)", "return False"),
+    "exclusions-ignored": (
+        "bool(_normalize_identifiers(user) & _normalize_identifiers(self.person))",
+        "False",
+    ),
     "escalation-starts-at-once": ("return max(state.level, due)", "return len(state.policy.levels)"),
     "exclusive-step-keeps-assignees": ("if step.exclusive and step.people:", "if False:"),
     "one-round-too-many": ("state.round < rules.max_rounds", "state.round <= rules.max_rounds"),
     "comment-not-required": ('if rules.comment == "required":', "if False:"),
-    "delegate-votes-twice": ("on_behalf_of=delegator))", "on_behalf_of=None))"),
-    "changed-result-released": ("if expected is not None and found != expected:", "if False:"),
+    "delegate-votes-twice": ("now), on_behalf_of=delegator)", "now), on_behalf_of=None)"),
+    "changed-result-released": (
+        "if expected_digest is not None and actual_digest != expected_digest:",
+        "if False:",
+    ),
     # The guards
     "user-may-mark-success": (
         "return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)",
         "return self.user is not None and True",
     ),
-    "partial-clear-allowed": ("needed.add(task_id)", "pass"),
+    "partial-clear-allowed": ("task_ids_to_clear.add(task_id)", "pass"),
     "start-ignores-pending": ('if decision.state == "success":', "if True:"),
     "start-ignores-indirect-approvals": (
-        "found = denied.get(parent.task_id, {None: None})",
-        "found = {None: None}",
+        " denials = denials_by_task.get(parent.task_id, {None: None})",
+        " denials = {None: None}",
     ),
-    "start-needs-every-parent": ("return None if None in denials else min(", "return min("),
+    "start-needs-every-parent": (
+        "if None in denials:\n        return None",
+        "if False:\n        return None",
+    ),
     "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
     "answer-refused-while-counting": (
         "if request.vote_being_counted is not None:\n            return _D",
@@ -55,10 +64,10 @@ MUTATIONS = {
     ),
     # Order and deadline
     "tickets-ignored": (
-        "if stored.released or stored.arrived_at is None or stored.expires <= float(now):",
+        "if details.released or details.arrived_at is None or details.expires <= float(now):",
         "if True:",
     ),
-    "late-answer-accepted": ("deadline is not None and given.arrived_at > deadline", "False"),
+    "late-answer-accepted": ("deadline is not None and submission.arrived_at > deadline", "False"),
     "timeout-ignores-tickets": ("if not plugin_calls.has_delayed_answers(ti):", "if True:"),
     # Skipping
     "majority-is-one": ("instances // 2 + 1", "1"),
@@ -67,8 +76,8 @@ MUTATIONS = {
         "instances = [(name, 0) for name in",
     ),
     "only-direct-tasks-skipped": ("all_levels = self.ignore_downstream_trigger_rules", "all_levels = False"),
-    "chosen-branch-skipped": ("if one.task_id not in followed]", "if one.task_id not in chosen[1:]]"),
-    "summary-needs-one": ("approved >= self._needed(total)", "approved >= 1"),
+    "chosen-branch-skipped": ("if target.task_id not in followed", "if target.task_id not in chosen[1:]"),
+    "summary-needs-one": (">= self._count_needed_approvals(total)", ">= 1"),
 }
 
 _TABLES = ("tests/unit/guards",)
@@ -83,18 +92,22 @@ _PROMISE = ("tests/unit/results/test_promise.py",)
 TESTS = {
     # Tables
     "excluded-change-released": (
-        "Selected(key, position, self._old_positions[key], {})",
-        "Selected(key, position, self._old_positions[key] if position is None else None, {})",
+        "self._old_positions[key], cells={})",
+        "self._old_positions[key] if position is None else None, cells={})",
         _ROWS,
     ),
-    "draft-drops-earlier-changes": ("{key: dict(row) for key, row in current.changes.items()}", "{}", _ROWS),
+    "draft-drops-earlier-changes": (
+        "{key: dict(row) for key, row in current_patch.changes.items()}",
+        "{}",
+        _ROWS,
+    ),
     "proposed-rows-exported": (
         "if list(rows.values()) != list(self.review.proposed.values()):",
         "if False:",
         _ROWS,
     ),
     # The export
-    "failed-attempt-releases": ("if ti_id not in self._provisional:", "if True:", _EXPORT),
+    "failed-attempt-releases": ("if ti_id not in self._provisional_outcomes:", "if True:", _EXPORT),
     "sum-omits-text": (
         "if is_blank(value):\n            return Decimal(0)",
         "if isinstance(value, str | None):\n            return Decimal(0)",
@@ -102,26 +115,30 @@ TESTS = {
     ),
     # Results
     "result-not-compared": (
-        "difference = first_difference(shown, read, path)",
-        "difference = None",
+        "find_first_mismatch(shown_value, received_value, path)",
+        "None",
         _CLASSES,
     ),
-    "alias-not-written": ("if keys.reads_what_it_writes(cls):", "if True:", _CLASSES),
+    "alias-not-written": ("if keys.accepts_own_output(cls):", "if True:", _CLASSES),
     "serialization-alias-ignored": (
         "return field.serialization_alias or field.alias",
         "return field.alias",
         _CLASSES,
     ),
     "correction-under-shown-key": (
-        "keys.as_input(cls, {**edited, **(rows or {})})",
-        "edited | (rows or {})",
+        "keys.rename_to_input_keys(cls, {**edited, **(rows or {})})",
+        "{**edited, **(rows or {})}",
         _CLASSES,
     ),
     "calculated-field-passed": ("or all(field.init for field in fields)", "or True", _CLASSES),
-    "input-ignores-serializer": ("if any(_is_rewritten(model, name, cell)", "if any(False", _CLASSES),
+    "input-ignores-serializer": (
+        "if any(_is_changed_by_serializer(model, name, cell)",
+        "if any(False",
+        _CLASSES,
+    ),
     "frame-renumbered": (
-        "else frame.iloc[positions]",
-        "else frame.iloc[positions].reset_index(drop=True)",
+        "return frame.iloc[positions]",
+        "return frame.iloc[positions].reset_index(drop=True)",
         _FRAMES,
     ),
     "frame-keeps-types-of-before": (
@@ -129,60 +146,84 @@ TESTS = {
         "rows = rows.astype(object)",
         _FRAMES,
     ),
-    "lost-correction-accepted": ("return kind.same(released, old) and", "return False and", _PROMISE),
+    "lost-correction-accepted": ("value_type.are_equal(released, old)", "False", _PROMISE),
     "correction-not-read-back": (
-        "read = final if final is self.result else",
-        "read = final if True else",
+        "if corrected_result is not self.result:",
+        "if False:",
         _PROMISE,
     ),
     # Matching items
-    "swapped-literals-match": ("by_length <= 1", "True", _TABLES),
-    "moved-literals-match": (" and not any(moved)", "", _TABLES),
-    "mapped-inputs-not-followed": ("while task.needs_all and len(", "while False and len(", _TABLES),
-    "gaps-not-counted": ("all(counts.get(n) == expected for n in names)", "True", _TABLES),
-    "zipped-results-match": ("if _zipped(task) & (gaps", "if False and (gaps", _TABLES),
+    "swapped-literals-match": ("differing_lists <= 1", "True", _TABLES),
+    "moved-literals-match": ("item != other_item and item in other_items", "False", _TABLES),
+    "mapped-inputs-not-followed": ("while task.needs_all:", "while False:", _TABLES),
+    "gaps-not-counted": (
+        "all(counts.get(task_id) == expected for task_id in tasks_to_count)",
+        "True",
+        _TABLES,
+    ),
+    "zipped-results-match": ("if zipped_producers & producers_with_gaps:", "if False:", _TABLES),
     "edited-dag-keeps-matches": ("self.results & other.results", "self.results | other.results", _TABLES),
     "approved-results-excluded": (
         "if routing is None or name in routing.absent:",
         "if routing is None:",
         _TABLES,
     ),
-    "unmatched-items-not-reported": ("if names := unmatched_tasks(task):", "if names := []:", _TABLES),
-    "reported-task-matches": ('return text.escaped(name) in listed.split(", ")', "return False", _TABLES),
-    "deleted-xcoms-match": (" or not any(one.xcoms for one in instances)", "", _TABLES),
+    "unmatched-items-not-reported": ("if names := find_unmatched_tasks(task):", "if names := []:", _TABLES),
+    "reported-task-matches": ('text.escape_markdown(name) in task_list.split(", ")', "False", _TABLES),
+    "deleted-xcoms-match": ("not any(records.xcoms for records in instances)", "False", _TABLES),
     # Starting a task
     "list-of-items-counts": (
-        "listing = node.producers - by_item if by_item else ()",
-        "listing = ()",
+        "node.producers - per_item_parent_ids",
+        "()",
         _TABLES,
     ),
     "unmatched-needs-one-item": ("if not (parent.is_mapped and node.is_mapped):", "if True:", _TABLES),
     "later-step-needs-one-item": ("not in node.producers and any(related)", "is None", _TABLES),
-    "unasked-item-is-a-veto": ("if one.state == NOT_ASKED else", "if False else", _TABLES),
-    "late-rejection-excludes": ("has_run = node is not self.task and", "has_run = False and", _TABLES),
-    "late-rejection-counts": ("if node.trigger_rule in _EARLY else ():", "if False else ():", _TABLES),
-    "teardown-counts": ("[] if node is self.task else [one", "[] if True else [one", _TABLES),
+    "unasked-item-is-a-veto": (
+        "instance_denials.append(_get_denial(upstream_denials, index))",
+        "instance_denials.append(denials[index])",
+        _TABLES,
+    ),
+    "late-rejection-excludes": (
+        "node is not self.task and node.trigger_rule in _EARLY_TRIGGER_RULES",
+        "False",
+        _TABLES,
+    ),
+    "late-rejection-counts": ("if node.trigger_rule in _EARLY_TRIGGER_RULES:", "if False:", _TABLES),
+    "teardown-counts": (
+        "_NeededParents(required=[], alternatives=setups)",
+        "_NeededParents(required=[], alternatives=[])",
+        _TABLES,
+    ),
     "indirect-setups-ignored": ("if not self._setups:", "if True:", _TABLES),
-    "one-index-is-enough": ("all(_has_indexes_of(node, decider, items) for node in below)", "True", _TABLES),
+    "one-index-is-enough": (
+        "all(_has_same_indexes(node, decider, items) for node in downstream_nodes)",
+        "True",
+        _TABLES,
+    ),
     "index-0-left-to-empty-operator": (
-        "one.inherits_from_empty_operator or ",
-        "",
+        "target.inherits_from_empty_operator or",
+        "False or",
         (*_STARTS, "empty_operator"),
     ),
     # Evidence
-    "success-needs-no-record": ("never_asked = not found.has_request and", "never_asked = True or", _TABLES),
-    "reject-in-row-ignored": ('state == "success" and REJECT in found.chosen', "False", _TABLES),
-    "last-vote-is-the-outcome": ("found.chosen and not has_quorum", "found.chosen", _TABLES),
+    "success-needs-no-record": (
+        "never_asked = not records.has_request and",
+        "never_asked = True or",
+        _TABLES,
+    ),
+    "reject-in-row-ignored": ('state == "success" and REJECT in records.chosen', "False", _TABLES),
+    "last-vote-is-the-outcome": ("records.chosen and not has_quorum", "records.chosen", _TABLES),
     "marked-skip-not-recorded": ('if ti.state == "skipped":', "if False:", (*_STARTS, "skipping_a_pending")),
     "subclass-leaves-no-record": ("and not self._has_outcome", "and False", (*_STARTS, "decides_by_itself")),
     # Clears and failures
-    "failed-input-needs-more": ("rerun.state in _WITHOUT_RESULT and not had_result", "False", _TABLES),
-    "marked-input-needs-nothing": (" and not had_result", "", _TABLES),
+    "failed-input-needs-more": ("if rerun.state not in _STATES_WITHOUT_RESULT:", "if True:", _TABLES),
+    "marked-input-needs-nothing": ("ended_at <= reader.started_at <= marked_at", "False", _TABLES),
     "unknown-version-is-read": ('if serialized.get("__version") not in _VERSIONS:', "if False:", _TABLES),
     "unknown-edges-are-read": ("if not any(parents.values()) and", "if False and", _TABLES),
     "error-allows-start": ("and not may_have_approvals(", "and bool(", (*_FAILURES, "after_a_restart")),
     "switch-keeps-guards": (
-        'if name in GUARDS and not switch("guards"):',
+        'if name in GUARDS and not get_boolean("guards"):',
         "if False:",
         (*_FAILURES, "one_setting"),
     ),
@@ -233,7 +274,7 @@ def mutate(name: str, directory: Path) -> Path:
     """Copy the provider into a directory, apply a mutation to the copy, and return the changed file."""
     pattern, replacement = MUTATIONS[name]
     package = directory / PACKAGE.name
-    shutil.copytree(PACKAGE, package, ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(PACKAGE, package)  # With its bytecode, so that only the changed file is compiled.
     file = locate(pattern, package)
     file.write_text(file.read_text().replace(pattern, replacement))
     return file
