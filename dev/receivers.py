@@ -60,7 +60,7 @@ def mail_server() -> Iterator[tuple[int, list[EmailMessage]]]:
     """Yield a port and the mails that arrive there."""
     with _Server(("127.0.0.1", 0), _Smtp) as server:
         server.caught = []  # type: ignore[attr-defined]
-        thread = threading.Thread(target=server.serve_forever, daemon=True)
+        thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
         thread.start()
         yield server.server_address[1], server.caught  # type: ignore[attr-defined]
         server.shutdown()
@@ -96,7 +96,7 @@ def web_server(*statuses: int, retry_after: str | None = None) -> Iterator[tuple
             """Suppress logging."""
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
-        thread = threading.Thread(target=server.serve_forever, daemon=True)
+        thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
         thread.start()
         yield f"http://127.0.0.1:{server.server_address[1]}", caught
         server.shutdown()

@@ -124,7 +124,7 @@ def test_details_include_question_marker(known: list[Any]) -> None:
 def test_ui_details_can_be_turned_off_without_the_stale_tab_check(monkeypatch, known):
     """The link, the values and the error go, and the marker stays."""
     known[0].state.files = ("report.pdf",)
-    known[0].record.task_key, known[0].record.iteration = ("dag", "run", "task", -1), None
+    vars(known[0].record).update(dag_id="dag", run_id="run", task_id="task", map_index=-1, iteration=None)
     cookie = airflow_ui.build_error_cookie("Too much.", "/x").partition(";")[0]
     extended = ask(cookie=cookie)[1]
     assert "Too much." in extended["body"]
