@@ -16,7 +16,7 @@ from airflow.models.taskinstance import uuid7
 from airflow.utils.session import create_session
 from sqlalchemy import delete, insert, select, update
 
-from airflow_handoff._store.records import Region, convert_id
+from airflow_handoff._store.records import Region, to_id_column_type
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.question import Answer, FormField, Question, Vote
@@ -140,7 +140,7 @@ def add_task(
     now = utcnow()
     values = _required(
         TI,
-        id=convert_id(TI.id, ti_id),
+        id=to_id_column_type(TI.id, ti_id),
         dag_id=dag_id,
         run_id=run_id,
         task_id=task_id,
@@ -195,7 +195,7 @@ def add_passes(dag_id: str, run_id: str, task_id: str, *, mapped: bool, **more: 
 
 def _detail(ti_id: str, asked: Question, created_at: datetime) -> HITLDetail:
     return HITLDetail(
-        ti_id=convert_id(HITLDetail.ti_id, ti_id),
+        ti_id=to_id_column_type(HITLDetail.ti_id, ti_id),
         options=list(asked.options),
         subject=asked.subject,
         body=asked.body,
@@ -244,12 +244,12 @@ def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
             update(TI.__table__)
             .where(TI.__table__.c.id == old)
             .values(
-                id=convert_id(TI.id, ti_id), state=None, next_method=None, next_kwargs=None, try_number=2,
+                id=to_id_column_type(TI.id, ti_id), state=None, next_method=None, next_kwargs=None, try_number=2,
                 queued_dttm=None, updated_at=utcnow(),
             )
         )  # fmt: skip
         session.execute(
-            insert(HITLDetail.__table__).values(ti_id=convert_id(HITLDetail.ti_id, ti_id), **kept)
+            insert(HITLDetail.__table__).values(ti_id=to_id_column_type(HITLDetail.ti_id, ti_id), **kept)
         )
     return ti_id
 
@@ -271,7 +271,7 @@ def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
     then = utcnow() - timedelta(seconds=60)
     with create_session() as session:
         detail = session.scalar(
-            select(HITLDetail).where(HITLDetail.ti_id == convert_id(HITLDetail.ti_id, ti_id))
+            select(HITLDetail).where(HITLDetail.ti_id == to_id_column_type(HITLDetail.ti_id, ti_id))
         )
         detail.subject, detail.created_at = asked.subject, then
     change_task(

@@ -416,11 +416,11 @@ def read_stored_response(waiting: WaitingTask) -> Response | None:
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
-    from airflow_handoff._store.records import convert_id
+    from airflow_handoff._store.records import to_id_column_type
 
     with create_session(scoped=False) as session:
-        task = session.get(TI, convert_id(TI.id, waiting.ti_id))
-        row = session.get(HITLDetail, convert_id(HITLDetail.ti_id, waiting.ti_id))
+        task = session.get(TI, to_id_column_type(TI.id, waiting.ti_id))
+        row = session.get(HITLDetail, to_id_column_type(HITLDetail.ti_id, waiting.ti_id))
         is_suspended = task is not None and str(task.state) == SUSPENDED_STATE
         if not is_suspended or row is None or row.responded_at is None:
             return None
@@ -432,10 +432,10 @@ def is_waiting(waiting: WaitingTask) -> bool:
     from airflow.models.taskinstance import TaskInstance as TI
     from airflow.utils.session import create_session
 
-    from airflow_handoff._store.records import convert_id
+    from airflow_handoff._store.records import to_id_column_type
 
     with create_session(scoped=False) as session:
-        task = session.get(TI, convert_id(TI.id, waiting.ti_id))
+        task = session.get(TI, to_id_column_type(TI.id, waiting.ti_id))
         return task is not None and str(task.state) == SUSPENDED_STATE
 
 

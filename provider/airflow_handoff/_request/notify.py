@@ -20,7 +20,7 @@ from airflow_handoff.compat.suspension import (
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.hitl import transitions
 from airflow_handoff.hitl.annotations import Notifier
-from airflow_handoff.hitl.approvers import find_eligible_users
+from airflow_handoff.hitl.approvers import map_voters_to_delegators
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import (
     THREADS,
@@ -154,7 +154,7 @@ class Notifications:
         from airflow_handoff.notifications.base import HEARD, SLACK_MEMBERS, NotSent, RequestNotifier, reason
 
         self._expose_question(state)
-        eligible_users = find_eligible_users(state, utcnow())
+        eligible_users = map_voters_to_delegators(state, utcnow())
         # The error for each recipient, or None after a delivery. The key "" stands for no particular user.
         delivery_errors: dict[str, str | None] = {}
         should_retry = False

@@ -24,10 +24,11 @@ log = logging.getLogger(__name__)
 APPROVED_BY_RULE = Rules.model_construct()
 
 
-def create_state(request_args: RequestArguments, context: Context, *, may_approve: bool) -> RequestState:
+def create_state(request_args: RequestArguments, context: Context, *, is_new_request: bool) -> RequestState:
     """Validate the arguments, and resolve the policy and its users.
 
-    :param may_approve: Whether to evaluate ``approve_if``. If it is true, no users are looked up.
+    :param is_new_request: Whether the request has yet to open. Only then is ``approve_if`` evaluated, and
+        if it approves, no users are looked up.
     :raises InvalidQuestion: If the arguments are invalid.
     """
     rules = None
@@ -36,7 +37,7 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
         listed_users = assignees.parse_users(users)
         normalize_user = assignees.build_account_normalizer(listed_users)
         users = tuple(dict.fromkeys(map(normalize_user, listed_users)))
-    elif may_approve and policy.evaluate_approve_if(request_args.policy, context):
+    elif is_new_request and policy.evaluate_approve_if(request_args.policy, context):
         rules = APPROVED_BY_RULE
         users = ()
     else:
@@ -44,8 +45,8 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
             excluded_users = exclusions.find_excluded_users(request_args, context)
             rules = policy.resolve_policy(request_args.policy, vars(request_args), excluded_users)
         except unanswerable.TooManyExcluded as error:
-            if may_approve:  # Otherwise, the request is open already.
-                unanswerable.publish_reason(
+            if is_new_request:
+                unanswerable.store_unanswerable_request(
                     context["ti"], str(request_args.subject or request_args.task_id), error
                 )
             raise
@@ -66,7 +67,7 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
         assigned_users=users,
     )
     ti: Any = context["ti"]
-    if may_approve and rules is not APPROVED_BY_RULE:
+    if is_new_request and rules is not APPROVED_BY_RULE:
         _warn_without_start_check(context)
     approval_key = request_args.task_id
     if request_args.approval_key:
@@ -88,7 +89,7 @@ def create_state(request_args: RequestArguments, context: Context, *, may_approv
         signed_links=request_args.signed_links,
         dag_params=dag_params,
     )
-    return state.replace_question(question)
+    return state.replace_question(question)  # This also computes the digest.
 
 
 def _warn_without_start_check(context: Context) -> None:

@@ -32,15 +32,18 @@ def record_outcome(
     pushed_answer = answer if request_args.do_xcom_push else None
     record = outcomes.build_record(state, outcome, code, pushed_answer, timedout=timedout)
     record["voters"] = outcomes.list_voters(state, answer)
-    # For the audit log. The API server knows only the result of a pending request, before any correction.
-    if state.result is not None and (state.result.edited or state.table or outcome.endswith("_by_rule")):
+    # The audit log needs the result if it may differ from the one that the API server has seen, if any.
+    is_decided_by_rule = outcome.endswith("_by_rule")
+    if state.result is not None and (state.result.edited or state.table or is_decided_by_rule):
         omitted_fields = None if state.table else {"table"}
         record["result"] = state.result.model_dump(mode="json", exclude=omitted_fields)
     if state.attachments:
         record["attachments"] = [file.model_dump() for file in state.attachments]
     # An ApprovalOperator that fails on a rejection still returns the answer.
-    has_result = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
-    skipping.record_items(context, has_failed_with_result=has_result and code is not None)
+    returns_rejection = outcome == "rejected" and not getattr(context.get("task"), "_withholds", False)
+    skipping.record_tasks_with_same_indexes(
+        context, has_failed_with_result=returns_rejection and code is not None
+    )
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.has_custom_xcom_backend():
         names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result", "attachments")
@@ -50,7 +53,8 @@ def record_outcome(
         outcome_text = outcomes.describe_outcome(state, outcome, answer, timedout=timedout)
         index = comms.get_map_index(ti)
         label = state.approval_key if index < 0 else f"{state.approval_key} {index}"
-        plugin_calls.add_run_note(ti, text.escape_markdown(" ".join(f"{label}: {outcome_text}".split())))
+        note = " ".join(f"{label}: {outcome_text}".split())
+        plugin_calls.add_run_note(ti, text.escape_markdown(note))
     metrics.increment_counter(telemetry.FINISHED_METRIC, {"kind": state.kind, "outcome": outcome})
     if state.events:
         telemetry.emit_request_span(context, state, outcome, answer, timedout=timedout, error=code)

@@ -92,7 +92,7 @@ class RequestOperator(Protocol):
     def log(self) -> Any:
         """The task's logger."""
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         """Build the first request."""
 
     def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
@@ -158,17 +158,17 @@ class RequestRunner:
 
     # -- Start
 
-    def build_state(self, request_args: RequestArguments, *, may_approve: bool = False) -> RequestState:
+    def build_state(self, request_args: RequestArguments, *, is_new_request: bool = False) -> RequestState:
         """Build a request from the task's arguments, of which a decorated function may have replaced some.
 
-        :param may_approve: Whether to evaluate ``approve_if``, which applies only before the request opens.
+        :param is_new_request: Whether to evaluate ``approve_if``, which applies only before the request opens.
         """
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
-        return opening.create_state(request_args, self.context, may_approve=may_approve)
+        return opening.create_state(request_args, self.context, is_new_request=is_new_request)
 
     def begin(self) -> Any:
         """Open the request, unless ``approve_if`` or recovered answers already decide it."""
-        state = self.task._create_state(self, may_approve=True)
+        state = self.task._create_state(self, is_new_request=True)
         may_have_notifiers = self.arguments.notifiers or self.policy.callables
         if may_have_notifiers and self._began_before:
             threads = plugin_calls.fetch_notification_threads(self.context["ti"])

@@ -98,7 +98,7 @@ def plan_skips(task: Operator, targets: Sequence[Operator], ti: RuntimeTaskInsta
     return SkipPlan(own_index, index_wise, shared, unmatched, frozenset(mapped), frozenset(start_checked))
 
 
-def record_items(context: Context, *, has_failed_with_result: bool = False) -> None:
+def record_tasks_with_same_indexes(context: Context, *, has_failed_with_result: bool = False) -> None:
     """Record for the start check which downstream tasks have the indexes of a mapped task.
 
     :param has_failed_with_result: Whether this item is in the task's output although the task fails.

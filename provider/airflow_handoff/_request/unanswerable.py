@@ -31,7 +31,7 @@ class TooManyExcluded(InvalidQuestion):
         self.assignees = rules.first
 
 
-def publish_reason(ti: RuntimeTaskInstanceProtocol, subject: str, error: TooManyExcluded) -> None:
+def store_unanswerable_request(ti: RuntimeTaskInstanceProtocol, subject: str, error: TooManyExcluded) -> None:
     """Store the reason, and a HITL row with only the subject, through which lists find the task."""
     try:
         comms.push_to_database(ti, XCom.NOT_OPENED, str(error))

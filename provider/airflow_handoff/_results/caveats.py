@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Any
 
 from airflow_handoff._results import keys
-from airflow_handoff._results.values import format_location, is_frame
+from airflow_handoff._results.values import format_location_suffix, is_frame
 from airflow_handoff.hitl.fields.base import Path
 
 _UNCHANGED_TYPES = frozenset({str, int, float, bool, type(None), date, Decimal})
@@ -32,7 +32,7 @@ def list_warnings(result: object) -> list[str]:
     first_paths: dict[str, Path] = {}
     for template, path in _find_changes(result, path=(), is_in_dataclass=False):
         first_paths.setdefault(template, path)
-    return [template.format(format_location(path)) for template, path in first_paths.items()]
+    return [template.format(format_location_suffix(path)) for template, path in first_paths.items()]
 
 
 def _find_changes(value: object, path: Path, *, is_in_dataclass: bool) -> Iterator[tuple[str, Path]]:

@@ -78,7 +78,7 @@ def has_form_field_per_key(value: object, names: Collection[str] | None) -> bool
     """Return whether each key is a field. A dataclass is one field, unless ``edit`` names its attributes."""
     if isinstance(value, BaseModel):
         return True
-    fields = keys.get_field_values(value) if keys.is_record(value) else {}
+    fields = keys.get_field_values(value) if keys.has_named_fields(value) else {}
     if dataclasses.is_dataclass(value) and VALUE_FIELD not in fields:
         return names is not None and VALUE_FIELD not in names
     return bool(fields)

@@ -49,7 +49,7 @@ def get_computed_attributes_by_key(model: type[BaseModel]) -> Mapping[str, str]:
     return {get_json_key(model, name): name for name in model.model_computed_fields}
 
 
-def is_record(value: object) -> bool:
+def has_named_fields(value: object) -> bool:
     """Return whether *value* is a model, a dataclass or a mapping with string keys."""
     if isinstance(value, (dict, Mapping)):
         return all(map(isinstance, value, itertools.repeat(str)))
@@ -67,7 +67,7 @@ def get_field_values(value: Any) -> Mapping[str, Any]:
         declared = {key: getattr(value, name) for key, name in get_attributes_by_json_key(model).items()}
         computed = {key: getattr(value, name) for key, name in get_computed_attributes_by_key(model).items()}
         return {**declared, **(value.model_extra or {}), **computed}
-    if is_record(value):
+    if has_named_fields(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     return {}
 

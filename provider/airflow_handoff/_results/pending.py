@@ -134,17 +134,17 @@ def _read_back(corrected_result: Any, rows: Any, patched_table: PatchedTable | N
     """Return a corrected result as a task reads it. Airflow's serializer is too slow to pass every row."""
     label = "the corrected result"
     if patched_table is None or is_frame(rows):
-        return transport.check_round_trip(corrected_result, label)
+        return transport.read_back_and_verify(corrected_result, label)
     field = patched_table.table.field
     if field is None:
         return patched_table.read_back(rows)
     if isinstance(corrected_result, Mapping):
         return {
-            **transport.check_round_trip({**corrected_result, field: []}, label),
+            **transport.read_back_and_verify({**corrected_result, field: []}, label),
             field: patched_table.read_back(rows),
         }
     # A model or a dataclass can change any of its rows.
-    return transport.check_round_trip(corrected_result, label)
+    return transport.read_back_and_verify(corrected_result, label)
 
 
 def _merge_row_diffs(

@@ -233,7 +233,7 @@ def get_members(value: Any) -> Mapping[str, Any]:
     """Return the fields of a dataclass or of a mapping with string keys. Other values have none."""
     if not isinstance(value, dict) and dataclasses.is_dataclass(value):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
-    if isinstance(value, (dict, Mapping)) and keys.is_record(value):
+    if isinstance(value, (dict, Mapping)) and keys.has_named_fields(value):
         return value
     return {}
 

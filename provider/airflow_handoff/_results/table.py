@@ -163,7 +163,7 @@ def find_largest_table(result: Any, hint: Any) -> ResultTable | None:
         if not is_frame(result) and not result:
             return None
         return ResultTable(result, field=None, hint=hint)
-    fields = keys.get_field_values(result) if keys.is_record(result) else {}
+    fields = keys.get_field_values(result) if keys.has_named_fields(result) else {}
     candidates = [key for key in corrections.list_editable_keys(result) if _is_rows(fields.get(key))]
     candidates = [key for key in candidates if is_frame(fields[key]) or len(fields[key]) > 0]
     if not candidates:
@@ -197,7 +197,7 @@ def _is_rows(value: object) -> bool:
 
 
 def _is_row(value: object) -> bool:
-    return keys.is_record(value) and value != {}
+    return keys.has_named_fields(value) and value != {}
 
 
 def _is_nested(column: str, rows: Rows) -> bool:

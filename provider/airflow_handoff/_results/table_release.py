@@ -61,7 +61,9 @@ class PatchedTable:
         received_rows = list(rows)
         for position, selected in enumerate(self._selection):
             if selected.cells or selected.old_position is not None:
-                received_rows[position] = transport.check_round_trip(rows[position], f"row {selected.key!r}")
+                received_rows[position] = transport.read_back_and_verify(
+                    rows[position], f"row {selected.key!r}"
+                )
         return received_rows
 
     def verify_released_rows(self, rows: Any, result: Any, received: Any) -> dict[str, Row]:

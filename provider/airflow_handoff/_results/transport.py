@@ -18,7 +18,7 @@ from airflow_handoff._results.comparison import MISSING, Mismatch, find_first_mi
 from airflow_handoff._results.encoding import prepare_for_xcom
 from airflow_handoff._results.values import (
     describe_path,
-    format_location,
+    format_location_suffix,
     is_frame,
     to_builtin_class,
     to_jsonable,
@@ -57,7 +57,7 @@ def push_and_verify(ti: RuntimeTaskInstanceProtocol, key: str, value: Any, label
     try:
         ti.xcom_push(key=key, value=prepare_for_xcom(value))
     except Exception as error:
-        check_storable(value, label)
+        check_storable(value, label)  # Raises a more specific error, if there is one.
         if comms.extract_http_status(error) == 413:
             raise InvalidQuestion(_describe_size_error(value, label)) from error
         raise
@@ -78,7 +78,7 @@ def pull_own_xcom(ti: RuntimeTaskInstanceProtocol, key: str) -> Any:
     return ti.xcom_pull(key=key, task_ids=ti.task_id, map_indexes=comms.get_map_index(ti))
 
 
-def check_round_trip(value: Any, label: str) -> Any:
+def read_back_and_verify(value: Any, label: str) -> Any:
     """Like :func:`push_and_verify`, for a corrected value. It writes nothing.
 
     :raises ValueError: With a reason for the approver.
@@ -89,7 +89,7 @@ def check_round_trip(value: Any, label: str) -> Any:
     except Exception as error:
         log.warning("Airflow cannot serialize %s.", label, exc_info=True)
         path = next((path for path, part in _iter_parts(value, path=()) if not _can_round_trip(part)), ())
-        location = format_location(path)
+        location = format_location_suffix(path)
         raise ValueError(
             f"{label} has a value{location} that cannot be passed to the next task. Enter another value."
         ) from error
@@ -127,7 +127,7 @@ def _is_in_frame(value: object, path: Path) -> bool:
 
 def _describe_difference(difference: Mismatch, label: str) -> str:
     path = difference.path
-    location = format_location(path)
+    location = format_location_suffix(path)
     if difference.received_json is MISSING:
         return f"{label} has a value{location} that a downstream task would not receive."
     shown_text = _format_masked_value(difference.shown_json, path)
@@ -188,13 +188,13 @@ def _iter_parts(value: Any, path: Path) -> Iterator[tuple[Path, Any]]:
 def _find_storage_problem(part: Any, path: Path) -> str | None:
     if isinstance(part, dict):
         if reserved := sorted(SERIALIZATION_KEYS & part.keys()):
-            return f"has the key {reserved[0]!r}{format_location(path)}, which Airflow reserves. Rename it."
+            return f"has the key {reserved[0]!r}{format_location_suffix(path)}, which Airflow reserves. Rename it."
         return None
     if to_builtin_class(type(part)) is float or (isinstance(part, Decimal) and not part.is_finite()):
         part = float(part)
     if part is None or type(part) in (str, int, float, bool):
         if problems := find_json_problems(part):
-            return f"{problems[0]}{format_location(path)}. Replace it with None or with text."
+            return f"{problems[0]}{format_location_suffix(path)}. Replace it with None or with text."
         return None
     if type(part) in (date, Decimal):
         return None
@@ -209,8 +209,8 @@ def _find_storage_problem(part: Any, path: Path) -> str | None:
 
 def _explain_storage_error(part: Any, path: Path, error: Exception) -> str:
     cls = type(part)
-    location = format_location(path)
-    if isinstance(error, ImportError) and keys.is_record(part):
+    location = format_location_suffix(path)
+    if isinstance(error, ImportError) and keys.has_named_fields(part):
         return (
             f"has a {cls.__name__}{location}, which downstream tasks cannot import. Define the class at "
             "module level, and name it in the function's annotation, as in `-> list[Invoice]` or "
@@ -231,14 +231,14 @@ def _explain_storage_error(part: Any, path: Path, error: Exception) -> str:
             f"writes for {field}: {first_error['msg']}. An excluded field "
             "needs a default, and a field with an AliasPath needs populate_by_name=True."
         )
-    if keys.is_record(part):
+    if keys.has_named_fields(part):
         return f"has a {cls.__name__}{location} that Airflow cannot pass to another task: {error}"
     advice = suggest_conversion(part)
     return f"has a value of type {cls.__name__}{location}, which Airflow cannot store. {advice}"
 
 
 def _explain_frame_error(frame: Any, path: Path) -> str:
-    location = format_location(path)
+    location = format_location_suffix(path)
     for position, name in enumerate(frame.columns):
         cells = frame.iloc[:, position].reset_index(drop=True)
         if not _can_round_trip(cells.to_frame("cells")):

@@ -75,6 +75,6 @@ def describe_path(path: Path) -> str:
     return ", ".join(parts)
 
 
-def format_location(path: Path) -> str:
+def format_location_suffix(path: Path) -> str:
     """Return :func:`describe_path` as the end of a clause. It is empty for the result as a whole."""
     return f" in {describe_path(path)}" if path else ""

@@ -15,8 +15,8 @@ from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.sdk_path import sdk_sources
 from airflow_handoff.textfile import read_yaml
 
-_LANGUAGES: Mapping[str, Mapping[str, Any]] = read_yaml(TEMPLATES_DIR / "languages.yaml")
-LANGUAGES = tuple(_LANGUAGES)
+_SETTINGS_BY_LANGUAGE: Mapping[str, Mapping[str, Any]] = read_yaml(TEMPLATES_DIR / "languages.yaml")
+LANGUAGES = tuple(_SETTINGS_BY_LANGUAGE)
 #: The location of the project's copy of the SDK, which is not published to a registry.
 _SDK_COPY_PATH = "./sdk"
 
@@ -36,7 +36,7 @@ def write_starter(
             f"Handoff has no template for {language}, which uses Airflow's own SDK. "
             f"Follow the guide in docs/language-sdks/sdk-{language}.md."
         )
-    if language not in _LANGUAGES:
+    if language not in _SETTINGS_BY_LANGUAGE:
         raise ConformanceError(
             f"There is no SDK for {language!r}. The languages are: {', '.join(LANGUAGES)}. "
             "To run a script in R or any other language, follow docs/language-sdks/without-an-sdk.md. "
@@ -57,7 +57,10 @@ def write_starter(
         "sdk": sdk or _SDK_COPY_PATH,
         "coordinators": _render_coordinators_option(language, folder.resolve()),
     }
-    values |= {name: fill_placeholders(text, values) for name, text in _LANGUAGES[language]["text"].items()}
+    values |= {
+        name: fill_placeholders(text, values)
+        for name, text in _SETTINGS_BY_LANGUAGE[language]["text"].items()
+    }
     kind = "native" if native_dag else "stub"
     files: dict[str, str] = {}
     for layer in (f"{language}/{kind}", f"{language}/common", f"common/{kind}"):
@@ -70,7 +73,7 @@ def write_starter(
         written_paths.append(path)
     if language == "go":
         written_paths += write_go_module(folder, project, values["sdk"])
-    if sdk is None and _LANGUAGES[language]["copy_sdk"]:
+    if sdk is None and _SETTINGS_BY_LANGUAGE[language]["copy_sdk"]:
         written_paths += _copy_sdk(sdk_sources(language), folder / _SDK_COPY_PATH)
     return written_paths
 
@@ -107,7 +110,7 @@ def _copy_sdk(sources: Path, target: Path) -> list[Path]:
 
 def _render_coordinators_option(language: str, folder: Path) -> str:
     """Return the value of ``[sdk] coordinators`` that runs the project from its folder."""
-    coordinator = _LANGUAGES[language]["coordinator"]
+    coordinator = _SETTINGS_BY_LANGUAGE[language]["coordinator"]
     classpath = f"airflow_handoff.coordinators.{coordinator['name']}"
     kwargs = {coordinator["argument"]: str(folder / coordinator["path"]), "strict_options": True}
     return json.dumps({language: {"classpath": classpath, "kwargs": kwargs}})

@@ -21,9 +21,9 @@ from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
     build_raw_kwargs_column,
-    convert_id,
     parse_request_record,
     select_request_columns,
+    to_id_column_type,
 )
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
@@ -75,8 +75,8 @@ def _store_kwargs(session: Session, ti_id: Any, kwargs: Any, **other_columns: An
 def replace_kwargs(ti_id: str, expected_kwargs: Any, new_kwargs: Any) -> bool:
     """Replace the serialized resume kwargs of a suspended task. Return false if they have changed."""
     with create_session(scoped=False) as session:
-        _take_write_lock(session, [convert_id(TI.id, ti_id)])
-        task = _lock_task(session, convert_id(TI.id, ti_id))
+        _take_write_lock(session, [to_id_column_type(TI.id, ti_id)])
+        task = _lock_task(session, to_id_column_type(TI.id, ti_id))
         if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != expected_kwargs:
             return False
         _store_kwargs(session, task.id, new_kwargs)
@@ -87,9 +87,9 @@ def lock_pending_request(session: Session, record: RequestRecord) -> HITLDetail 
     """Lock a pending request and return its HITL row, or ``None`` if it no longer matches *record*."""
     from airflow.models.hitl import HITLDetail
 
-    ti_id = convert_id(HITLDetail.ti_id, record.ti_id)
+    ti_id = to_id_column_type(HITLDetail.ti_id, record.ti_id)
     _take_write_lock(session, [ti_id])
-    task = _lock_task(session, convert_id(TI.id, record.ti_id))
+    task = _lock_task(session, to_id_column_type(TI.id, record.ti_id))
     if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != record.next_kwargs:
         return None
     detail: HITLDetail | None = session.scalar(
@@ -109,7 +109,7 @@ def store_progress(
         if detail is None:
             return False
         detail.body = body
-        _store_kwargs(session, convert_id(TI.id, record.ti_id), new_kwargs)
+        _store_kwargs(session, to_id_column_type(TI.id, record.ti_id), new_kwargs)
         session.add(audit_log.build_entry(details, record, "callback"))
         return True
 
@@ -127,7 +127,7 @@ def store_assignees(
         if detail is None:
             return False
         detail.assignees = [dict(user) for user in assignees]
-        _store_kwargs(session, convert_id(TI.id, record.ti_id), kwargs)
+        _store_kwargs(session, to_id_column_type(TI.id, record.ti_id), kwargs)
         session.add(audit_log.build_entry(details, record, username))
         return True
 
@@ -142,7 +142,7 @@ def convert_to_standard(
     """
     with create_session(scoped=False) as session:
         detail = lock_pending_request(session, record)
-        task = session.get(TI, convert_id(TI.id, record.ti_id))
+        task = session.get(TI, to_id_column_type(TI.id, record.ti_id))
         if detail is None or task is None:
             return False
         # The standard operators would treat the comment as an unknown form field.
@@ -198,8 +198,8 @@ def store_answers(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]
 
     ti_ids = [answer.record.ti_id for answer in answers]
     with create_session(scoped=False) as session, session.no_autoflush:
-        _take_write_lock(session, [convert_id(HITLDetail.ti_id, ti_id) for ti_id in ti_ids])
-        tasks = _lock_tasks(session, [convert_id(TI.id, ti_id) for ti_id in ti_ids])
+        _take_write_lock(session, [to_id_column_type(HITLDetail.ti_id, ti_id) for ti_id in ti_ids])
+        tasks = _lock_tasks(session, [to_id_column_type(TI.id, ti_id) for ti_id in ti_ids])
         query = select(HITLDetail).where(HITLDetail.ti_id.in_([task.id for task in tasks.values()]))
         locking_query = query.order_by(HITLDetail.ti_id).with_for_update(of=HITLDetail)
         details = {str(detail.ti_id): detail for detail in session.scalars(locking_query)}
@@ -289,7 +289,7 @@ def resume_with_event(
     with create_session(scoped=False) as session:
         if lock_pending_request(session, record) is None:
             return False
-        task = session.get(TI, convert_id(TI.id, record.ti_id))
+        task = session.get(TI, to_id_column_type(TI.id, record.ti_id))
         if task is None or not (HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes)):
             return False
         trigger_event = TriggerEvent(dict(event))  # type: ignore[no-untyped-call]
@@ -326,7 +326,7 @@ def refresh_question(ti_id: str, upsert: dict[str, Any], received_at: datetime) 
     with create_session(scoped=False) as session:
         detail = session.scalar(
             select(HITLDetail)
-            .where(HITLDetail.ti_id == convert_id(HITLDetail.ti_id, ti_id))
+            .where(HITLDetail.ti_id == to_id_column_type(HITLDetail.ti_id, ti_id))
             .with_for_update(of=HITLDetail)
         )
         if detail is None:

@@ -21,9 +21,9 @@ from airflow_handoff._store import dags
 from airflow_handoff._store.records import (
     RequestRecord,
     RequestRow,
-    convert_id,
     list_row_columns,
     parse_request_row,
+    to_id_column_type,
 )
 from airflow_handoff._store.sql import open_read_session
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -83,7 +83,9 @@ def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
     key_query = select(*(ti_columns[name] for name in key_names))
     attempts: list[Attempt] = []
     with open_read_session() as session:
-        key = session.execute(key_query.where(ti_columns.id == convert_id(TI.id, record.ti_id))).one_or_none()
+        key = session.execute(
+            key_query.where(ti_columns.id == to_id_column_type(TI.id, record.ti_id))
+        ).one_or_none()
         if key is None:
             return []
         for id_column in _list_attempt_id_columns():

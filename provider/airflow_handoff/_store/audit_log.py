@@ -26,7 +26,7 @@ from airflow_handoff._store.records import (
     RequestRecord,
     TaskKey,
     build_iteration_column,
-    convert_id,
+    to_id_column_type,
 )
 from airflow_handoff._store.sql import (
     MYSQL_MAX_BYTES,
@@ -123,7 +123,7 @@ def build_entry(
         details.ti_id = about.ti_id
         columns["try_number"] = about.try_number
         if HAS_REGIONS:
-            columns["task_instance_id"] = convert_id(TI.id, about.ti_id)
+            columns["task_instance_id"] = to_id_column_type(TI.id, about.ti_id)
         about = about.task_key
     if about is not None:
         columns.update(zip(("dag_id", "run_id", "task_id", "map_index"), about, strict=False))

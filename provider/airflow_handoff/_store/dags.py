@@ -17,7 +17,7 @@ from sqlalchemy import select
 
 from airflow_handoff._schema.envelopes import list_serialized_tasks
 from airflow_handoff._store.records import (
-    convert_id,
+    to_id_column_type,
 )
 from airflow_handoff._store.sql import (
     borrow_session,
@@ -40,7 +40,7 @@ def read_serialized_dag(dag_id: str, dag_version_id: str | None) -> dict[str, An
     query = select(SerializedDagModel).where(SerializedDagModel.dag_id == dag_id)
     if dag_version_id is not None:
         column = SerializedDagModel.dag_version_id
-        query = query.where(column == convert_id(column, dag_version_id))
+        query = query.where(column == to_id_column_type(column, dag_version_id))
     with open_read_session() as session:
         model = session.scalar(sort_query(query, SerializedDagModel.created_at.desc()).limit(1))
         data = None if model is None else model.data
@@ -52,7 +52,7 @@ def read_serialized_dag(dag_id: str, dag_version_id: str | None) -> dict[str, An
 def read_version_hash(dag_version_id: str) -> str | None:
     """Return the hash of a Dag version. Airflow updates a version in place if it has no task instances."""
     column = SerializedDagModel.dag_version_id
-    query = select(SerializedDagModel.dag_hash).where(column == convert_id(column, dag_version_id))
+    query = select(SerializedDagModel.dag_hash).where(column == to_id_column_type(column, dag_version_id))
     return fetch_scalar(query)
 
 
@@ -91,7 +91,7 @@ def read_run_timeout(dag_id: str, dag_version_id: str) -> timedelta | None:
 def read_version_number(dag_version_id: str) -> int | None:
     """Return the number under which the Airflow UI shows a Dag version."""
     query = select(DagVersion.version_number).where(
-        DagVersion.id == convert_id(DagVersion.id, dag_version_id)
+        DagVersion.id == to_id_column_type(DagVersion.id, dag_version_id)
     )
     return fetch_scalar(query)
 
@@ -99,7 +99,7 @@ def read_version_number(dag_version_id: str) -> int | None:
 def read_task(ti_id: str) -> Any:
     """Return the deserialized task of a task instance, at the Dag version that it runs."""
     query = select(TI.task_id, SerializedDagModel).where(
-        TI.id == convert_id(TI.id, ti_id), SerializedDagModel.dag_version_id == TI.dag_version_id
+        TI.id == to_id_column_type(TI.id, ti_id), SerializedDagModel.dag_version_id == TI.dag_version_id
     )
     with open_read_session() as session:
         task_id, model = session.execute(query).one()
@@ -111,7 +111,7 @@ def read_params(ti_id: str) -> dict[str, Any]:
     task = read_task(ti_id)
     params = {**task.dag.params.dump(), **task.params.dump()}
     if conf.getboolean("core", "dag_run_conf_overrides_params"):
-        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == convert_id(TI.id, ti_id))
+        query = select(DagRun.conf).join(TI.dag_run).where(TI.id == to_id_column_type(TI.id, ti_id))
         with open_read_session() as session:
             params.update(session.scalar(query.select_from(TI)) or {})
     return params

@@ -18,9 +18,9 @@ from airflow_handoff._schema.keys import STATE
 from airflow_handoff._store.records import (
     SUSPENDED_STATES,
     RequestRecord,
-    convert_id,
     parse_request_record,
     select_request_columns,
+    to_id_column_type,
 )
 from airflow_handoff._store.sql import (
     fetch_rows,
@@ -148,7 +148,8 @@ def read_id_page(filters: RequestFilters, after_ti_id: str | None, limit: int) -
     query = select_requests(filters, cast(TI.id, Text), TI.dag_id).where(TI.state.in_(ACTIVE_STATES))
     if after_ti_id is not None:
         query = query.where(
-            TI.id > convert_id(TI.id, after_ti_id), HITLDetail.ti_id > convert_id(TI.id, after_ti_id)
+            TI.id > to_id_column_type(TI.id, after_ti_id),
+            HITLDetail.ti_id > to_id_column_type(TI.id, after_ti_id),
         )
     return dict(fetch_rows(sort_query(query, TI.id).limit(limit)))
 
@@ -198,7 +199,7 @@ def _fetch_rows_by_id(query: AnySelect, ti_ids: Sequence[str]) -> dict[str, Any]
     """Run a query in batches, and key its rows by the given spelling of each ID."""
     rows_by_id: dict[str, Any] = {}
     for start in range(0, len(ti_ids), 1000):
-        batch = {ti_id: convert_id(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
+        batch = {ti_id: to_id_column_type(TI.id, ti_id) for ti_id in ti_ids[start : start + 1000]}
         rows = {row.id: row for row in fetch_rows(query.where(TI.id.in_(batch.values())))}
         rows_by_id |= {ti_id: rows[value] for ti_id, value in batch.items() if value in rows}
     return rows_by_id
@@ -221,7 +222,7 @@ def _select_keys(filters: RequestFilters, active: bool) -> AnySelect:
         created_at, ti_id = filters.after
         query = query.where(
             HITLDetail.created_at >= created_at,
-            (HITLDetail.created_at > created_at) | (TI.id > convert_id(TI.id, ti_id)),
+            (HITLDetail.created_at > created_at) | (TI.id > to_id_column_type(TI.id, ti_id)),
         )
     if active:
         query = query.where(TI.state.in_(ACTIVE_STATES))

@@ -395,7 +395,7 @@ def read_requests(keys: Sequence[TaskKey]) -> list[RequestRecord]:
 
 def read_attempt(ti_id: str) -> RequestRecord | None:
     """Read a task instance by the ID of its current attempt."""
-    query = select_request_columns().where(TI.id == convert_id(TI.id, ti_id))
+    query = select_request_columns().where(TI.id == to_id_column_type(TI.id, ti_id))
     with open_read_session() as session:
         row = session.execute(query).one_or_none()
         return None if row is None else parse_request_record(row)
@@ -466,7 +466,7 @@ def read_run_version(dag_id: str, run_id: str) -> str | None:
         return None if version_id is None else str(version_id)
 
 
-def convert_id(column: Any, value: str) -> Any:
+def to_id_column_type(column: Any, value: str) -> Any:
     """Convert an ID to the column's type: a string on Airflow 3.1, and a UUID later."""
     return uuid.UUID(value) if _is_uuid_type(column.type) else value
 

@@ -22,7 +22,7 @@ from airflow_handoff._store.records import (
     RequestRecord,
     build_iteration_column,
     build_map_index_column,
-    convert_id,
+    to_id_column_type,
 )
 from airflow_handoff._store.sql import fetch_rows, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -68,7 +68,7 @@ class InstanceReader:
         """Count the instances of each task."""
         return dict(fetch_rows(select(TI.task_id, func.count(TI.id)).where(self._where).group_by(TI.task_id)))
 
-    def read_item_matches(self) -> list[tuple[str, Any]]:
+    def read_tasks_with_same_indexes(self) -> list[tuple[str, Any]]:
         """Return the task ID and value of each distinct XCom that lists tasks with the same map indexes."""
         query = self._join_xcoms(select(TI.task_id, cast(XComModel.value, Text)).select_from(TI))
         rows = fetch_rows(query.where(self._where, XComModel.key == XCom.ITEMS).distinct())
@@ -165,7 +165,7 @@ def read_effective_dag_version(ti_id: str) -> tuple[str, str, Any, str | None] |
     query = select(TI.dag_id, TI.task_id, version, SerializedDagModel.dag_hash).select_from(TI)
     query = query.join(DagRun, and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id))
     query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == version)
-    rows = fetch_rows(query.where(TI.id == convert_id(TI.id, ti_id)))
+    rows = fetch_rows(query.where(TI.id == to_id_column_type(TI.id, ti_id)))
     return tuple(rows[0]) if rows else None
 
 
@@ -185,7 +185,7 @@ def stop_task_instance(
     """
     with create_session(scoped=False) as session:
         ti: Any = session.scalar(
-            select(TI).where(TI.id == convert_id(TI.id, record.ti_id)).with_for_update(of=TI)
+            select(TI).where(TI.id == to_id_column_type(TI.id, record.ti_id)).with_for_update(of=TI)
         )
         if ti is None or ti.state != "running":
             return

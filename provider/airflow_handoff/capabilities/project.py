@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from airflow_handoff.capabilities.checks import Finding, Subject, check_manifest
+from airflow_handoff.capabilities.checks import Finding, ManifestContext, check_manifest
 from airflow_handoff.capabilities.checks.finding import SECTIONS
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
 from airflow_handoff.capabilities.checks.tiers import list_unmet_musts
@@ -46,13 +46,13 @@ def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Fin
         return (Finding(error.path, error.line or 1, f"unreadable-{file_kind}", error.reason, fix),)
 
 
-def read_subject(source: SdkSource) -> Subject:
+def read_subject(source: SdkSource) -> ManifestContext:
     """
     Read an SDK's manifest and evidence.
 
     :raises CapabilitiesError: If either cannot be read.
     """
-    subject = Subject(
+    subject = ManifestContext(
         flatten_modes(read_manifest(source.manifest)),
         load_known_dimensions(),
         load_known_schemas(),

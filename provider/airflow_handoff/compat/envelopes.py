@@ -29,6 +29,7 @@ class _StandIn:
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the original, for custom XCom backends."""
+        # This unpickles as the original, without importing Handoff.
         return next, (iter([self.original]),)
 
     def __deepcopy__(self, _memo: object) -> _StandIn:

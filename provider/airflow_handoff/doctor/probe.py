@@ -44,10 +44,12 @@ def probe_program(subject: str, coordinator: Any, launch: Launch, environment: d
     :param environment: The complete environment of the program.
     """
     started_at = time.monotonic()
+    has_timed_out = False
     try:
         with Run() as run:
             run.launch(coordinator.settings, PreparedLaunch(launch, environment=environment))
             failure = run.serve(_SilentSupervisor(run), dict).failure
+            has_timed_out = run.host.has_startup_timed_out
     except LaunchError as error:
         failure = str(error)
     else:
@@ -55,7 +57,7 @@ def probe_program(subject: str, coordinator: Any, launch: Launch, environment: d
             message = f"connected after {run.connected_at - started_at:.1f} s"
             return Finding("connects", "ok", subject, message)
     message = mask_secrets(str(failure))
-    if "did not connect within" in message:
+    if has_timed_out:
         return Finding(
             "slow-start", "error", subject, message, "raise task_startup_timeout if it needs longer"
         )

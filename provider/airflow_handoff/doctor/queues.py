@@ -59,6 +59,13 @@ def find_coordinator_problem(
     :param coordinators: The configured coordinators.
     :param setting: The option name to use in messages.
     """
+    if problem := find_class_problem(key, coordinators, setting):
+        return problem
+    return _find_keyword_problem(key, coordinators[key], setting)
+
+
+def find_class_problem(key: str, coordinators: Mapping[str, Any], setting: str) -> str | None:
+    """Return why an entry does not name a coordinator class, or None if it does."""
     spec = coordinators.get(key)
     if not isinstance(spec, Mapping):
         return f"{setting} has no {key!r}{format_suggestion(key, coordinators)}"
@@ -78,6 +85,14 @@ def find_coordinator_problem(
         return f"{context}, but the module has no {name!r}{hint}"
     if not hasattr(cls, "execute_task"):
         return f"{context}, which is not a coordinator: it has no execute_task method"
+    return None
+
+
+def _find_keyword_problem(key: str, spec: Mapping[str, Any], setting: str) -> str | None:
+    classpath = str(spec["classpath"])
+    context = f"{setting} names {classpath!r} for {key!r}"
+    module_name, _, name = classpath.rpartition(".")
+    cls = getattr(importlib.import_module(module_name), name)
     kwargs = spec.get("kwargs") or {}
     parameters = inspect.signature(cls).parameters
     if not any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values()):

@@ -18,6 +18,7 @@ from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
 from airflow_handoff.doctor import deployment
 from airflow_handoff.doctor.finding import Finding
+from airflow_handoff.doctor.queues import find_class_problem
 from airflow_handoff.process.leftovers import find_abandoned_processes
 from airflow_handoff.process.watchdog import ORPHAN_GRACE_SECONDS
 from airflow_handoff.suggestions import format_suggestion
@@ -55,7 +56,7 @@ def instantiate_coordinators(
         subject = f"[{section}] {option} {name!r}"
         problem = deployment.find_coordinator_problem(name, specs, f"[{section}] {option}")
         if problem:
-            is_about_keyword = "kwargs" in problem or "does not take" in problem
+            is_about_keyword = find_class_problem(name, specs, f"[{section}] {option}") is None
             check = "misspelt-keyword" if is_about_keyword else "misspelt-class"
             findings.append(Finding(check, "error", subject, problem, "correct the entry"))
             continue

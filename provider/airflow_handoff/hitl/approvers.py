@@ -126,7 +126,7 @@ def _sort_by_need(state: RequestState, delegators: Sequence[Respondent]) -> list
     return sorted(delegators, key=count_empty_slots)
 
 
-def find_eligible_users(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
+def map_voters_to_delegators(state: RequestState, now: datetime) -> dict[Respondent, Respondent | None]:
     """Map each user who can answer at *now* to their delegator, or to ``None``.
 
     These are the users to notify; later escalation levels are notified when they are reached. An empty result

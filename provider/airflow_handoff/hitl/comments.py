@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Literal
 
 from airflow_handoff.hitl.fields import resolve_field_type
-from airflow_handoff.hitl.presentation.result import list_editing_fields
+from airflow_handoff.hitl.presentation.result import get_correction_field_names
 from airflow_handoff.hitl.question import COMMENT, FormField, Question
 from airflow_handoff.hitl.state import RequestState
 
@@ -26,7 +26,7 @@ def choose_comment_box(
     policy_uses_comment = rules and (rules.comment or rules.max_rounds > 1)  # `revise` reads it.
     if COMMENT in row_fields or policy_uses_comment:
         return "shown"
-    result_fields = list_editing_fields(state) if state else ()
+    result_fields = get_correction_field_names(state) if state else ()
     has_text = any(_is_text(field) for name, field in question.form.items() if name not in result_fields)
     return "secondary" if has_text else "shown"
 

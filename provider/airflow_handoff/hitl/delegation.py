@@ -29,7 +29,7 @@ MAX_DELEGATIONS = 1_000
 MAX_PER_USER = 20
 
 
-class Delegated(BaseModel):
+class DelegationGrant(BaseModel):
     """A delegation, as stored and as returned by the API.
 
     :param delegator: The ID or name of the delegator.
@@ -91,7 +91,7 @@ class Delegated(BaseModel):
         return tuple(entries)
 
 
-def parse_delegations(variable_value: Any) -> tuple[Delegated, ...]:
+def parse_delegations(variable_value: Any) -> tuple[DelegationGrant, ...]:
     """Parse the Variable. Invalid entries are logged and skipped."""
     entries = variable_value
     if isinstance(variable_value, str | None):
@@ -112,11 +112,11 @@ def parse_delegations(variable_value: Any) -> tuple[Delegated, ...]:
     return tuple(delegations)
 
 
-def _parse_entry(entry: object) -> Delegated:
+def _parse_entry(entry: object) -> DelegationGrant:
     formats.DELEGATION.check_version(entry)
     if isinstance(entry, dict) and entry.get("version") == 2 and entry.get("start"):
         entry = {**entry, "until": entry.get("end")}
-    return Delegated.model_validate(entry)
+    return DelegationGrant.model_validate(entry)
 
 
 def parse_reassignments(reply: object) -> tuple[Delegation, ...]:
@@ -128,13 +128,13 @@ def parse_reassignments(reply: object) -> tuple[Delegation, ...]:
     )
 
 
-def serialize_delegations(delegations: Iterable[Delegated]) -> str:
+def serialize_delegations(delegations: Iterable[DelegationGrant]) -> str:
     """Serialize delegations for the Variable."""
     return json.dumps([delegation.serialize() for delegation in delegations])
 
 
 def select_for_request(
-    delegations: Iterable[Delegated], state: RequestState, now: datetime
+    delegations: Iterable[DelegationGrant], state: RequestState, now: datetime
 ) -> tuple[Delegation, ...]:
     """Return the delegations that are active at *now* and whose delegator is assigned to the request."""
     entries: list[Delegation] = []

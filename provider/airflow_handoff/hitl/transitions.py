@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
-from airflow_handoff.hitl.approvers import find_eligible_users
+from airflow_handoff.hitl.approvers import map_voters_to_delegators
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.question import Vote
 from airflow_handoff.hitl.state import RequestState, Undelivered
@@ -38,7 +38,7 @@ def add_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> 
     vote = counted.vote
     notified_before = {
         user.id: ""
-        for user in (*find_eligible_users(state, now), *state.find_matching_assignees(vote.counts_for))
+        for user in (*map_voters_to_delegators(state, now), *state.find_matching_assignees(vote.counts_for))
     }
     updates = {"level": max(state.level, vote.level), "notified": {**notified_before, **state.notified}}
     return apply_decision(state, counted, now).model_copy(update=updates)

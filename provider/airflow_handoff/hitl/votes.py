@@ -14,7 +14,7 @@ from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import compute_escalation_level, join_with_and, list_users_at_level
 from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.policy import Rules, needed_approvals, unfilled
-from airflow_handoff.hitl.presentation.result import is_withheld, list_editing_fields
+from airflow_handoff.hitl.presentation.result import get_correction_field_names, is_hidden_from_messages
 from airflow_handoff.hitl.question import APPROVE, Respondent, Vote
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.correction import list_patch_corrections
@@ -169,7 +169,7 @@ def _format_voter(vote: Vote) -> str:
 def _describe_changes(state: RequestState, vote: Vote) -> str:
     """Describe a vote's corrections: `` with amount 300 instead of 500``."""
     # The sentence is also sent in messages, and text could be a secret.
-    hidden = list_editing_fields(state) if is_withheld(state) else ()
+    hidden = get_correction_field_names(state) if is_hidden_from_messages(state) else ()
     form = state.question.form
     printable_fields = {
         name

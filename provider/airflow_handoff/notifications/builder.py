@@ -18,8 +18,8 @@ from airflow_handoff.hitl.approvers import (
     Eligible,
     Ineligible,
     evaluate_eligibility,
-    find_eligible_users,
     list_assignees_and_delegates,
+    map_voters_to_delegators,
 )
 from airflow_handoff.hitl.delivery import links
 from airflow_handoff.hitl.delivery.token import LinkClaim, LinkKeys
@@ -235,7 +235,7 @@ def find_recipients(context: Context, now: datetime | None = None) -> dict[Respo
     """
     state = get_request_state(context)
     event = get_event(context)["event"]
-    eligible_users = find_eligible_users(state, now or datetime.now(timezone.utc))
+    eligible_users = map_voters_to_delegators(state, now or datetime.now(timezone.utc))
     if event in CLOSING_EVENTS:
         notified = [
             user for user in list_assignees_and_delegates(state) if user.id in state.notified
@@ -492,7 +492,9 @@ class _NotificationBuilder:
         mark, news = content.describe_event(state, self._event, delegator or person, self._now)
         if person is not None:
             news = (
-                *undone.describe_for_author(state, person, names_rows=not result.is_withheld(state)),
+                *undone.describe_for_author(
+                    state, person, names_rows=not result.is_hidden_from_messages(state)
+                ),
                 *news,
             )
         if person is not None and not self.is_open:

@@ -48,39 +48,46 @@ def format_logical_date(run: Any) -> str:
 
 def render_body(state: RequestState, *, is_open: bool) -> str:
     """Return the body in Markdown. A closed request is quoted as it was asked."""
-    if is_open or state.result is None or not state.result.edited or result.is_withheld(state):
-        return result.render_message_body(state)
-    return ""  # The form values include the whole result.
+    if not is_open and _form_repeats_result(state):
+        return ""
+    return result.render_message_body(state)
+
+
+def _form_repeats_result(state: RequestState) -> bool:
+    """Return whether a message shows the result among the form values."""
+    return (
+        state.result is not None and bool(state.result.edited) and not result.is_hidden_from_messages(state)
+    )
 
 
 def describe_omission(state: RequestState, *, shows_form: bool) -> str:
     """Return a sentence if a message does not show everything that an approval releases."""
-    if result.is_withheld(state):
+    if result.is_hidden_from_messages(state):
         return "This message does not show the result. Open the request to review it."
     if state.files:
         parts = {"rows": state.table, "attachments": state.attachments}
         missing_parts = " or ".join(name for name, part in parts.items() if part)
         return f"This message does not include the {missing_parts}. Open the request to review them."
-    if result.list_form_only_keys(state) and not shows_form:
+    if result.list_keys_shown_as_form_values(state) and not shows_form:
         return INCOMPLETE_NOTICE
     return ""
 
 
 def render_form_values(state: RequestState, event: Mapping[str, Any]) -> str:
     """Format the submitted values as Markdown, or the current ones if there is no answer yet."""
+    if state.callback is not None:
+        return ""
     form = state.question.form
     shown_result = state.result
     values = event.get("values") or display.get_default_values(form)
     is_open = "outcome" not in event and event["event"] != "cancelled"
-    repeats_result = shown_result is not None and bool(shown_result.edited) and not result.is_withheld(state)
-    omitted = result.list_editing_fields(state)
-    if is_open and repeats_result and result.list_form_only_keys(state):
+    repeats_result = _form_repeats_result(state)
+    omitted = result.get_correction_field_names(state)
+    if is_open and repeats_result and result.list_keys_shown_as_form_values(state):
         omitted = set()
     values = {
         name: value for name, value in _drop_patch_and_comment(state, values).items() if name not in omitted
     }
-    if state.callback is not None:
-        return ""
     parts = [display.format_as_markdown(form, secrets.redact_in_task(values), _FORMATS)]
     if shown_result and repeats_result and not is_open:
         parts = [result.render_result(shown_result, _FORMATS), result.render_table_and_files(state), *parts]
@@ -108,7 +115,7 @@ def describe_final_changes(state: RequestState, event: Mapping[str, Any]) -> lis
     changes = display.format_changes(
         form, _drop_patch_and_comment(state, before), after, _FORMATS, secrets.redact_in_task
     )
-    if changes and result.is_withheld(state):
+    if changes and result.is_hidden_from_messages(state):
         return ["The values were corrected."]
     return _truncate_changes([f"Changed {change}" for change in changes])
 
@@ -145,10 +152,10 @@ def describe_event(
         return mark, (sentence, *progress_lines)
     invalid = state.refused[-1] if state.refused else None
     if invalid and user and invalid.respondent and invalid.respondent.is_same_as(user):
-        if result.is_withheld(state):  # A validator's message may quote the result.
+        if result.is_hidden_from_messages(state):  # A validator's message may quote the result.
             return "Still open", ("Your answer was not accepted: open the request to see why.",)
         return "Still open", (f"Your answer was not accepted: {' '.join(invalid.reasons)}",)
-    hidden = result.list_editing_fields(state) if result.is_withheld(state) else ()
+    hidden = result.get_correction_field_names(state) if result.is_hidden_from_messages(state) else ()
     changes = authors.describe_corrections(state, _FORMATS, secrets.redact_in_task, hidden)
     if changes or state.round > 1:
         return "Changed", (*_truncate_changes(changes), *_quote_change_request(state), *progress_lines)

@@ -17,7 +17,7 @@ from airflow_handoff.hitl.delivery.slack import (
     build_plain_text,
     build_section,
 )
-from airflow_handoff.hitl.presentation.result import is_withheld
+from airflow_handoff.hitl.presentation.result import is_hidden_from_messages
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import THREADS, RequestState
@@ -203,7 +203,7 @@ def _can_answer(state: RequestState, notification: Notification, body: str) -> b
     """Return whether a request can be answered in Slack, from a message with this text."""
     if state.result is not None:  # The modal shows the form's part of it.
         shows_result = notification.body_text in body or notification.body in body
-        if not shows_result or is_withheld(state):
+        if not shows_result or is_hidden_from_messages(state):
             return False
     fits = slack.can_answer(state) and not slack.shows_secret(state.question, secrets.redact_in_task)
     return notification.is_open and fits

@@ -185,8 +185,8 @@ class ExternalCallbackOperator(HITLOperator):
             return runner.finish(decided)
         return self._handle_callback(runner, decided.state, decided.answer)
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._create_state(runner, may_approve=may_approve)
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
+        state = super()._create_state(runner, is_new_request=is_new_request)
         timeout = arguments.parse_relative_timeout(runner.arguments.response_timeout)
         settings = CallbackSettings(
             schema_=self.payload_schema,

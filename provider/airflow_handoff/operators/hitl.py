@@ -570,17 +570,17 @@ class HITLOperator(BaseOperator):
     def post_execute(self, context: Any, result: Any = None) -> None:
         """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
         if self.kind in ("approval", "branch") and not self._has_outcome and comms.is_task_running(context):
-            skipping.record_items(context)
+            skipping.record_tasks_with_same_indexes(context)
             comms.push_to_database(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
 
     # -- Hooks for the different request kinds
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         """Build the request state from the rendered arguments.
 
         :raises InvalidQuestion: If the arguments are invalid.
         """
-        return runner.build_state(runner.arguments, may_approve=may_approve)
+        return runner.build_state(runner.arguments, is_new_request=is_new_request)
 
     def _apply_revision(self, runner: RequestRunner, state: RequestState, revision: object) -> RequestState:
         """Return *state* with the question of the next round, and its result if it has one."""
@@ -935,8 +935,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         if arguments.is_literal(self.options):
             self._resolve_branch_targets(self.options)
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._create_state(runner, may_approve=may_approve)
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
+        state = super()._create_state(runner, is_new_request=is_new_request)
         self._resolve_branch_targets(state.question.options)
         return state
 

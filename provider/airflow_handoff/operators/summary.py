@@ -73,7 +73,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
         ti = context["ti"]
-        skipping.record_items(context)
+        skipping.record_tasks_with_same_indexes(context)
         task_ids = [dagchecks.resolve_upstream_id(self, name) for name in self.of] or sorted(
             self.upstream_task_ids
         )

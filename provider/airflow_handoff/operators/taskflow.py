@@ -27,7 +27,7 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl import PATCH_FIELDS, digest
 from airflow_handoff.hitl.policy import CONTINUE
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS
-from airflow_handoff.hitl.presentation.result import ENGLISH, list_editing_fields, render_result
+from airflow_handoff.hitl.presentation.result import ENGLISH, get_correction_field_names, render_result
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
@@ -166,13 +166,13 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
         if modelform.is_model(form := operator_args.get("form")):
             modelform.register_model(form)
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         value = call_decorated_function(self, runner.context)
         question = self._convert_to_question(runner, value)
-        return self._build_question_state(runner, question, may_approve)
+        return self._build_question_state(runner, question, is_new_request)
 
     def _build_question_state(
-        self, runner: RequestRunner, question: Question, may_approve: bool
+        self, runner: RequestRunner, question: Question, is_new_request: bool
     ) -> RequestState:
         """Merge the function's question with the decorator's arguments."""
         overrides = {name: value for name, value in question.said().items() if name != "result"}
@@ -185,7 +185,7 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
-        return runner.build_state(request_args, may_approve=may_approve)
+        return runner.build_state(request_args, is_new_request=is_new_request)
 
     def _convert_to_question(self, runner: RequestRunner, value: Any) -> Question:
         """Convert the function's return value to a question.
@@ -253,8 +253,8 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
     custom_operator_name: str = "@task.hitl_branch"
     needs_options = True
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
-        state = super()._create_state(runner, may_approve=may_approve)
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
+        state = super()._create_state(runner, is_new_request=is_new_request)
         self._resolve_branch_targets(state.question.options)
         return state
 
@@ -350,7 +350,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             runner.held_result = HeldResult(options, runner, has_multiple_outputs=bool(self.multiple_outputs))
         return runner.held_result
 
-    def _create_state(self, runner: RequestRunner, *, may_approve: bool = False) -> RequestState:
+    def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
         value = call_decorated_function(self, runner.context)
         if isinstance(value, (Question, AskedQuestion)):
@@ -362,7 +362,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             if "body" in question_fields:
                 question_fields["body"] = None
         question, stored_proposal = self._store_proposal(runner, question_fields)
-        return stored_proposal.attach_to_request(self._build_question_state(runner, question, may_approve))
+        return stored_proposal.attach_to_request(self._build_question_state(runner, question, is_new_request))
 
     def _store_proposal(
         self, runner: RequestRunner, question_fields: Mapping[str, Any]
@@ -432,7 +432,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             self._check_body_is_result(state, rejected_result, changes.get("body"))
             result = new_question.body
         if "form" not in changes:
-            result_fields = {*held_result.fields, *list_editing_fields(state)}
+            result_fields = {*held_result.fields, *get_correction_field_names(state)}
             own_fields = {
                 name: field for name, field in new_question.form.items() if name not in result_fields
             }

@@ -83,6 +83,7 @@ class Host:
         self.phase = Phase.PREPARED
         self.exit_code: int | None = None
         self.failure: LaunchError | None = None
+        self.has_startup_timed_out = False
         self.runtime_pid: int | None = None
         self.exited_at: float | None = None
         self._receiver = receiver
@@ -450,6 +451,7 @@ class Host:
                 self._flush_outbox()
             self._receiver.handle_connect()
         elif time.monotonic() >= self._startup_deadline and self.failure is None:
+            self.has_startup_timed_out = True
             self._record_launch_failure(
                 self._startup_timeout_reason + self.listeners.missing_channel_hint,
                 self._suggest_startup_fix(),

@@ -14,7 +14,7 @@ from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import dagtest, inprocess
 from airflow_handoff.exceptions import EnvironmentUnfit
-from airflow_handoff.hitl.approvers import find_eligible_users, list_assignees_and_delegates
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.presentation.result import render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
@@ -495,7 +495,7 @@ def _merge_patch_values(values: Mapping[str, Any], answer: ScriptedAnswer) -> di
 
 def _find_next_voter(state: RequestState) -> str | None:
     """Return an eligible user who has not voted yet."""
-    for user, delegator in find_eligible_users(state, datetime.now(timezone.utc)).items():
+    for user, delegator in map_voters_to_delegators(state, datetime.now(timezone.utc)).items():
         if state.find_vote(delegator or user) is None:
             return user.id
     return None

@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from airflow_handoff.capabilities.checks import Finding, Subject
+from airflow_handoff.capabilities.checks import Finding, ManifestContext
 from airflow_handoff.capabilities.checks.finding import Rule
 from airflow_handoff.capabilities.claims import Claims, build_claims
 from airflow_handoff.capabilities.dimensions import load_known_dimensions, load_known_schemas
@@ -51,11 +51,11 @@ def changed(**changes: Any) -> dict[str, Any]:
     return data
 
 
-def subject(data: Any, **known: Any) -> Subject:
+def subject(data: Any, **known: Any) -> ManifestContext:
     """Return a manifest's plain data, or its text, as the rules get it."""
     text = data if isinstance(data, str) else yaml.safe_dump(data, sort_keys=False)
     document = parse_document(text, known.pop("path", "zig/capabilities.yaml"))
-    return Subject(document, load_known_dimensions(), load_known_schemas(), **known)
+    return ManifestContext(document, load_known_dimensions(), load_known_schemas(), **known)
 
 
 def found(rule: Rule, data: Any, **known: Any) -> list[Finding]:

@@ -6,7 +6,7 @@ import json
 from datetime import datetime, timedelta, timezone
 
 from airflow_handoff.hitl.delegation import (
-    Delegated,
+    DelegationGrant,
     parse_delegations,
     select_for_request,
     serialize_delegations,
@@ -18,7 +18,7 @@ from airflow_handoff.hitl.state import RequestState
 NOW = datetime(2026, 1, 1, tzinfo=timezone.utc)
 HOUR = timedelta(hours=1)
 #: An auth manager may use numeric IDs, while a Dag can use IDs or names.
-AWAY = Delegated(delegator="ada", delegator_id="2", receiver="bob", until=NOW + HOUR)
+AWAY = DelegationGrant(delegator="ada", delegator_id="2", receiver="bob", until=NOW + HOUR)
 BY_ID, BY_NAME, BY_BOTH = (
     Respondent(id=id, name=name) for id, name in (("2", "Ada Example"), ("ada", "ada"), ("2", "ada"))
 )

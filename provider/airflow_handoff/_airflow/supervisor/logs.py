@@ -43,7 +43,8 @@ def _build_masker() -> Callable[..., dict[str, Any]]:
 
     @functools.lru_cache(1000)
     def get_name_if_sensitive(name: str) -> str | None:
-        return name if redact("", name) else None
+        is_sensitive = bool(redact("", name))  # Even an empty value is masked under a sensitive name.
+        return name if is_sensitive else None
 
     def mask_record(logger: object, method: str, record: Mapping[str, Any]) -> dict[str, Any]:
         return {name: redact(value, get_name_if_sensitive(name)) for name, value in record.items()}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from airflow_handoff.capabilities.checks.finding import Finding, Subject
+from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext
 from airflow_handoff.capabilities.checks.proof import PROOF_RULES
 from airflow_handoff.capabilities.checks.schema import SCHEMA_RULES
 from airflow_handoff.capabilities.checks.shape import SHAPE_RULES
@@ -11,7 +11,7 @@ from airflow_handoff.capabilities.checks.tiers import TIER_RULES
 RULES = (*SHAPE_RULES, *TIER_RULES, *SCHEMA_RULES)
 
 
-def check_manifest(subject: Subject, *, require_evidence: bool = False) -> tuple[Finding, ...]:
+def check_manifest(subject: ManifestContext, *, require_evidence: bool = False) -> tuple[Finding, ...]:
     """
     Run every rule and return the findings in file order.
 
@@ -25,4 +25,4 @@ def check_manifest(subject: Subject, *, require_evidence: bool = False) -> tuple
     return tuple(sorted(findings))
 
 
-__all__ = ["RULES", "Finding", "Subject", "check_manifest"]
+__all__ = ["RULES", "Finding", "ManifestContext", "check_manifest"]

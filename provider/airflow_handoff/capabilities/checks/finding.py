@@ -44,7 +44,7 @@ class Finding:
 
 
 @dataclass(frozen=True)
-class Subject:
+class ManifestContext:
     """
     A capability manifest and the context needed to validate it.
 
@@ -116,7 +116,7 @@ class Subject:
         return Finding(self.document.path, self.document.find_line(*keys), rule, message, fix, warning)
 
 
-Rule = Callable[[Subject], Iterator[Finding]]
+Rule = Callable[[ManifestContext], Iterator[Finding]]
 
 
 def find_nearest_name(name: str, known_names: tuple[str, ...]) -> str | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject
+from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext, Rule
 from airflow_handoff.capabilities.locate import BuildValue, LocatorError, locate_schema_version
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION_PATTERN, SCHEMA_VERSION_PATTERN
 from airflow_handoff.capabilities.versions import parse_major_minor
@@ -14,7 +14,7 @@ _SCHEMA_KEY = "supervisor_schema_version"
 _OLDEST_SCHEMA_KEY = "oldest_schema_version"
 
 
-def check_airflow_accepts_schema(subject: Subject) -> Iterator[Finding]:
+def check_airflow_accepts_schema(subject: ManifestContext) -> Iterator[Finding]:
     """
     Report a schema that the minimum Airflow version does not accept.
 
@@ -67,7 +67,7 @@ def check_airflow_accepts_schema(subject: Subject) -> Iterator[Finding]:
         yield subject.build_finding("schema-unknown-to-airflow", (key,), message, fix)
 
 
-def check_build_file_has_schema(subject: Subject) -> Iterator[Finding]:
+def check_build_file_has_schema(subject: ManifestContext) -> Iterator[Finding]:
     """Report a configured build file in which the schema version cannot be found."""
     build_value = _locate_build_schema(subject)
     if isinstance(build_value, LocatorError):
@@ -80,7 +80,7 @@ def check_build_file_has_schema(subject: Subject) -> Iterator[Finding]:
         )
 
 
-def check_schema_matches_build_file(subject: Subject) -> Iterator[Finding]:
+def check_schema_matches_build_file(subject: ManifestContext) -> Iterator[Finding]:
     """Report a schema version that differs from the one in the build file."""
     build_value = _locate_build_schema(subject)
     declared_schema = subject.get_string(_SCHEMA_KEY)
@@ -94,7 +94,7 @@ def check_schema_matches_build_file(subject: Subject) -> Iterator[Finding]:
         )
 
 
-def _locate_build_schema(subject: Subject) -> BuildValue | LocatorError | None:
+def _locate_build_schema(subject: ManifestContext) -> BuildValue | LocatorError | None:
     if subject.build_file is None:
         return None
     try:

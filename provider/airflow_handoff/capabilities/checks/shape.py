@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from airflow_handoff.capabilities.checks.finding import Finding, Rule, Subject, find_nearest_name
+from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext, Rule, find_nearest_name
 from airflow_handoff.capabilities.manifest import Entry, Manifest
 from airflow_handoff.capabilities.patterns import (
     AIRFLOW_VERSION_PATTERN,
@@ -25,7 +25,7 @@ _FIELDS = {field.alias or name: field for name, field in Manifest.model_fields.i
 _BOOLEAN_ADVICE = "Write `supported: true` or `supported: false`"
 
 
-def find_repeated_keys(subject: Subject) -> Iterator[Finding]:
+def find_repeated_keys(subject: ManifestContext) -> Iterator[Finding]:
     """Report duplicate keys, of which parsers use only the last."""
     for keys, line in subject.document.repeated_keys:
         yield Finding(
@@ -37,7 +37,7 @@ def find_repeated_keys(subject: Subject) -> Iterator[Finding]:
         )
 
 
-def find_structure_errors(subject: Subject) -> Iterator[Finding]:
+def find_structure_errors(subject: ManifestContext) -> Iterator[Finding]:
     """Report missing and unknown keys, wrong types and malformed versions."""
     try:
         Manifest.model_validate(subject.document.data)
@@ -53,7 +53,9 @@ def find_structure_errors(subject: Subject) -> Iterator[Finding]:
             yield subject.build_finding(rule, keys, message, fix)
 
 
-def _explain_error(subject: Subject, keys: tuple[str, ...], error: Mapping[str, Any]) -> tuple[str, str, str]:
+def _explain_error(
+    subject: ManifestContext, keys: tuple[str, ...], error: Mapping[str, Any]
+) -> tuple[str, str, str]:
     """Return the rule, the message and the fix for a validation error."""
     value = error["input"]
     actual_type = _describe_type(error["input"])

@@ -125,20 +125,20 @@ def render_full_body(state: RequestState, formats: Formats = ENGLISH) -> str | N
 def render_message_body(state: RequestState) -> str:
     """Return the body for emails and chat messages, which list the form's values separately."""
     result_text = ""
-    if state.result is not None and not is_withheld(state):
-        result_text = render_result(state.result, ENGLISH, list_form_only_keys(state))
+    if state.result is not None and not is_hidden_from_messages(state):
+        result_text = render_result(state.result, ENGLISH, list_keys_shown_as_form_values(state))
     return _join_paragraphs(get_description(state), result_text, render_table_and_files(state))
 
 
 def render_table_and_files(state: RequestState) -> str:
     """Return what messages show instead of the table and the attachments."""
     files = _render_file_list(state.attachments, with_hashes=False)
-    if is_withheld(state):
+    if is_hidden_from_messages(state):
         return files
     return _join_paragraphs(_render_table_summary(state.table, with_rows=False), files)
 
 
-def list_form_only_keys(state: RequestState) -> tuple[str, ...]:
+def list_keys_shown_as_form_values(state: RequestState) -> tuple[str, ...]:
     """Return the keys of the result that messages show as form values, and not in the body."""
     result = state.result
     if result and result.in_form == result.edited and state.question.body is None:
@@ -146,12 +146,12 @@ def list_form_only_keys(state: RequestState) -> tuple[str, ...]:
     return ()
 
 
-def is_withheld(state: RequestState) -> bool:
+def is_hidden_from_messages(state: RequestState) -> bool:
     """Return whether the request has a result that messages do not show."""
     return state.result is not None and (state.result.is_private or state.result.value is None)
 
 
-def list_editing_fields(state: RequestState) -> set[str]:
+def get_correction_field_names(state: RequestState) -> set[str]:
     """Return the names of the form fields that correct the result."""
     if state.result is None:
         return set()

@@ -16,7 +16,7 @@ from airflow_handoff import __version__
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.compat import settings
-from airflow_handoff.hitl.delegation import Delegated
+from airflow_handoff.hitl.delegation import DelegationGrant
 from airflow_handoff.hitl.delivery.callback import Address, Post
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.server import models
@@ -386,7 +386,7 @@ def end_links(user: User, body: models.WhoseLinks) -> models.LinksEnded:
     return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=pending_count)
 
 
-def _to_api_delegation(delegation: Delegated) -> models.DelegationShown:
+def _to_api_delegation(delegation: DelegationGrant) -> models.DelegationShown:
     return models.DelegationShown.model_validate(delegation.model_dump(by_alias=True))
 
 

@@ -143,7 +143,7 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
         if not receiver:
             raise ApiError(409, "Enter the user to reassign this request to.")
         # Only users who may reassign are allowed to search the accounts.
-        if any(await run_in_threadpool(delegations.list_reassignable, stored_request, user)):
+        if any(await run_in_threadpool(delegations.list_reassignable_assignees, stored_request, user)):
             receiver = await run_in_threadpool(users.resolve_username, receiver)
         await run_in_threadpool(
             delegations.reassign_request,

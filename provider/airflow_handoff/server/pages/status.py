@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
 from airflow_handoff._store import requesters
-from airflow_handoff.hitl.approvers import find_eligible_users, join_with_and
+from airflow_handoff.hitl.approvers import join_with_and, map_voters_to_delegators
 from airflow_handoff.hitl.policy import needed_approvals
 from airflow_handoff.hitl.presentation.text import describe_run_trigger
 from airflow_handoff.hitl.question import APPROVE, REJECT, Vote
@@ -158,7 +158,7 @@ def _describe_pending_assignees(request: StoredRequest, display_names: DisplayNa
         return f"Waiting for {_join_names(names, 'or', display_names)}"
     if state.callback is not None:
         return "Waiting for a callback"
-    slots = {user: delegator or user for user, delegator in find_eligible_users(state, now).items()}
+    slots = {user: delegator or user for user, delegator in map_voters_to_delegators(state, now).items()}
     slots = {user: slot for user, slot in slots.items() if not state.find_vote(slot)}
     approval_count = 0
     needed_count = 1

@@ -251,7 +251,7 @@ class StoredRequest:
             return self.state.digest
         return self.question.digest
 
-    def render_content(self, formats: Formats = ENGLISH) -> str:
+    def render_body_and_result(self, formats: Formats = ENGLISH) -> str:
         """Return the body and any result in Markdown."""
         if self.state is None:
             return self.question.body or ""

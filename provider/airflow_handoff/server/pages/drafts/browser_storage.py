@@ -64,12 +64,14 @@ class BrowserDraft(BaseModel):
 
 def build_key_prefix(record: RequestRecord) -> str:
     """Return the prefix of the storage keys of all users for a task instance."""
-    return f"handoff-draft:{_hash_parts([*record.task_key[:4], record.iteration])}:"
+    parts = [record.dag_id, record.run_id, record.task_id, record.map_index, record.iteration]
+    return f"handoff-draft:{_hash_parts(parts)}:"
 
 
 def build_storage_key(record: RequestRecord, user: BaseUser | SignedUser) -> str:
     """Return the storage key for one user, who may be logged in or have a signed link."""
-    return build_key_prefix(record) + _hash_parts([str(user.get_id()), *record.task_key[:4]])
+    parts = [str(user.get_id()), record.dag_id, record.run_id, record.task_id, record.map_index]
+    return build_key_prefix(record) + _hash_parts(parts)
 
 
 def _hash_parts(parts: list[object]) -> str:

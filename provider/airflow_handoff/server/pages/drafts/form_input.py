@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display
-from airflow_handoff.hitl.presentation.result import list_editing_fields, list_oversized_fields
+from airflow_handoff.hitl.presentation.result import get_correction_field_names, list_oversized_fields
 from airflow_handoff.hitl.question import COMMENT, REJECT, FormField, Question
 from airflow_handoff.hitl.tables.review import Patch, Review
 from airflow_handoff.server.errors import ApiError
@@ -93,7 +93,7 @@ class FormInput:
             ]
             return user_input
         inputs = _group_by_name(
-            Form(_get_editable_fields(request, displayed_question), formats).list_inputs()
+            Form(_get_editable_fields(request, displayed_question), formats).to_form_fields()
         )
         inputs |= {name: texts for name, texts in browser_draft.fields.items() if name.startswith("field-")}
         pairs = [(name, text) for name, texts in inputs.items() for text in texts]
@@ -144,8 +144,8 @@ class FormInput:
         has_list = any(isinstance(control, TableControl) for control in form.controls.values())
         if self.table is None and not (has_list and request.state and request.state.result):
             return None
-        initial_inputs = _group_by_name(Form(form.fields, form.formats).list_inputs())
-        inputs = _group_by_name(form.list_inputs())
+        initial_inputs = _group_by_name(Form(form.fields, form.formats).to_form_fields())
+        inputs = _group_by_name(form.to_form_fields())
         edited_names = (
             name for name in {**initial_inputs, **inputs} if initial_inputs.get(name) != inputs.get(name)
         )
@@ -217,7 +217,7 @@ class FormInput:
     def needs_summary(self) -> bool:
         """Whether the answer is about a table, or the user has corrected the result."""
         state = self.request.state
-        edited_names = list_editing_fields(state) if state else ()
+        edited_names = get_correction_field_names(state) if state else ()
         is_touched = any(
             control.touched for name, control in self.form.controls.items() if name in edited_names
         )

@@ -55,12 +55,14 @@ class AnswerResult(NamedTuple):
     :param text: The error, or the voting progress.
     :param page_url: The URL of a request that must be reviewed individually.
     :param is_delayed: Whether the answer must be sent again.
+    :param is_vote: Whether the answer is one of several that the request needs.
     """
 
     is_saved: bool
     text: str
     page_url: str = ""
     is_delayed: bool = False
+    is_vote: bool = False
 
 
 class BatchSummary(NamedTuple):
@@ -84,7 +86,7 @@ class BatchSummary(NamedTuple):
         total = len(errors) + len(skipped)
         errors = errors[:_MAX_LISTED_FAILURES]
         skipped = skipped[: _MAX_LISTED_FAILURES - len(errors)]
-        votes = sum(bool(result.text) for result in saved_results)
+        votes = sum(result.is_vote for result in saved_results)
         unlisted = total - len(errors) - len(skipped)
         return BatchSummary(
             self.option,
@@ -111,7 +113,7 @@ class SelectedRequest(NamedTuple):
 _SELECTION_ADAPTER = TypeAdapter(SelectedRequest)
 
 
-def find_review_reason(request: StoredRequest, option: str = "") -> str:
+def explain_why_not_batchable(request: StoredRequest, option: str = "") -> str:
     """Return why a request cannot be answered in a batch, or an empty string."""
     if request.state and request.state.files:
         return "has a table" if request.state.table else "has attachments"
@@ -121,9 +123,10 @@ def find_review_reason(request: StoredRequest, option: str = "") -> str:
     comment = policy.comment if policy else None
     if comment == "required" or (comment == "required_on_reject" and option == REJECT):
         return "requires a comment"
-    body = request.render_content()
+    body = request.render_body_and_result()
     if request.state and request.state.result and request.state.result.value is None:
         return "has a result that is too large to show"
+    # The dashes that underline a table's headings do not count.
     words = (word for word in render_text(body[:MAX_SOURCE_CHARS]).split() if word.strip("-"))
     if len(body) > MAX_SOURCE_CHARS or len(" ".join(words)) > MAX_BODY_CHARS:
         return "has a long description"
@@ -218,11 +221,10 @@ async def answer_selected_requests(
     ready_answers = {
         checkbox_value: (request, build_submission(expected))
         for checkbox_value, (request, expected) in requests.items()
-        if may_answer[request.record.dag_id] and not find_review_reason(request, option)
+        if may_answer[request.record.dag_id] and not explain_why_not_batchable(request, option)
     }
-    accepted_answers = dict(
-        zip(ready_answers, await service.submit_batch(list(ready_answers.values())), strict=True)
-    )
+    batch_results = await service.submit_batch(list(ready_answers.values()))
+    accepted_answers = dict(zip(ready_answers, batch_results, strict=True))
 
     async def answer_request(checkbox_value: str) -> AnswerResult:
         if accepted_answer := accepted_answers.get(checkbox_value):
@@ -235,7 +237,7 @@ async def answer_selected_requests(
             request, _ = requests.get(checkbox_value, (None, None))
             subject = request.record.row.subject if request and request.record.row else ""
             name = f"{subject} ({task_key})"
-            if request and (review_reason := find_review_reason(request, option)):
+            if request and (review_reason := explain_why_not_batchable(request, option)):
                 return AnswerResult(
                     is_saved=False, text=f"{name} {review_reason}", page_url=build_url(request)
                 )
@@ -257,10 +259,10 @@ async def answer_selected_requests(
 
 def _build_saved_result(accepted_answer: AcceptedAnswer, option: str) -> AnswerResult:
     """Return the result of a saved answer, with its progress only if *option* needs several votes."""
-    rules = accepted_answer.request.state and accepted_answer.request.state.policy
-    if not rules:
+    state = accepted_answer.request.state
+    if state is None or state.policy is None:
         return AnswerResult(is_saved=True, text="")
-    needed = rules.required_rejections if option == REJECT else needed_approvals(rules)
-    if needed <= 1:
+    needed = state.policy.required_rejections if option == REJECT else needed_approvals(state.policy)
+    if needed <= 1 or not accepted_answer.progress:
         return AnswerResult(is_saved=True, text="")
-    return AnswerResult(is_saved=True, text=accepted_answer.progress or "")
+    return AnswerResult(is_saved=True, text=accepted_answer.progress, is_vote=True)

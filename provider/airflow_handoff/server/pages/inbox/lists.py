@@ -24,8 +24,8 @@ from airflow_handoff.hitl.fields import Formats, resolve_field_type
 from airflow_handoff.hitl.presentation.markdown import render_preview
 from airflow_handoff.hitl.presentation.result import (
     describe_row_counts,
+    get_correction_field_names,
     get_description,
-    list_editing_fields,
     render_result,
 )
 from airflow_handoff.hitl.tables import authors
@@ -333,10 +333,10 @@ def _build_preview(request: StoredRequest, formats: Formats) -> str:
         if result:
             text += render_result(result, formats)
     else:
-        text = request.render_content(formats)
+        text = request.render_body_and_result(formats)
     if not is_outdated:
         parts.append(render_preview(text[: batch.MAX_SOURCE_CHARS]))
-    result_fields = list_editing_fields(state) if state and result and not result.is_outdated else ()
+    result_fields = get_correction_field_names(state) if state and result and not result.is_outdated else ()
     for name, field in question.form.items():
         if name not in result_fields and isinstance(field.value, str | int | float) and field.value != "":
             kind = resolve_field_type(field)
@@ -346,12 +346,12 @@ def _build_preview(request: StoredRequest, formats: Formats) -> str:
 
 def _build_selection_fields(request: StoredRequest, viewer: Viewer, formats: Formats) -> dict[str, Any]:
     restriction = find_restriction(request, viewer)
-    reason = batch.find_review_reason(request)
+    reason = batch.explain_why_not_batchable(request)
     is_denied = set(restriction.options) >= set(request.question.options)
     return {
         "selection": batch.encode_selection(request),
         "needs_review": reason,
-        "body": "" if reason else render_markdown(request.render_content(formats)),
+        "body": "" if reason else render_markdown(request.render_body_and_result(formats)),
         "denied": restriction.reason if is_denied else "",
     }
 

@@ -542,7 +542,7 @@ class Form:
         parts = (part for control in self.controls.values() for part in control.walk())
         return [(f"{part.label}: {error}", f"#{part.id}") for part in parts for error in part.errors]
 
-    def list_inputs(self) -> list[tuple[str, str]]:
+    def to_form_fields(self) -> list[tuple[str, str]]:
         """Return the names and values that a browser would submit."""
         return [
             name_and_value

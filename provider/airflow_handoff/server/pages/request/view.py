@@ -489,7 +489,7 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
     if record.region and record.iteration:
         query = f"?{urlencode(record.region.query)}"
     conf = records.read_run_conf(record.dag_id, record.run_id)
-    own_assignments, other_assignments = delegations.list_reassignable(request, user)
+    own_assignments, other_assignments = delegations.list_reassignable_assignees(request, user)
     plain_conf = to_jsonable_python(conf, fallback=str)
     return {
         **account_content,

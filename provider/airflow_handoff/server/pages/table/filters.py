@@ -92,7 +92,7 @@ class ColumnFilter:
         """Whether the user has set this filter, even if it is invalid."""
         return self.operator in _EMPTINESS_OPERATORS or any(self.texts) or bool(self.error)
 
-    def list_inputs(self) -> list[tuple[str, str]]:
+    def to_form_fields(self) -> list[tuple[str, str]]:
         """Return the form fields that repeat this filter."""
         name = f"f-{self.number}"
         return [(f"{name}-op", self.operator), (name, self.texts[0]), (f"{name}-to", self.texts[1])]

@@ -43,7 +43,8 @@ class RowSelection:
         elif action == "row":
             subset = "all"
         # One click on All leaves the current subset. A second click also removes the search and filters.
-        shows_all = action == "filter" and subset == form_data.get("filter") == "all"
+        was_showing_all = form_data.get("filter") == "all"
+        shows_all = action == "filter" and subset == "all" and was_showing_all
         if action in ("row", "clear") or shows_errors or shows_all:
             form_data = forms.FormData()
         self.subset = subset if subset in self.subsets else next(iter(self.subsets))
@@ -53,10 +54,12 @@ class RowSelection:
             is_removed = action == "unfilter" and argument == str(number)
             filter_data = forms.FormData() if is_removed else form_data
             self.filters[name] = ColumnFilter.from_form_data(rows.index, name, number, formats, filter_data)
-        self.active = [column_filter for column_filter in self.filters.values() if column_filter.is_active]
+        self.active_filters = [
+            column_filter for column_filter in self.filters.values() if column_filter.is_active
+        ]
         self.errors = [
             f"{column_filter.label}: {column_filter.error}."
-            for column_filter in self.active
+            for column_filter in self.active_filters
             if column_filter.error
         ]
 
@@ -66,14 +69,14 @@ class RowSelection:
         if self.errors:
             return []
         positions = self.subsets[self.subset]
-        for column_filter in self.active:
+        for column_filter in self.active_filters:
             positions = column_filter.apply(self.rows, positions)
         return self._sort_positions(search.find_matches(self.rows, positions, self.query, self.formats))
 
     @property
     def is_everything(self) -> bool:
         """Whether nothing limits the rows."""
-        return self.subset == "all" and not self.query and not self.active
+        return self.subset == "all" and not self.query and not self.active_filters
 
     @property
     def fingerprint(self) -> str:
@@ -82,19 +85,22 @@ class RowSelection:
             self.query,
             self.sort,
             self.subset,
-            [column_filter.list_inputs() for column_filter in self.active],
+            [column_filter.to_form_fields() for column_filter in self.active_filters],
         ]
         return hashlib.sha256(ascii(parts).encode()).hexdigest()[:16]
 
     def list_searched_columns(self) -> list[str]:
         """Return the text columns that a filter names, or in which a match has a word of the search."""
-        filtered_columns = [column_filter.column for column_filter in self.active if column_filter.texts[0]]
+        filtered_columns = [
+            column_filter.column for column_filter in self.active_filters if column_filter.texts[0]
+        ]
         text_columns = [name for name, content in self.rows.index.contents.items() if content == "text"]
         return [name for name in text_columns if name in filtered_columns or self._has_searched_word(name)]
 
     def _has_searched_word(self, column: str) -> bool:
         words = values.fold_text(self.query).split()
-        if not words or (column,) == self.rows.review.table.key_columns:
+        is_only_key_column = self.rows.review.table.key_columns == (column,)
+        if not words or is_only_key_column:
             return False
         cells = {str(self.rows.index.rows[position].get(column) or "") for position in self.matches}
         text = values.fold_text("\n".join(cells))
@@ -105,7 +111,8 @@ class RowSelection:
         name = names.get(self.sort.removeprefix("-"))
         if name is None:
             return positions
-        sort_keys = self.rows.map_column(name, _build_sort_key, self.rows.index.contents[name] == "number")
+        is_numeric = self.rows.index.contents[name] == "number"
+        sort_keys = self.rows.map_column(name, _build_sort_key, is_numeric)
         filled_positions = [position for position in positions if sort_keys[position]]
         filled_positions.sort(key=sort_keys.__getitem__, reverse=self.sort.startswith("-"))
         return filled_positions + [position for position in positions if not sort_keys[position]]

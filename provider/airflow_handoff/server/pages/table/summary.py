@@ -36,7 +36,7 @@ def build_summary(user_input: FormInput, user: Respondent) -> dict[str, Any]:
         "fields": fields,
         "is_changed": is_changed,
         "cancels": cancelled_approvers,
-        "hidden": [*form.list_inputs(), *selection.list_selection_fields(user_input.form_data)],
+        "hidden": [*form.to_form_fields(), *selection.list_selection_fields(user_input.form_data)],
     }
 
 

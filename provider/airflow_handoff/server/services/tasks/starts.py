@@ -100,7 +100,7 @@ def read_recorded_items(
         return {}
     instances = _select_instances(graph, record, [decider.task_id for decider in deciders])
     items_by_task: dict[str, ItemMatches] = {}
-    for task_id, xcom_value in instances.read_item_matches():
+    for task_id, xcom_value in instances.read_tasks_with_same_indexes():
         items = ItemMatches.parse(xcom_value)
         items_by_task[task_id] = items.merge_with(items_by_task.get(task_id, items))
     return _confirm_items(graph, record, items_by_task)

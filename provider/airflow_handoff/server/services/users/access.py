@@ -17,10 +17,10 @@ from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users.identity import SignedUser, resolve_account, to_respondent
 from airflow_handoff.server.services.users.respondents import (
     Delegations,
-    copy_with_current_rules,
     find_link_denial,
     may_answer,
     read_delegations,
+    refresh_delegations_and_requester,
 )
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ class Viewer:
         """Return whether the user may answer, whatever the answer is."""
         has_assignees = request.state is not None and bool(request.state.question.assigned_users)
         delegations = self.delegations if has_assignees else ()
-        request = copy_with_current_rules(request, self.user, delegations)
+        request = refresh_delegations_and_requester(request, self.user, delegations)
         state = request.state
         now = datetime.now(timezone.utc)
         assignees = list_assignees_and_delegates(state, now) if state else ()

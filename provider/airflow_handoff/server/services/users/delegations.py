@@ -17,8 +17,8 @@ from airflow_handoff._schema import entries
 from airflow_handoff._store import answers, audit_log, variables
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation
-from airflow_handoff.hitl.approvers import find_eligible_users, list_assignees_and_delegates
-from airflow_handoff.hitl.delegation import Delegated
+from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
+from airflow_handoff.hitl.delegation import DelegationGrant
 from airflow_handoff.hitl.delivery import revocations
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY_KEY, Delegation, RequestState
@@ -34,9 +34,9 @@ from airflow_handoff.server.services.users import first_logins, identity
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import to_respondent
 from airflow_handoff.server.services.users.respondents import (
-    copy_with_current_rules,
-    drop_inherited_delegations,
+    drop_delegations_of_deleted_accounts,
     find_unknown_users,
+    refresh_delegations_and_requester,
 )
 
 if TYPE_CHECKING:
@@ -45,23 +45,23 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-def list_delegations() -> list[Delegated]:
+def list_delegations() -> list[DelegationGrant]:
     """Return the current and scheduled delegations."""
     return _parse_unexpired(variables.read_from_database(delegation.VARIABLE))
 
 
-def _parse_unexpired(variable_value: str | None) -> list[Delegated]:
+def _parse_unexpired(variable_value: str | None) -> list[DelegationGrant]:
     now = datetime.now(timezone.utc)
     return [
         grant
-        for grant in drop_inherited_delegations(delegation.parse_delegations(variable_value))
+        for grant in drop_delegations_of_deleted_accounts(delegation.parse_delegations(variable_value))
         if grant.until > now
     ]
 
 
 def create_delegation(
     user: BaseUser, delegator: str | None, receiver: str, until: datetime, start: datetime | None = None
-) -> tuple[Delegated, int]:
+) -> tuple[DelegationGrant, int]:
     """Let *receiver* answer on behalf of *delegator*, which defaults to the caller.
 
     It replaces the delegations between these users that overlap it.
@@ -90,7 +90,7 @@ def create_delegation(
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
     email = accounts.get_trusted_email(delegator_account) or None
     first_logins.record_accounts([delegator, receiver])
-    new_delegation = Delegated(
+    new_delegation = DelegationGrant(
         delegator=delegator,
         delegator_id=delegator_id,
         delegator_email=email,
@@ -101,7 +101,7 @@ def create_delegation(
         at=now,
     )
 
-    def add_delegation(delegations: list[Delegated]) -> list[Delegated]:
+    def add_delegation(delegations: list[DelegationGrant]) -> list[DelegationGrant]:
         retained = [
             grant
             for grant in delegations
@@ -129,7 +129,7 @@ def _assume_utc(timestamp: datetime) -> datetime:
     return timestamp.replace(tzinfo=timestamp.tzinfo or timezone.utc)
 
 
-def _notify_delegate(new_delegation: Delegated, updated_records: Sequence[RequestRecord]) -> None:
+def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[RequestRecord]) -> None:
     """Send one notification for all pending requests: that of the most urgent one, which counts the rest."""
     now = datetime.now(timezone.utc)
     receiver = Respondent.from_value(new_delegation.receiver)
@@ -139,7 +139,7 @@ def _notify_delegate(new_delegation: Delegated, updated_records: Sequence[Reques
             state = state.model_copy(update={"delegations": new_delegation.match_assignees(state)})
             slots = (
                 slot
-                for voter, slot in find_eligible_users(state, now).items()
+                for voter, slot in map_voters_to_delegators(state, now).items()
                 if slot and voter.is_one_of([receiver])
             )
             if any(state.find_vote(slot) is None for slot in slots):
@@ -161,7 +161,7 @@ def _notify_delegate(new_delegation: Delegated, updated_records: Sequence[Reques
             return
 
 
-def list_user_delegations(user: BaseUser) -> tuple[list[Delegated], list[Delegated]]:
+def list_user_delegations(user: BaseUser) -> tuple[list[DelegationGrant], list[DelegationGrant]]:
     """Return the current and scheduled delegations from *user* and those to them, earliest first."""
     approver = to_respondent(user)
     now = datetime.now(timezone.utc)
@@ -180,7 +180,7 @@ def end_delegation(
     """
     delegator, _ = _resolve_delegator(user, delegator)
 
-    def remove_delegation(delegations: list[Delegated]) -> list[Delegated]:
+    def remove_delegation(delegations: list[DelegationGrant]) -> list[DelegationGrant]:
         retained = [
             grant
             for grant in delegations
@@ -194,7 +194,9 @@ def end_delegation(
     return len(_update_delegations(to_respondent(user), remove_delegation, details))
 
 
-def list_reassignable(request: StoredRequest, user: BaseUser) -> tuple[list[Respondent], list[Respondent]]:
+def list_reassignable_assignees(
+    request: StoredRequest, user: BaseUser
+) -> tuple[list[Respondent], list[Respondent]]:
     """Return the assignments that *user* may reassign, as their own and those of other users.
 
     Reassigning another user, even a deactivated one, requires permission to edit Variables, which also allows
@@ -232,7 +234,7 @@ def reassign_request(
         raise ApiError(
             409, "This request has no assignees. Any user with permission on the Dag can answer it."
         )
-    own_assignments, other_assignments = list_reassignable(request, user)
+    own_assignments, other_assignments = list_reassignable_assignees(request, user)
     candidates = own_assignments
     if delegator:
         candidates = [
@@ -246,7 +248,7 @@ def reassign_request(
             "user requires permission to edit Variables.",
         )
     assignee = candidates[0]
-    current_state = copy_with_current_rules(request, user).state or state
+    current_state = refresh_delegations_and_requester(request, user).state or state
     if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):
         raise ApiError(400, objection)
     reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
@@ -273,8 +275,10 @@ def _notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
 
     Notifiers are Dag code, so they must run in the task.
     """
+    if not state.notified:
+        return False
     event = {"error": "The assignees have changed.", "error_type": "timeout", NOTIFY_KEY: True, "note": note}
-    return bool(state.notified) and resume_without_answer(ti_id, event)
+    return resume_without_answer(ti_id, event)
 
 
 def can_verify_user(name: str) -> bool:
@@ -357,11 +361,11 @@ def revoke_links(user: BaseUser, approver: str) -> tuple[datetime, int]:
 
 def _update_delegations(
     caller: Respondent,
-    apply_change: Callable[[list[Delegated]], list[Delegated]],
+    apply_change: Callable[[list[DelegationGrant]], list[DelegationGrant]],
     details: entries.Delegation,
 ) -> list[RequestRecord]:
     """Change the delegations, and return the pending requests that were updated."""
-    affected: set[Delegated] = set()
+    affected: set[DelegationGrant] = set()
 
     def compute_value(variable_value: str | None) -> str:
         before = _parse_unexpired(variable_value)
@@ -381,11 +385,11 @@ def _update_delegations(
             break
         time.sleep(POLL_SECONDS)
     active_delegations = list_delegations()
-    return [
-        record
-        for record in answers.iter_pending_requests(names)
-        if _update_request(record, active_delegations, caller.name)
-    ]
+    updated_records = []
+    for record in answers.iter_pending_requests(names):
+        if _update_request(record, active_delegations, caller.name):
+            updated_records.append(record)
+    return updated_records
 
 
 def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
@@ -397,7 +401,7 @@ def _is_suspending(record: RequestRecord, changed_at: datetime) -> bool:
     )
 
 
-def _update_request(record: RequestRecord, active_delegations: list[Delegated], username: str) -> bool:
+def _update_request(record: RequestRecord, active_delegations: list[DelegationGrant], username: str) -> bool:
     """Update a request's copy of the delegations, which is used for the inbox and for notifications."""
     state = StoredRequest.from_record_ignoring_errors(record).state
     if state is None:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-Delegations = tuple[delegation.Delegated, ...]
+Delegations = tuple[delegation.DelegationGrant, ...]
 
 
 def find_link_denial(user: SignedUser, dag_id: str) -> str | None:
@@ -104,7 +104,7 @@ def describe_unknown_user(user: Respondent) -> str:
     return f"Unknown user {label} is assigned to this request. Check the username."
 
 
-def copy_with_current_rules(
+def refresh_delegations_and_requester(
     request: StoredRequest, user: BaseUser | SignedUser, delegations: Delegations | None = None
 ) -> StoredRequest:
     """Update a request's state with the current delegations and the requester's identity.
@@ -130,13 +130,13 @@ def read_delegations() -> Delegations:
     try:
         name = delegation.VARIABLE
         variable_value = variables.read_from_database(name) or variables.read_from_secrets_backends(name)
-        return drop_inherited_delegations(delegation.parse_delegations(variable_value))
+        return drop_delegations_of_deleted_accounts(delegation.parse_delegations(variable_value))
     except HandoffError as error:
         log.error("Ignoring all delegations: %s", error)
         return ()
 
 
-def drop_inherited_delegations(delegations: Delegations) -> Delegations:
+def drop_delegations_of_deleted_accounts(delegations: Delegations) -> Delegations:
     """Drop the delegations from or to a deleted account whose name a new account has taken."""
     references = {
         grant: {(grant.delegator, grant.at), (grant.receiver, grant.at)} for grant in delegations if grant.at

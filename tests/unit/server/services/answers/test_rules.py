@@ -11,7 +11,7 @@ from dev.harness import supervised
 from tests.rules import play
 
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.hitl.delegation import Delegated, serialize_delegations
+from airflow_handoff.hitl.delegation import DelegationGrant, serialize_delegations
 from airflow_handoff.hitl.verdict import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import AnswerService
@@ -31,7 +31,7 @@ async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any
         if turn.answer is None or turn.answer.respondent is None:
             continue
         name = f"ask{number}"
-        active = [Delegated(**dict(one)) for one in turn.state.delegations]
+        active = [DelegationGrant(**dict(one)) for one in turn.state.delegations]
         monkeypatch.setattr(
             "airflow_handoff._store.variables.read_from_database",
             {"handoff_delegations": serialize_delegations(active)}.get,
