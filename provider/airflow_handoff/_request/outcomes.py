@@ -134,8 +134,9 @@ def describe_outcome(state: RequestState, outcome: str, answer: Answer | None, *
         return f"{decision} by rule"
     if timedout:
         return f"{decision} by default"
-    voter_names = join_with_and(names)
-    return f"{decision} by {voter_names}" if voter_names else decision
+    if not names:
+        return decision
+    return f"{decision} by {join_with_and(names)}"
 
 
 def serialize_votes(counted_votes: Sequence[Vote]) -> list[dict[str, Any]]:

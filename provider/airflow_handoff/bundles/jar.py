@@ -49,7 +49,7 @@ def read_jar(stream: BinaryIO) -> BundleMetadata:
                 content = manifest.read(MAX_MANIFEST + 1)
     except Exception as error:  # Each decompressor raises different exceptions.
         raise InvalidBundle(
-            f"not a readable jar: {error or type(error).__name__}", "archive-readable"
+            f"not a readable jar: {str(error) or type(error).__name__}", "archive-readable"
         ) from error
     if len(content) > MAX_MANIFEST:
         raise InvalidBundle(f"{MANIFEST} must be at most {MAX_MANIFEST} bytes", "manifest-size")

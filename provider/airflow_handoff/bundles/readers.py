@@ -148,7 +148,7 @@ def _parse_python_archive(stream: BinaryIO, path: Path) -> Bundle | None:
     except KeyError:
         return None
     except Exception as error:  # Each decompressor raises different exceptions.
-        message = f"not a readable archive: {error or type(error).__name__}"
+        message = f"not a readable archive: {str(error) or type(error).__name__}"
         raise InvalidBundle(message, "archive-readable") from error
     return Bundle(path, "python", parse_manifest(content))
 

@@ -398,7 +398,7 @@ def _build_unreachable_error(base_url: str, error: Exception, method: str = "GET
             f"The certificate of {base_url} was issued by an unknown authority. Set SSL_CERT_FILE "
             "to a PEM file that contains the authority's certificate."
         )
-    problem = f"No response from {base_url} ({error or type(error).__name__})."
+    problem = f"No response from {base_url} ({str(error) or type(error).__name__})."
     if method != "GET" and isinstance(error, (httpx.ReadError, httpx.ReadTimeout, httpx.RemoteProtocolError)):
         # The request was sent, and the server can still store a delayed answer.
         return ServerUnreachable(f"{problem} The request may have succeeded. Check with `handoff show`.")

@@ -28,13 +28,20 @@ def read_frames(data: bytes) -> Iterator[tuple[str, list[Any]]]:
         decoder.end()
 
 
+def _decode_frame(text: str) -> bytes:
+    try:
+        return bytes.fromhex(text)
+    except (TypeError, ValueError):
+        raise WireError('the key "hex" of a record is not hexadecimal') from None
+
+
 def _extract_streams(data: bytes) -> Iterator[tuple[str, bytes]]:
     text = _decode_text(data)
     if text is not None and text[:1] in ("[", "{"):
         for record in _parse_json_records(text):
             if isinstance(record, dict) and record.get("hex"):
                 sender = record.get("direction") or record.get("source") or ""
-                yield str(sender), bytes.fromhex(record["hex"])
+                yield str(sender), _decode_frame(record["hex"])
         return
     if text is not None:
         try:

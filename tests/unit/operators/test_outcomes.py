@@ -92,3 +92,11 @@ def test_outcome_summary(kind: Any, outcome: str, chosen: str | None, said: str)
         ),
     )
     assert describe_outcome(state, outcome, answer or None, timedout=outcome == "auto_approved") == said
+
+
+def test_a_rejection_without_a_rejecting_voter_names_nobody():
+    """All assignees can approve without reaching the quorum of their groups."""
+    state = RequestState(approval_key="k", kind="approval", question=Question(subject="s", options=("a",)))
+    assert (
+        describe_outcome(state, "rejected", Answer(chosen_options=("Reject",)), timedout=False) == "rejected"
+    )

@@ -131,3 +131,10 @@ def test_documented_decode_output():
     """The command prints what the page shows."""
     text, shown = re.search(r"^\$ echo (\w+) \| handoff wire decode -\n(.*?)```", PAGE, re.M | re.S).groups()
     assert run("wire", "decode", "-", input=text).output == shown
+
+
+def test_invalid_hex_in_a_trace_is_reported():
+    """The user gets a message instead of a traceback."""
+    result = run("wire", "decode", "-", input='[{"hex": "zz"}]')
+    assert result.exit_code == 1
+    assert "not hexadecimal" in result.output

@@ -26,3 +26,10 @@ def test_invalid_signatures_are_rejected() -> None:
     assert callback.verify_signature(keys, ADDRESS, genuine, BODY, NOW)
     with pytest.raises(InvalidSignature):
         callback.verify_signature(keys, ADDRESS, genuine, BODY, NOW, "a key that was not signed")
+
+
+def test_secrets_of_earlier_releases_stay_valid():
+    """Release 0.4.0 computed these values, which external systems and Variables still hold."""
+    secret = callback.create_sender_secret(LinkKeys.parse(KEY), ADDRESS)
+    assert secret == "e311183daa.c47c87fc9f36b685612bd9f078de171c5e3e58443db06d7b0c9efe9930190f17"
+    assert ADDRESS.compute_id() == "e4c95598137bbbf268b443d6a13690b4201b145e"
