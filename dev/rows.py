@@ -244,8 +244,8 @@ def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
             update(TI.__table__)
             .where(TI.__table__.c.id == old)
             .values(
-                id=to_id_column_type(TI.id, ti_id), state=None, next_method=None, next_kwargs=None, try_number=2,
-                queued_dttm=None, updated_at=utcnow(),
+                id=to_id_column_type(TI.id, ti_id), state=None, next_method=None, next_kwargs=None,
+                try_number=2, queued_dttm=None, updated_at=utcnow(),
             )
         )  # fmt: skip
         session.execute(

@@ -161,7 +161,7 @@ class RequestRunner:
     def build_state(self, request_args: RequestArguments, *, is_new_request: bool = False) -> RequestState:
         """Build a request from the task's arguments, of which a decorated function may have replaced some.
 
-        :param is_new_request: Whether to evaluate ``approve_if``, which applies only before the request opens.
+        :param is_new_request: Whether the request has yet to open, so that ``approve_if`` applies.
         """
         self._has_fixed_deadline = arguments.parse_due_date(request_args.response_timeout) is not None
         return opening.create_state(request_args, self.context, is_new_request=is_new_request)

@@ -188,7 +188,8 @@ def _iter_parts(value: Any, path: Path) -> Iterator[tuple[Path, Any]]:
 def _find_storage_problem(part: Any, path: Path) -> str | None:
     if isinstance(part, dict):
         if reserved := sorted(SERIALIZATION_KEYS & part.keys()):
-            return f"has the key {reserved[0]!r}{format_location_suffix(path)}, which Airflow reserves. Rename it."
+            location = format_location_suffix(path)
+            return f"has the key {reserved[0]!r}{location}, which Airflow reserves. Rename it."
         return None
     if to_builtin_class(type(part)) is float or (isinstance(part, Decimal) and not part.is_finite()):
         part = float(part)

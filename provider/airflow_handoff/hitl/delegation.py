@@ -68,7 +68,7 @@ class DelegationGrant(BaseModel):
         end = entry.pop("until")
         return {"version": 2, "end": end, **entry}
 
-    def match_assignees(self, state: RequestState) -> tuple[Delegation, ...]:
+    def to_request_delegations(self, state: RequestState) -> tuple[Delegation, ...]:
         """Return the entries to store in *state*, identifying the delegator the same way as the request.
 
         Policies exclude users by name. An excluded delegator is never matched by ID, because the policy could
@@ -140,5 +140,5 @@ def select_for_request(
     entries: list[Delegation] = []
     for delegation in delegations:
         if delegation.is_active(now):
-            entries += delegation.match_assignees(state)
+            entries += delegation.to_request_delegations(state)
     return tuple(entries)

@@ -136,7 +136,7 @@ def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[
     pending_requests = []
     for request in map(StoredRequest.from_record_ignoring_errors, updated_records):
         if (state := request.state) is not None:
-            state = state.model_copy(update={"delegations": new_delegation.match_assignees(state)})
+            state = state.model_copy(update={"delegations": new_delegation.to_request_delegations(state)})
             slots = (
                 slot
                 for voter, slot in map_voters_to_delegators(state, now).items()
