@@ -11,7 +11,7 @@ from datetime import datetime, timedelta, timezone
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
 
@@ -310,7 +310,7 @@ def apprised(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., list[str
             monkeypatch.setenv("AIRFLOW_CONN_APP", json.dumps({"conn_type": "apprise", "extra": extra}))
             places = {"bob": address, **rest.pop("addresses", {})}
             RequestAppriseMessage(apprise_conn_id="app", addresses=places, **rest)(context(BOB))
-            return sorted(message["path"].strip("/") for message in caught)
+            return sorted(unquote(message["path"]).strip("/") for message in caught)
 
         yield send
 
