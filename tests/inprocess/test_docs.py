@@ -134,6 +134,7 @@ def test_documented_query(human: Human, tmp_path: Path, monkeypatch: pytest.Monk
     assert human.run(path).xcom("review") == [{"number": "A", "amount": 12.5}]
 
 
+@pytest.mark.full
 def test_documented_commands(project: Path) -> None:
     """Answers are scripted, missing or interactive. --serve has a system test."""
     page = (ROOT / "docs" / "getting-started/testing.md").read_text()

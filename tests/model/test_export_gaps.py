@@ -31,6 +31,8 @@ from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM
 from tests.unit.spreadsheets import read_sheets, records
 
+pytestmark = pytest.mark.full
+
 RETRY = {"retries": 1, "retry_delay": 0}
 PATCH = {"row_changes": {"INV-4100": {"amount": "119.00"}}, "excluded_rows": {"INV-4101": "Paid"}}
 
@@ -102,7 +104,6 @@ def test_retry_exports_the_same_rows_and_changes(airflow, both, crash):
         assert not dict(sheets["About"]).get("Requests without a decision")
 
 
-@pytest.mark.full
 def test_outcome_without_a_result_of_an_earlier_release_uses_the_answer(airflow):
     """12108e0c recorded no question with the outcome of a retry. Corrected rows cannot be reproduced."""
     for patch, rows, truncated in (({}, 3, "no"), (PATCH, None, "yes")):
@@ -170,7 +171,6 @@ def test_date_as_until_includes_that_day(airflow):
         assert read_entries(run, until=str(day - timedelta(days=1)), full=full) == []
 
 
-@pytest.mark.full
 def test_shortened_subject_is_marked(airflow):
     run = Run(airflow, APPROVAL, subject="Pay " + "x" * 3_000)
     run.approve()

@@ -15,6 +15,8 @@ from tests.standard_provider import needs_current_standard_provider
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_REGIONS
 from airflow_handoff.operators import hitl
 
+pytestmark = pytest.mark.full
+
 HOUR = timedelta(hours=1)
 
 

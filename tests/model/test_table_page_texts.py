@@ -20,6 +20,8 @@ from airflow_handoff.client.request import Request
 from airflow_handoff.decorators import Question
 from airflow_handoff.operators.hitl import HITLBranchOperator
 
+pytestmark = pytest.mark.full
+
 SUPPLIERS = ("Müller GmbH", "Müller GmbH & Co. KG", "Holm AG")
 ROWS = [
     {

@@ -16,6 +16,8 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator, EscalationStep, Group
 
+pytestmark = pytest.mark.full
+
 
 def page(run, user="rita", task_id="ask", zone="UTC", index=-1):
     path = f"/handoff/answer?dag_id={run.dag_id}&run_id=R&task_id={task_id}&map_index={index}"

@@ -27,7 +27,6 @@ DOCUMENTED = {
 
 
 @pytest.mark.run("telemetry_events")
-@pytest.mark.journey
 def test_run_emits_telemetry(run: Any, collector: Collector) -> None:
     """Traces and StatsD receive every event, but no user input."""
     play(run)
