@@ -38,7 +38,15 @@ def site(running_site, browser, monkeypatch):
     """The site, with pages of five rows, which load quickly."""
     monkeypatch.setattr("airflow_handoff.server.pages.table.grid.PAGE_ROWS", 5)
     yield running_site
-    browser.open(running_site.url + ELSEWHERE)
-    browser.until("other page", lambda: browser.url.endswith(ELSEWHERE))
+
+    def leave_page():
+        """A page that reloads itself while an answer is validated can cancel the navigation."""
+        if browser.url.endswith(ELSEWHERE):
+            return True
+        browser.open(running_site.url + ELSEWHERE)
+        return False
+
+    running_site.latency = 0
+    browser.until("other page", leave_page)
     with running_site.lock:
         running_site.reset()
