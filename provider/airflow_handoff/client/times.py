@@ -28,7 +28,7 @@ class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in old
         try:
             return self._parse_to_utc(value.strip()).isoformat()
         except (ValueError, OverflowError):
-            example = "such as 2026-12-24 or 2026-12-24T18:00+01:00"
+            example = "such as YYYY-MM-DD or YYYY-MM-DDT18:00+01:00"
             self.fail(f"expected a date or a time, {example}, got {value!r}", param, ctx)
 
     def _parse_to_utc(self, text: str) -> datetime:
@@ -36,7 +36,7 @@ class Timestamp(click.ParamType):  # type: ignore[type-arg] # not generic in old
 
     def _parse_iso(self, text: str) -> datetime:
         timestamp = datetime.fromisoformat(text.replace("Z", "+00:00"))
-        is_date = len(text) <= len("2026-12-24")
+        is_date = len(text) <= len("YYYY-MM-DD")
         if self.end_of_day and is_date:
             return timestamp.replace(hour=23, minute=59, second=59)
         return timestamp

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import date, datetime, timedelta
 from typing import Any, Literal
 
 from pydantic import (
@@ -24,6 +24,10 @@ from airflow_handoff.hitl.state import RequestKind
 from airflow_handoff.hitl.votes import VoteProgress
 
 _EXAMPLE_RUN = {"dag_id": "expenses", "run_id": "manual__2026-01-01T00:00:00+00:00"}
+
+
+#: A delegation must end in the future, so the example cannot have a fixed date.
+_EXAMPLE_END_TIME = f"{date.today() + timedelta(days=30)}T18:00:00Z"
 
 
 def _configure_example(**fields: Any) -> ConfigDict:
@@ -123,7 +127,7 @@ class EndedDelegation(BaseModel, extra="forbid"):
 class NewDelegation(EndedDelegation):
     """The delegation to create."""
 
-    model_config = _configure_example(**{"from": "ada", "to": "bob", "until": "2026-12-24T18:00:00Z"})
+    model_config = _configure_example(**{"from": "ada", "to": "bob", "until": _EXAMPLE_END_TIME})
 
     until: datetime = Field(description="Interpreted as UTC if it has no time zone.")
     start: datetime | None = Field(None, description="Interpreted in the same way. Defaults to now.")

@@ -10,7 +10,7 @@ from airflow_handoff.capabilities.evidence import Proof
 from airflow_handoff.capabilities.versions import is_older
 
 _RECORD_EVIDENCE_ADVICE = (
-    "Run `handoff conformance run --write-evidence` against this SDK and commit the evidence file."
+    "Run `handoff conformance run --manifest FILE --write-evidence -- TARGET` and commit the evidence file."
 )
 
 
