@@ -5,7 +5,6 @@ OLDER := 3.1 3.2 3.3
 NEWEST := 3.4
 VERSIONS := $(OLDER) $(NEWEST)
 AIRFLOW ?= $(NEWEST)
-LANGUAGE ?=
 # Extra pytest arguments, for example: make unit ARGS="-k quorum"
 ARGS ?=
 
@@ -135,7 +134,7 @@ FULL_MODEL := $(VERSIONS:%=full-model-%)
 test-full: $(ALL_ENVS) ## Run all tests on all versions, databases and executors
 	@$(MAKE) $(PARALLEL) full-system full-deployments full-unit full-model mysql managed browsers newcomer types lint
 
-full-unit: $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB)
+full-unit: $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) ## Run all unit and in-process tests on all versions
 
 # The tests of the SDKs themselves run only once.
 SDK_TESTS := conformance/test_sdks.py sdks/test_go.py sdks/test_python.py sdks/test_rust.py
@@ -151,7 +150,7 @@ $(FULL_INPROCESS): full-inprocess-%: .venv-%/ready
 $(FULL_FAB): full-fab-%: .venv-%-fab/ready
 	@.venv-$*-fab/bin/python $(PYTEST) tests/unit/fab
 
-full-model: $(FULL_MODEL)
+full-model: $(FULL_MODEL) ## Run all model-based tests on all versions
 $(FULL_MODEL): DATABASE = sqlite
 full-model-$(OLDEST) full-model-$(NEWEST): DATABASE = postgresql
 $(FULL_MODEL): full-model-%: .venv-%-fab/ready
@@ -161,7 +160,7 @@ browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit 
 	@scripts/install-geckodriver.sh
 	@PATH="$$PATH:$$PWD/.tools/geckodriver/bin" $(FAB_BIN)/python $(PYTEST) tests/model/browser
 
-full-system: full-postgresql full-sqlite full-celery
+full-system: full-postgresql full-sqlite full-celery ## Run the system tests on each database and executor
 
 full-postgresql: $(VERSION_ENVS)
 	@HANDOFF_DATABASE=postgresql $(BIN)/python $(PYTEST) -m shared tests/system
@@ -174,7 +173,7 @@ full-celery: $(DEV_ENV)
 		$(BIN)/python $(PYTEST) -m "portable and not older" tests/system
 
 # These tests choose their own database and executor.
-full-deployments: $(ALL_ENVS) executors
+full-deployments: $(ALL_ENVS) executors ## Run the system tests that start their own deployment
 	@$(BIN)/python $(PYTEST) -m "not shared" --ignore tests/system/test_managed.py tests/system
 
 mysql: $(FAB_ENV) ## Run the model-based tests on MySQL
@@ -201,6 +200,7 @@ test-newest: ## Test the newest Airflow on the index, even a pre-release, withou
 	@"$(PYTHON)" scripts/other_airflows.py newest
 
 test-language: $(VERSION_ENVS) ## Test one language SDK (LANGUAGE=rust|node|java|go|...)
+	$(if $(LANGUAGE),,$(error Name a language: make test-language LANGUAGE=rust))
 	@$(BIN)/python $(PYTEST) tests -k $(LANGUAGE)
 
 coverage: $(DEV_ENV) ## Measure the coverage of the quick unit and in-process tests

@@ -1,6 +1,5 @@
 #!/bin/sh
 # Install the Debian packages that CI needs, or with --full those of `make test-full`.
-# A tool that cannot be installed causes a warning, or an error if CI=true.
 set -u
 
 have() { command -v "$1" >/dev/null 2>&1; }
@@ -26,13 +25,12 @@ fi
 [ -n "$wanted" ] || exit 0
 
 give_up() {
-    echo "missing optional tools:$wanted ($1); the tests that need them are skipped" >&2
-    [ "${CI:-}" = "true" ] && exit 1
-    exit 0
+    echo "could not install$wanted ($1); outside CI, the tests that need them are skipped" >&2
+    exit 1
 }
 
 have apt-get || give_up "no apt-get here"
-if [ "$(id -u)" -eq 0 ]; then as_root=""; elif have sudo && sudo -n true 2>/dev/null; then as_root="sudo"; else
+if [ "$(id -u)" -eq 0 ]; then as_root=""; elif have sudo && sudo true; then as_root="sudo"; else
     give_up "run as root: apt-get install$wanted"
 fi
 
