@@ -50,6 +50,7 @@ def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) ->
 @pytest.mark.parametrize(
     "patch", [one for group in PATCHES.values() for one in group], ids=lambda patch: patch.name
 )
+@pytest.mark.slow
 def test_every_check_can_fail(monkeypatch: pytest.MonkeyPatch, patch: Patch) -> None:
     """Each entry depends on a route or a member of Airflow, and is an error without it."""
     assert patch.routes or patch.requires

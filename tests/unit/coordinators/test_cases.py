@@ -26,7 +26,10 @@ from airflow_handoff.compat.versions import (
 )
 from airflow_handoff.process import Host
 
-pytestmark = pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on"),
+]
 
 NEWEST = read_newest_schema_version()
 LINGER = 'subprocess.Popen(["sleep", "600"]); subprocess.Popen(["sleep", "600"], start_new_session=True)\n'
@@ -315,7 +318,6 @@ def test_grandchild_that_shares_the_output(stage: Any) -> None:
     assert result.state == "success"
 
 
-@pytest.mark.slow
 def test_exit_is_detected_immediately(stage: Any) -> None:
     """Detection does not wait for the next poll in 30 runs."""
     tails = []
@@ -381,7 +383,6 @@ def test_reported_state_counts_whatever_the_exit_code(stage: Any, state: str) ->
     assert any("exit code 5" in line for line in result.lines("warning"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("message", "state"),
     [
@@ -479,7 +480,6 @@ def test_deadline_of_the_bundle(stage: Any) -> None:
     assert "execution_timeout of 0.5 s" in result.text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("retry", [False, True])
 def test_stub_execution_timeout(stage: Any, retry: bool) -> None:
     """The Dag's timeout stops the process tree, and the reason is logged."""
@@ -491,7 +491,6 @@ def test_stub_execution_timeout(stage: Any, retry: bool) -> None:
     assert any("execution_timeout of 1.5 s" in line for line in result.lines("error"))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "reported"),
     [
@@ -535,7 +534,6 @@ def test_slow_start(stage: Any) -> None:
     assert result.state == "failed"
 
 
-@pytest.mark.slow
 def test_slow_start_within_the_limit(stage: Any) -> None:
     """A slow program succeeds if it connects in time."""
     result = stage.script("import time; time.sleep(1.5)\n" + stage.runtime + "succeed()", plain=True)
@@ -683,7 +681,6 @@ def test_retry_keeps_its_delay(stage: Any) -> None:
     )
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(not HAS_REPORTED_TIMEOUT, reason="programs name no limit before Airflow 3.4")
 def test_timeout_set_by_program(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """The process tree is stopped after Airflow's grace period."""

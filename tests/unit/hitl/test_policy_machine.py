@@ -6,6 +6,7 @@ from datetime import datetime, timedelta, timezone
 from itertools import permutations
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, assume, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -28,6 +29,8 @@ from airflow_handoff.hitl.verdict import (
     evaluate_event,
     find_next_timer,
 )
+
+pytestmark = pytest.mark.slow
 
 T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)
 PEOPLE = tuple(Respondent(id=str(number), name=f"p{number}") for number in range(6))

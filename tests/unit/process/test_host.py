@@ -301,6 +301,7 @@ def test_watchdog_is_reaped_after_failed_setup(monkeypatch: pytest.MonkeyPatch) 
     assert watchdog.returncode is not None
 
 
+@pytest.mark.slow
 def test_exit_is_detected_immediately() -> None:
     """The host does not wait for the next poll."""
     tails = []

@@ -21,6 +21,8 @@ from tests.unit.results.approvals import Approval
 
 from airflow_handoff.decorators import Question
 
+pytestmark = pytest.mark.slow
+
 TABLE = {"row_key": "id", "edit": True, "allow_exclude": True}
 Colour = enum.Enum("Colour", ["RED"])
 
@@ -83,7 +85,6 @@ def test_a_column_works_after_its_conversion(driver, column, advice, fix):
     assert len(follow_advice(driver, build_frame, column, advice, fix)) == len(column)
 
 
-@pytest.mark.slow
 def test_a_polars_frame_with_categories_works_after_two_conversions(driver):
     """pandas cannot read Arrow's dictionary dtype back."""
     polars = pytest.importorskip("polars")

@@ -15,6 +15,8 @@ from tests.unit.results.row_types import DataclassType, ModelType, RowType, publ
 
 from airflow_handoff.decorators import Question
 
+pytestmark = pytest.mark.slow
+
 ROW_TYPES = (RowType, DataclassType, ModelType, ModelType, ModelType)
 SEEDS = [pytest.param(seed, marks=pytest.mark.full if seed >= 30 else ()) for seed in range(1000)]
 

@@ -59,6 +59,7 @@ def test_user_content_is_escaped():
 
 @settings(derandomize=True, deadline=None, max_examples=150)
 @given(results.values | results.invoices)
+@pytest.mark.slow
 def test_every_value_is_visible(value):
     """No invisible character reaches the reader."""
     for read in READERS.values():

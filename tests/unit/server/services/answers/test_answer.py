@@ -692,6 +692,7 @@ async def test_newer_state_version_returns_503(api, dag_id):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
+@pytest.mark.slow
 async def test_an_answer_waits_for_a_scheduler_that_lags(api, dag_id, channel):
     """The scheduler could still fail the task until its next heartbeat."""
     from airflow.jobs.job import Job

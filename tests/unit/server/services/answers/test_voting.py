@@ -36,7 +36,7 @@ from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answers import answer
 from airflow_handoff.server.services.tasks import recovery
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 
 ALICE, BOB, ADMIN = (Respondent(id=name, name=name) for name in ("alice", "bob", "admin"))
@@ -434,7 +434,6 @@ async def test_recovery_limit_is_per_map_index(api, dag_id, monkeypatch):
     assert [len(returned(dag_id, index)) for index in (0, 1)] == [1, 1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [None, "2000-01-01"], ids=["latest", "before the first"])
 async def test_recovery_requires_task_token(api, dag_id, version):
     """Airflow's execution API authenticates the call."""
