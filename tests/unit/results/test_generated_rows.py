@@ -18,7 +18,7 @@ from airflow_handoff.decorators import Question
 pytestmark = pytest.mark.slow
 
 ROW_TYPES = (RowType, DataclassType, ModelType, ModelType, ModelType)
-SEEDS = [pytest.param(seed, marks=pytest.mark.full if seed >= 30 else ()) for seed in range(1000)]
+SEEDS = [pytest.param(seed, marks=pytest.mark.full if seed >= 60 else ()) for seed in range(1000)]
 
 
 @dataclasses.dataclass
