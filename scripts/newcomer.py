@@ -22,7 +22,7 @@ PYTHON = "3.14"
 #: The only programs on ``PATH``, besides Python.
 PROGRAMS = (
     "bash cat chmod cp date dirname echo env false grep ls make mkdir mv ps realpath rm sed sh sleep tr "
-    "true uname"
+    "touch true uname"
 )
 #: Prefixes of the variables that describe how to reach the package index.
 NETWORK_VARIABLES = ("PIP_CERT", "PIP_INDEX", "UV_", "SSL_", "REQUESTS_", "HTTP_", "HTTPS_", "NO_PROXY")
