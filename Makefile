@@ -63,23 +63,19 @@ WORKERS := -n auto --maxprocesses 4 --dist loadgroup
 demo: $(DEMO_ENV) ## Run the demo on a temporary Airflow (KEEP=1 leaves it running)
 	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
 
-# In-process tests reconfigure Airflow permanently, so they never share a process with the unit tests.
 test: unit ## Run the quick tests, and one run on a real Airflow
-	@echo "Running Dags in process and on a real Airflow"
-	@$(BIN)/python $(PYTEST) $(QUICK) $(WORKERS) --junitxml build/tests/dags.xml tests/inprocess tests/system/test_demo.py
+	@echo "Running a Dag on a real Airflow"
+	@$(BIN)/python $(PYTEST) -m smoke --junitxml build/tests/dags.xml tests/system/test_demo.py
 	@$(BIN)/python scripts/print_totals.py build/tests/unit.xml build/tests/dags.xml
 
 unit: $(TEST_ENV) ## Run the quick unit tests
 	@echo "Running the unit tests"
 	@$(BIN)/python $(PYTEST) $(QUICK) $(WORKERS) --junitxml build/tests/unit.xml tests/unit
 
-inprocess: $(TEST_ENV) ## Run the quick in-process Dag tests
-	@$(BIN)/python $(PYTEST) $(QUICK) tests/inprocess
-
 smoke: $(TEST_ENV) ## Run one approval on a real Airflow
 	@$(BIN)/python $(PYTEST) -m smoke tests/system/test_demo.py
 
-.PHONY: demo test unit inprocess smoke
+.PHONY: demo test unit smoke
 
 # -- Tier 2: what CI adds
 
@@ -88,7 +84,7 @@ COMPAT := $(OLDER:%=compat-%)
 
 # The longest jobs come first.
 test-system: $(VERSION_ENVS) $(FAB_ENV) .venv-$(OLDEST)-fab/ready ## Run what CI adds to make test
-	@$(MAKE) $(PARALLEL) model system slow-unit slow-inprocess oldest $(COMPAT) types lint fab
+	@$(MAKE) $(PARALLEL) model system slow-unit inprocess oldest $(COMPAT) types lint fab
 
 lint: $(DEV_ENV) ## Check style, imports, capability manifests and generated files
 	@$(BIN)/prek run --all-files --quiet
@@ -97,12 +93,13 @@ types: $(DEV_ENV) ## Type-check the provider and the Python SDK
 	@$(BIN)/mypy
 	@cd sdks/python && ../../$(BIN)/mypy
 
-slow: slow-unit slow-inprocess ## Run the slow unit, integration and in-process tests
+slow: slow-unit inprocess ## Run the slow unit, integration and in-process tests
 
 slow-unit: $(DEV_ENV)
 	@$(BIN)/python $(PYTEST) $(SLOW) tests/unit tests/integration
 
-slow-inprocess: $(DEV_ENV)
+# These tests reconfigure Airflow permanently, so they never share a process with the unit tests.
+inprocess: $(DEV_ENV) ## Run the in-process Dag tests
 	@$(BIN)/python $(PYTEST) $(SLOW) tests/inprocess
 
 compat: $(COMPAT) ## Run the unit tests of version differences on older Airflow versions
@@ -122,7 +119,7 @@ model: $(FAB_ENV) ## Run the short model-based tests and their regression tests 
 system: $(VERSION_ENVS) ## Run one journey for each promise and each SDK on a real Airflow
 	@$(POSTGRESQL) $(BIN)/python $(PYTEST) $(SLOW) tests/system
 
-.PHONY: test-system lint types slow slow-unit slow-inprocess compat $(COMPAT) oldest fab model system
+.PHONY: test-system lint types slow slow-unit inprocess compat $(COMPAT) oldest fab model system
 
 # -- Tier 3: everything
 
@@ -203,10 +200,10 @@ test-language: $(VERSION_ENVS) ## Test one language SDK (LANGUAGE=rust|node|java
 	$(if $(LANGUAGE),,$(error Name a language: make test-language LANGUAGE=rust))
 	@$(BIN)/python $(PYTEST) tests -k $(LANGUAGE)
 
-coverage: $(DEV_ENV) ## Measure the coverage of the quick unit and in-process tests
+coverage: $(DEV_ENV) ## Measure the coverage of CI's unit and in-process tests
 	@$(BIN)/coverage erase
-	@$(BIN)/coverage run $(PYTEST) $(QUICK) tests/unit
-	@$(BIN)/coverage run $(PYTEST) $(QUICK) tests/inprocess
+	@$(BIN)/coverage run $(PYTEST) -m "not full" tests/unit
+	@$(BIN)/coverage run $(PYTEST) -m "not full" tests/inprocess
 	@$(BIN)/coverage combine --quiet && $(BIN)/coverage html --quiet --directory build/coverage/html
 	@for package in hitl _request server; do \
 		echo "$$package: $$($(BIN)/coverage report --format total --include "provider/airflow_handoff/$$package/*")%"; done

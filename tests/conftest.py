@@ -19,9 +19,9 @@ for _name in [name for name in os.environ if name.startswith("AIRFLOW_")]:
 _HOME = tempfile.TemporaryDirectory(prefix="handoff-airflow-")
 os.environ["AIRFLOW_HOME"] = _HOME.name
 
-#: The markers that all tests under a path get. A group builds its API server or database only once.
+#: The markers that all tests under a path get. A group builds its API server only once.
 PATH_MARKERS = {
-    "tests/inprocess/": pytest.mark.xdist_group("inprocess"),
+    "tests/inprocess/": pytest.mark.slow,
     "tests/integration/": pytest.mark.slow,
     "tests/model/": pytest.mark.slow,
     "tests/unit/compat/": pytest.mark.compat,

@@ -18,8 +18,6 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import HumanTimeout
 from airflow_handoff.testing.human import Human
 
-pytestmark = pytest.mark.slow
-
 TIMES: dict[str, int] = {}
 
 

@@ -21,8 +21,6 @@ from airflow.sdk import DAG, task
 
 from airflow_handoff.testing.human import Human
 
-pytestmark = pytest.mark.slow
-
 ROOT = Path(__file__).resolve().parents[2]
 FENCE = re.compile(r"^```(\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 

@@ -13,8 +13,6 @@ from dev.services import Postgres
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.testing.human import Human
 
-pytestmark = pytest.mark.slow  # `make test` covers these rules elsewhere.
-
 EXAMPLES = Path(__file__).resolve().parents[2] / "example_dags"
 
 

@@ -91,7 +91,6 @@ def test_unassigned_user_cannot_answer(human: Human) -> None:
     assert run.xcom("ask")["responded_by_user"]["id"] == "ada"
 
 
-@pytest.mark.slow
 def test_an_order_is_kept(human: Human) -> None:
     """A request that opens out of order fails the test."""
 
@@ -130,7 +129,6 @@ def test_defaults_apply_on_timeout(human: Human) -> None:
     assert run.states["after"] == "success"
 
 
-@pytest.mark.slow
 def test_an_answer_in_time_wins_over_one_that_comes_too_late(human: Human) -> None:
     """The clock decides."""
     human.will("ask", "a", after=timedelta(hours=2))
@@ -150,7 +148,6 @@ def test_request_without_a_deadline_cannot_time_out(human: Human) -> None:
     human._script.answers.clear()
 
 
-@pytest.mark.slow
 def test_triggering_user_cannot_approve(human: Human) -> None:
     """Without another answer, the request times out."""
 
@@ -306,7 +303,6 @@ class DeferringOperator(BaseOperator):
         return event
 
 
-@pytest.mark.slow
 def test_other_triggers_are_run_in_line(human: Human) -> None:
     """As in ``DAG.test``."""
 
@@ -360,7 +356,6 @@ def test_task_side_validation_reopens_the_request(human: Human) -> None:
     assert run.xcom("ask")["chosen_options"] == ["b"]
 
 
-@pytest.mark.slow
 def test_stuck_run_is_aborted(human: Human) -> None:
     """Here a task depends on its failed previous run."""
 
@@ -377,7 +372,6 @@ def test_stuck_run_is_aborted(human: Human) -> None:
         human.run(flow)
 
 
-@pytest.mark.slow
 def test_run_without_tasks_is_not_a_success(human: Human) -> None:
     """Airflow creates no task instances before the start date."""
     with DAG("future", start_date=datetime(2099, 1, 1, tzinfo=timezone.utc)) as future:
@@ -387,7 +381,6 @@ def test_run_without_tasks_is_not_a_success(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-@pytest.mark.slow
 def test_each_loop_iteration_has_its_own_answer(human: Human) -> None:
     """Results default to the latest iteration, whether or not the task is mapped."""
 
@@ -423,7 +416,6 @@ def test_each_loop_iteration_has_its_own_answer(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-@pytest.mark.slow
 def test_callback_url_includes_the_iteration(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
     """The sending and waiting tasks are in the same loop."""
     monkeypatch.setenv("AIRFLOW__API__BASE_URL", "http://airflow.example")
@@ -447,7 +439,6 @@ def test_callback_url_includes_the_iteration(human: Human, monkeypatch: pytest.M
     assert (run.state, run.xcom("pay.order")) == ("success", ["iteration=1", ""])
 
 
-@pytest.mark.slow
 def test_a_dag_may_change_between_two_runs(human: Human) -> None:
     """Both versions have the same ID but different mapped tasks."""
     for name in ("first", "second"):
@@ -459,7 +450,6 @@ def test_a_dag_may_change_between_two_runs(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Airflow has loops from 3.4 on")
-@pytest.mark.slow
 def test_approvals_are_counted_in_their_iteration_or_after_the_loop(human: Human) -> None:
     """A summary counts one iteration inside the loop, and all of them after it."""
     with DAG("counting", schedule=None) as flow:

@@ -9,8 +9,6 @@ import pytest
 from airflow_handoff._airflow.inprocess import DagFileUnreadable
 from airflow_handoff.testing.human import Human
 
-pytestmark = pytest.mark.slow
-
 EXAMPLE = Path(__file__).resolve().parents[2] / "sdks" / "python" / "examples" / "sales.py"
 
 CLUSTER = """

@@ -15,8 +15,6 @@ from airflow_handoff.coordinators.arguments import SCHEMA_WITH_ARGUMENTS
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
 from airflow_handoff.testing.human import Human
 
-pytestmark = pytest.mark.slow
-
 PROGRAM = """
 from decimal import Decimal
 

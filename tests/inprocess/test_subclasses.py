@@ -14,7 +14,6 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLOperator, Question
 
 pytestmark = [
-    pytest.mark.slow,
     pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="once is enough: with the newest Airflow"),
 ]
 

@@ -17,8 +17,6 @@ from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import HITLEntryOperator
 
-pytestmark = pytest.mark.slow
-
 
 @dataclasses.dataclass
 class Price:

@@ -14,8 +14,6 @@ from tests.collector import Collector, collecting
 
 from airflow_handoff.compat.versions import HAS_GLOBAL_TRACER
 
-pytestmark = pytest.mark.slow
-
 DAG = Path(__file__).parent / "dags" / "observed.py"
 ANSWERS = [
     {

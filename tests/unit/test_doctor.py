@@ -31,6 +31,8 @@ from airflow_handoff.doctor.examination import run_all_checks
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.exceptions import HandoffError
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[2]
 EXECUTABLE = "airflow_handoff.coordinators.ExecutableCoordinator"
 PYTHON = "airflow_handoff.coordinators.PythonCoordinator"

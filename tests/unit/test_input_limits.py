@@ -15,6 +15,8 @@ from airflow_handoff.capabilities.document import read_document
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.testing.answers import AnswersUnreadable, read_answers
 
+pytestmark = pytest.mark.slow
+
 ALIASES = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{f'*a{n - 1},' * 9}]\n" for n in range(1, 12))
 CHAIN = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [*a{n - 1}]\n" for n in range(1, 200))
 READERS = {
@@ -54,7 +56,6 @@ def test_limit_is_named(tmp_path, reader, text, reason):
 @pytest.mark.parametrize("reader", READERS)
 @settings(max_examples=300, derandomize=True, deadline=None, database=None)
 @given(pieces=st.lists(PIECES, max_size=12))
-@pytest.mark.slow
 def test_any_text_gives_a_value_or_a_one_line_error(tmp_path_factory, reader, pieces):
     """Any other exception fails the test."""
     read, error = READERS[reader]
@@ -85,7 +86,6 @@ def test_mistake_in_an_answer_file_names_the_fix(tmp_path, text, hint):
 
 @settings(max_examples=100, derandomize=True, deadline=None, database=None)
 @given(VALUES)
-@pytest.mark.slow
 def test_json_is_read_like_the_standard_library(value):
     """Brackets and quotes in strings do not count as nesting."""
     text = json.dumps([value, "[" * 200])

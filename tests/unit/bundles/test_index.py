@@ -19,6 +19,8 @@ from airflow_handoff.bundles.metadata import Bundle, VerifiedBundle
 from airflow_handoff.bundles.readers import read_executable, read_jar_file
 from airflow_handoff.exceptions import BundleError
 
+pytestmark = pytest.mark.slow
+
 
 class CountingReader:
     """A reader that counts its calls."""

@@ -21,6 +21,8 @@ from airflow_handoff.capabilities.names import find_intended_name
 from airflow_handoff.conformance.case import load_cases, select_cases
 from airflow_handoff.conformance.session import read_manifest
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[3]
 RELEASED = ROOT / "docs/language-sdks/airflow-sdks"
 GO = (RELEASED / "go.yaml").read_text()
@@ -244,7 +246,6 @@ def test_sdks_with_the_same_name_can_share_a_matrix():
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "limit"),
     [

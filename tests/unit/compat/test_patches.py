@@ -17,6 +17,8 @@ from airflow_handoff.compat.versions import HAS_NATIVE_DAGS, IS_LATEST_OR_NEWER
 from airflow_handoff.doctor.patches import check_dag_parsers, check_patches, check_routes
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
+pytestmark = pytest.mark.slow
+
 PACKAGE = Path(airflow_handoff.__file__).parent
 PATCHING = re.compile(
     r"event\.listen|method-assign|\bsignal\.signal\(|SUPERVISOR_COMMS =|sys\.modules\[\w+\] ="
@@ -38,7 +40,6 @@ def test_registry_lists_modules_that_patch_airflow() -> None:
     assert patching - registered <= {"client.slack_relay", "coordinators.base", "hitl.presentation.markdown"}
 
 
-@pytest.mark.slow
 def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) -> None:
     """The installed Airflow passes until a required member is removed."""
     assert [finding for finding in check_patches() if finding.level != "ok"] == []
@@ -50,7 +51,6 @@ def test_doctor_reports_only_missing_members(monkeypatch: pytest.MonkeyPatch) ->
 @pytest.mark.parametrize(
     "patch", [one for group in PATCHES.values() for one in group], ids=lambda patch: patch.name
 )
-@pytest.mark.slow
 def test_every_check_can_fail(monkeypatch: pytest.MonkeyPatch, patch: Patch) -> None:
     """Each entry depends on a route or a member of Airflow, and is an error without it."""
     assert patch.routes or patch.requires

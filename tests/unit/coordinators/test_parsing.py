@@ -13,6 +13,8 @@ import yaml
 
 from airflow_handoff.sdk_path import python_sdk_path
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).resolve().parents[3]
 processor = pytest.importorskip("airflow.dag_processing.lang_sdk_processor", reason="Airflow 3.4 parses them")
 
@@ -125,7 +127,6 @@ def test_options_match_airflow_schema() -> None:
             assert found["type"] in (kinds.get(option["type"], "number"), "integer"), name
 
 
-@pytest.mark.slow
 def test_coordinator_class_does_not_depend_on_import_order() -> None:
     """Importing Handoff's class first still gives a subclass of Airflow's, and patches nothing."""
     program = """

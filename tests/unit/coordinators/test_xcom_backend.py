@@ -17,7 +17,8 @@ from airflow_handoff.coordinators.base import DirectCoordinator
 from airflow_handoff.wire.requests import SucceedTask
 
 pytestmark = [
-    pytest.mark.filterwarnings("ignore:This process .* is multi-threaded"),  # pytest-xdist has a thread.
+    pytest.mark.slow,
+    pytest.mark.filterwarnings("ignore:This process .* is multi-threaded"),
     pytest.mark.skipif(not HAS_COORDINATORS, reason="coordinators exist from Airflow 3.3 on"),
 ]
 
@@ -169,7 +170,6 @@ def test_error_while_clearing_fails_the_task_before_its_code_runs(scripted):
     assert "the bucket is read-only" in result.text
 
 
-@pytest.mark.slow
 def test_heartbeats_and_the_timeout_continue_while_the_backend_hangs(scripted):
     """Otherwise the scheduler would take the task for dead."""
     scripted.impatient(0.2)

@@ -25,6 +25,8 @@ from airflow_handoff.operators.hitl import (
     HumanRejected,
 )
 
+pytestmark = pytest.mark.slow
+
 BOB, CLEO = ({"id": "2", "name": "bob"}, {"id": "3", "name": "cleo"})
 THREE = [ADA, BOB, CLEO]
 HOUR = timedelta(hours=1)

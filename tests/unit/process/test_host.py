@@ -25,6 +25,8 @@ from airflow_handoff.process import Host, Phase
 from airflow_handoff.process import host as host_module
 from airflow_handoff.process import listeners as listeners_module
 
+pytestmark = pytest.mark.slow
+
 ENV = {"PATH": os.environ["PATH"]}
 CONNECT = """
 import os, signal, socket, subprocess, sys, time
@@ -170,7 +172,6 @@ def test_early_log(stage: Stage) -> None:
     assert {"one", "two"} == set(stage.host.failure.said.split())
 
 
-@pytest.mark.slow
 def test_slow_start() -> None:
     """Output is seen meanwhile; the failure names the limit and what was printed."""
     stage = Stage()
@@ -301,7 +302,6 @@ def test_watchdog_is_reaped_after_failed_setup(monkeypatch: pytest.MonkeyPatch) 
     assert watchdog.returncode is not None
 
 
-@pytest.mark.slow
 def test_exit_is_detected_immediately() -> None:
     """The host does not wait for the next poll."""
     tails = []
@@ -351,7 +351,6 @@ def test_grandchild_holding_output_causes_no_delay(stage: Stage) -> None:
     assert time.monotonic() - float(stage.listener.heard["stdout"]) < 30
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="Only Linux can open the pipe of another process")
 def test_draining_output_is_bounded(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     """Reading ends even if an unrelated process keeps writing."""

@@ -16,6 +16,8 @@ from tests.unit.results.approvals import Approval
 
 from airflow_handoff.decorators import Question
 
+pytestmark = pytest.mark.slow
+
 NOON = datetime(2027, 1, 4, 12)
 TABLE = {"row_key": "id", "edit": True, "allow_exclude": True}
 
@@ -105,7 +107,6 @@ def assert_rows(shown, rows):
 @pytest.mark.parametrize(
     "seed", [pytest.param(n, marks=pytest.mark.full if n >= 30 else ()) for n in range(300)]
 )
-@pytest.mark.slow
 @pytest.mark.compat
 def test_a_frame_is_released_as_it_was_shown(driver, seed):
     """Half of the frames replace earlier rows."""

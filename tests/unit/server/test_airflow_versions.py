@@ -15,6 +15,8 @@ from airflow_handoff.compat.versions import IS_LATEST_OR_NEWER
 from airflow_handoff.doctor import examination
 from airflow_handoff.doctor.imports import check_imports
 
+pytestmark = pytest.mark.slow
+
 RENAMED = (
     "airflow.api_fastapi.core_api.security.get_user",
     "airflow.models.hitl.HITLDetail",

@@ -12,7 +12,7 @@ from dev import rows
 from airflow_handoff.server.client import run_in_second_loop
 from airflow_handoff.server.services.answers import answer
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 WHO = contextvars.ContextVar("who", default="nobody")
 
 

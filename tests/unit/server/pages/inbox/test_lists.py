@@ -32,7 +32,7 @@ from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.hitl.policy import Excluded, Rules
 from airflow_handoff.hitl.question import FormField, Respondent, Vote
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 
 async def test_users_see_the_requests_they_may_answer(api: Api, dag_id: str) -> None:

@@ -21,7 +21,7 @@ from airflow_handoff.hitl.question import FormField
 from airflow_handoff.server.middleware.dispatch import VALIDATED_KEY
 from airflow_handoff.server.services.answers import answer, shown_question
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -692,7 +692,6 @@ async def test_newer_state_version_returns_503(api, dag_id):
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
-@pytest.mark.slow
 async def test_an_answer_waits_for_a_scheduler_that_lags(api, dag_id, channel):
     """The scheduler could still fail the task until its next heartbeat."""
     from airflow.jobs.job import Job

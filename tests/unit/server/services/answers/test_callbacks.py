@@ -31,7 +31,7 @@ from airflow_handoff.server.pages.html import render_markdown
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.audit import recording
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 KEY = "a key for callbacks that is long enough"
 SCHEMA = {"type": "object", "required": ["id"], "properties": {"id": {"type": "integer"}}}
 GOOD = {"status": "success", "payload": {"id": 7}}

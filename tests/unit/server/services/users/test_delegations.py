@@ -21,7 +21,7 @@ from airflow_handoff.hitl.state import Delegation, Undelivered
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.services.tasks import recovery
 
-pytestmark = pytest.mark.asyncio
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 
 ALICE, BOB = (Respondent(id=name, name=name) for name in ("alice", "bob"))
 
