@@ -212,7 +212,7 @@ def _found() -> Iterator[str]:
 
 def _routes() -> Iterator[str]:
     """Yield the routes, what they take, and the members of what they return."""
-    app = _object("airflow_handoff.server.api.rest", "build")().app
+    app = _object("airflow_handoff.server.api.rest", "build_api_app")().app
     yield from _paths("/handoff", app)
     document = app.openapi()
     for path, operations in document["paths"].items():
