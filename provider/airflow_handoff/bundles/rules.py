@@ -150,22 +150,14 @@ def _check_packed_executable(stream: BinaryIO, path: Path) -> Iterator[CheckResu
 def _check_manifest(
     stream: BinaryIO, text: bytes, source_start: int, source_end: int
 ) -> Iterator[CheckResult]:
-    digest_match = MANIFEST_DIGEST_PATTERN.search(text)
-    if digest_match:
-        body = text[: digest_match.start(1) - len(b"# manifest-sha256: ")]
-        digest_matches = hashlib.sha256(body).hexdigest() == digest_match[1].decode()
-        yield _build_result(
-            "manifest-seal", digest_matches, "the manifest was changed after packing: pack it again"
-        )
-    else:
-        yield CheckResult(
-            "manifest-seal", kept=None, reason="no digest recorded; `handoff bundle pack` adds one"
-        )
     try:
         metadata = parse_manifest(text)
     except InvalidBundle as error:
+        yield _check_manifest_digest(text, is_required=False)
         yield CheckResult("manifest-valid", kept=False, reason=str(error))
         return
+    # Packing records both digests, so a coordinator refuses a manifest with only that of the source.
+    yield _check_manifest_digest(text, is_required=bool(metadata.source_sha256))
     yield CheckResult("manifest-valid", kept=True)
     if metadata.source_sha256 is None:
         yield CheckResult(
@@ -175,6 +167,20 @@ def _check_manifest(
     digest_matches = script.hash_range(stream, source_start, source_end) == metadata.source_sha256
     yield _build_result(
         "source-digest", digest_matches, "the source was changed after packing: pack it again"
+    )
+
+
+def _check_manifest_digest(text: bytes, *, is_required: bool) -> CheckResult:
+    failure_reason = "the manifest was changed after packing: pack it again"
+    digest_match = MANIFEST_DIGEST_PATTERN.search(text)
+    if digest_match:
+        body = text[: digest_match.start(1) - len(b"# manifest-sha256: ")]
+        digest_matches = hashlib.sha256(body).hexdigest() == digest_match[1].decode()
+        return _build_result("manifest-seal", digest_matches, failure_reason)
+    if is_required:
+        return CheckResult("manifest-seal", kept=False, reason=failure_reason)
+    return CheckResult(
+        "manifest-seal", kept=None, reason="no digest recorded; `handoff bundle pack` adds one"
     )
 
 

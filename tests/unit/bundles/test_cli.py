@@ -262,6 +262,7 @@ def replace(old, new):
     [
         (flip(3), "binary-digest"),
         (replace(b"- two", b"- twa"), "manifest-seal"),
+        (replace(b"# manifest-sha256: ", b"# manifest-removed:"), "manifest-seal"),
         (replace(b"int main;", b"int mean;"), "source-digest"),
         (replace(b"\ndags:", b"\nd gs:"), "manifest-valid"),
         (tail(8, 2), "footer-version"),
