@@ -343,7 +343,10 @@ def _find_address(
     address = addresses.get(recipient.id) or addresses.get(recipient.name)
     if address or not address_of:
         return address
-    return address_of(recipient) or address_of(Respondent.from_value(email))
+    address = address_of(recipient)
+    if address or not email:
+        return address
+    return address_of(Respondent.from_value(email))
 
 
 def _fetch_account_emails(context: Context, recipients: Sequence[Respondent]) -> Mapping[str, str]:

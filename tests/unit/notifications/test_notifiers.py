@@ -800,3 +800,17 @@ def test_webhook_applies_connection_options_and_masks_its_url(masked: list[str])
     for name in ("verify", "cert"):
         with pytest.raises(FileNotFoundError):
             http._build_client_options({name: "missing.pem"}, "https")
+
+
+def test_address_is_not_looked_up_for_a_missing_email():
+    """A directory could match anyone to an empty name."""
+    from airflow_handoff.notifications.slack import RequestSlackMessage
+
+    user_ids = []
+
+    class DirectoryMessage(RequestSlackMessage):
+        def address_of(self, person):
+            user_ids.append(person.id)
+
+    DirectoryMessage()(context(BOB))
+    assert user_ids == ["bob"]
