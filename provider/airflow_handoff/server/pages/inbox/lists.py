@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import TYPE_CHECKING, Any
@@ -229,6 +229,7 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         orders=_ORDERS,
         query=query,
         title_counts=Counter(row["subject"] for row in content["rows"]),
+        run_counts=_count_runs_by_title(content["rows"]),
         first=query.offset + 1,
         mark=forms.create_csrf_token(_get_batch_audience(user)),
         **content,
@@ -413,3 +414,9 @@ def badge(user: User, fresh: str = "") -> Response:
     """Render the navigation icon with the number of requests waiting for the user."""
     number = inbox.count_answerable_requests(user, is_fresh=bool(fresh))
     return Response(render_template("badge.svg", number=number), media_type="image/svg+xml")
+
+
+def _count_runs_by_title(rows: Sequence[Mapping[str, Any]]) -> Counter[str]:
+    """Count the runs of each title. The run distinguishes equal titles only if there are several."""
+    titles_and_runs = {(row["subject"], row["task_key"].run_id) for row in rows}
+    return Counter(title for title, _ in titles_and_runs)
