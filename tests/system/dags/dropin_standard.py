@@ -5,8 +5,10 @@
 
 from __future__ import annotations
 
+import inspect
 from datetime import timedelta
 
+from airflow.providers.standard.operators import hitl as standard
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.providers.standard.operators.hitl import (
     ApprovalOperator,
@@ -19,6 +21,13 @@ from airflow.sdk import DAG, BaseNotifier, Param, TaskGroup, task
 SIDE = "standard" if ApprovalOperator.__module__.startswith("airflow.") else "handoff"
 # Before Airflow 3.4, a busy scheduler fails a task that resumes before it has noticed the suspension.
 SOON = timedelta(seconds=45)
+
+
+def limit_wait(timeout):
+    """Return the timeout argument that the installed standard provider accepts."""
+    if "response_timeout" in inspect.signature(standard.HITLOperator.__init__).parameters:
+        return {"response_timeout": timeout}
+    return {"execution_timeout": timeout}
 
 
 def dag(name, **options):
@@ -52,7 +61,7 @@ with dag("reason"):
         subject="Send the campaign?",
         options=["Send", "Hold"],
         defaults="Hold",
-        response_timeout=timedelta(hours=1),
+        **limit_wait(timedelta(hours=1)),
         params={"why": Param("", type="string"), "comment": Param(None, type=["null", "string"])},
     )
     record(review.output)
@@ -80,12 +89,12 @@ with dag("own_page", params={"note": " "}):
 
 with dag("timeout"):
     review = HITLOperator(
-        task_id="ask", subject="Send?", options=["Send", "Hold"], defaults=["Hold"], response_timeout=SOON
+        task_id="ask", subject="Send?", options=["Send", "Hold"], defaults=["Hold"], **limit_wait(SOON)
     )
     task(task_id="chosen")(lambda answer: answer["chosen_options"])(review.output)
 
 with dag("no_default"):
-    ApprovalOperator(task_id="ask", subject="Go?", response_timeout=SOON) >> EmptyOperator(task_id="go")
+    ApprovalOperator(task_id="ask", subject="Go?", **limit_wait(SOON)) >> EmptyOperator(task_id="go")
 
 with dag("branch"):
     choose = HITLBranchOperator(
