@@ -11,13 +11,15 @@ from datetime import datetime, timezone
 from types import SimpleNamespace
 from typing import Any
 
+import airflow
 import structlog
 from airflow.sdk.api.datamodels._generated import DagRun, TIRunContext
 from airflow.sdk.execution_time import comms, task_runner
+from packaging.version import Version
 
-from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, get_airflow_version
+from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 
-SINCE_32 = (get_airflow_version() or (0, 0)) >= (3, 2)
+SINCE_32 = Version(airflow.__version__).release >= (3, 2)
 WHEN = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
 SUSPENDED = "awaiting_input" if HAS_AWAITING_INPUT else "deferred"
 RUN_ID = "manual__1"

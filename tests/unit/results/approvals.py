@@ -1,17 +1,18 @@
-"""Run one ``@task.approval`` without a database, and read what it shows, releases and records."""
+"""Run one ``@task.approval`` without a database, and read what it shows, releases and records.
+
+The corpus also uses this module with earlier releases, so modules that they lack are imported late.
+"""
 
 from __future__ import annotations
 
 import json
 from types import SimpleNamespace
 
-from airflow.sdk import DAG
+from airflow.sdk import DAG, task
 from dev.harness import SUSPENDED, event
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.state import RequestState, ShownResult
-from airflow_handoff.hitl.tables.review import Review
-from airflow_handoff.operators.taskflow import ApprovalFunctionOperator, create_decorator
 
 
 class Approval:
@@ -27,7 +28,7 @@ class Approval:
 
         review.__annotations__ = {"return": returns} if returns else {}
         with DAG("d"):
-            self.task = create_decorator(ApprovalFunctionOperator, review, arguments)().operator
+            self.task = task.approval(**arguments)(review)().operator
         self.driver = driver
         driver.supervisor.xcoms.clear()
         driver.supervisor.messages.clear()
@@ -59,6 +60,8 @@ class Approval:
     @property
     def review(self):
         """The table as the API server loads it."""
+        from airflow_handoff.hitl.tables.review import Review
+
         return Review.load(self.state.table, self._file)
 
     def approve(self, user="ada", **values):
@@ -93,7 +96,7 @@ class Approval:
         return json.loads(self._file(result.table.released) if result.table else result.value)
 
     def _file(self, file):
-        from airflow_handoff._request import uploads  # The corpus also runs on 0.3.0, which lacks it.
+        from airflow_handoff._request import uploads
 
         ti = SimpleNamespace(dag_id="d", task_id="review", run_id="manual__1", map_index=-1)
         return uploads.pull_file(ti, file)
