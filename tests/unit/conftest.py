@@ -13,3 +13,11 @@ def reset_warnings() -> None:
     settings = sys.modules.get("airflow_handoff.compat.settings")
     if settings is not None:
         settings._log_invalid_value.cache_clear()  # type: ignore[attr-defined]
+
+
+@pytest.fixture(autouse=True)
+def reset_bundle_configuration():
+    """Airflow 3.4 reads the list of Dag bundles once per process, but tests configure their own."""
+    manager = sys.modules.get("airflow.dag_processing.bundles.manager")
+    if hasattr(manager, "_load_bundle_config_snapshot"):
+        manager._load_bundle_config_snapshot.cache_clear()

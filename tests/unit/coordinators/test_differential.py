@@ -48,12 +48,9 @@ CASES = {
 @pytest.fixture(autouse=True)
 def reset_manager() -> Iterator[None]:
     """Discard the coordinators that a test configured."""
-    from airflow.dag_processing.bundles.manager import _load_bundle_config_snapshot
     from airflow.sdk.execution_time.coordinator import reset_coordinator_manager
 
-    _load_bundle_config_snapshot.cache_clear()
     yield
-    _load_bundle_config_snapshot.cache_clear()
     reset_coordinator_manager()
 
 
