@@ -22,6 +22,8 @@ ANSWERS = {
     "mapped": [("ask", 0, "Approve", {}), ("ask", 1, "Approve", {})],
     "stages": [("intake.form", -1, "OK", {"amount": 12.5}), ("ask", -1, "Reject", {})],
 }
+#: The oldest standard provider fails the task if an answer omits a Dag param.
+ANSWERS_ON_OLDEST = ANSWERS | {"required_param": [("ask", -1, "Approve", {"table": "orders"})]}
 IN_CI = {"either_answer"}
 #: The keys that Handoff adds to the return value. The migration page lists these differences.
 ADDED = {"timedout", "comment"}
@@ -40,6 +42,17 @@ def without_listed_differences(standard, handoff):
                 assert value["chosen_options"] != ["Approve"]
                 standard["xcoms"].pop(key, None)
                 del handoff["xcoms"][key]
+
+
+def remove_differences_of_oldest_provider(name, standard, handoff):
+    """It shows Dag params, stores only the values of fields, and leaves ``task.params`` unchanged."""
+    if name in DAG_PARAMS:
+        del standard["requests"]["ask", -1]["params"][DAG_PARAMS[name]]
+    for request in (*standard["requests"].values(), *handoff["requests"].values()):
+        request["params"] = {field: value for field, (value, _, _) in request["params"].items()}
+    if name == "default_args":
+        assert standard["xcoms"].pop(("ask", -1, "seen")) == {"ticket": ""}
+        assert handoff["xcoms"].pop(("ask", -1, "seen")) == {"ticket": "FIN-7"}
 
 
 def answer(run, task_id, index, options, values):
@@ -81,12 +94,14 @@ def case(name):
 def test_same_result_with_either_import(runs, name):
     """The standard provider runs in the same Airflow, as the reference."""
     by_side = {run.dag_id.rpartition("_")[2]: run for run in runs}
-    statuses = {side: [answer(run, *one) for one in ANSWERS[name]] for side, run in by_side.items()}
-    assert statuses["handoff"] == statuses["standard"] == [200] * len(ANSWERS[name])
+    is_oldest = runs[0].stack.version == "3.1"
+    answers = ANSWERS_ON_OLDEST[name] if is_oldest else ANSWERS[name]
+    statuses = {side: [answer(run, *arguments) for arguments in answers] for side, run in by_side.items()}
+    assert statuses["handoff"] == statuses["standard"] == [200] * len(answers)
     standard, handoff = observe(by_side["standard"]), observe(by_side["handoff"])
     assert standard["requests"]
     without_listed_differences(standard, handoff)
-    if runs[0].stack.version == "3.1" and name in DAG_PARAMS:
-        del standard["requests"]["ask", -1]["params"][DAG_PARAMS[name]]
+    if is_oldest:
+        remove_differences_of_oldest_provider(name, standard, handoff)
     for part in standard:
         assert handoff[part] == standard[part], part

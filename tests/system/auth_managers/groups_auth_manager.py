@@ -13,8 +13,7 @@ class GroupsAuthManager(FabAuthManager):
     """Also interprets an assignee ID as a group name."""
 
     def is_authorized_hitl_task(self, *, assigned_users: set[str], user: Any) -> bool:
-        """Authorize members of an assigned group, and anyone whom FAB authorizes."""
+        """Authorize members of an assigned group, and users who are assigned by ID."""
         members = set().union(*(GROUPS.get(name, set()) for name in assigned_users))
-        return user.get_name() in members or super().is_authorized_hitl_task(
-            assigned_users=assigned_users, user=user
-        )
+        # The base class has this method only from Airflow 3.1.6 on.
+        return user.get_name() in members or str(user.get_id()) in assigned_users
