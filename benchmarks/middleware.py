@@ -46,7 +46,6 @@ async def median(target: Any) -> float:
 async def measure() -> dict[str, float]:
     """Measure both, interleaved."""
     guard = HandoffMiddleware(nothing)
-    guard._on = True  # Normally set from `[handoff] guard_airflow_api` at startup.
     await median(guard)
     rounds = [(await median(nothing), await median(guard)) for _ in range(5)]
     without, behind = (statistics.median(column) for column in zip(*rounds, strict=True))
