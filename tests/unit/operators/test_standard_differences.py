@@ -104,7 +104,6 @@ ROWS = {
 TESTS = {
     "The Dag has `params`": "test_dag_params_are_not_form_fields",
     "A text field is left empty": "tests/model/test_reason.py::test_an_empty_text_is_accepted_unless",
-    "An answer arrives after the": "tests/model/test_reason.py::test_a_late_answer",
     "An answer arrives after `": "tests/model/test_answer_order.py::test_a_late_vote_is_refused",
     "A request with `defaults=[]`": "test_empty_defaults_are_no_defaults",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
