@@ -90,9 +90,11 @@ READERS: Mapping[str, Reader] = {
 def _read_bundle_file(path: Path, parse_stream: Callable[[BinaryIO, Path], Bundle | None]) -> Bundle | None:
     try:
         with path.open("rb") as stream:
-            original_identity = identity(os.fstat(stream.fileno()))
+            before = os.fstat(stream.fileno())
             bundle = parse_stream(stream, path)
-            if identity(os.fstat(stream.fileno())) != original_identity:
+            after = os.fstat(stream.fileno())
+            # The ctime also changes if another process makes the file executable, or renames one over it.
+            if (after.st_size, after.st_mtime_ns) != (before.st_size, before.st_mtime_ns):
                 raise InvalidBundle("the file changed while it was read", "unchanged-while-read")
             return bundle
     except (InvalidBundle, OSError) as error:

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from tests.unit.bundles.artifacts import executable, jar, metadata
 
+from airflow_handoff.bundles import readers
 from airflow_handoff.bundles.footer import build_bundle_tail
 from airflow_handoff.bundles.index import BundleIndex, BundleNotFound, DuplicateBundle, walk
 from airflow_handoff.bundles.metadata import Bundle, VerifiedBundle
@@ -273,8 +274,6 @@ def test_file_that_changes_while_it_is_read_is_rejected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A deployment that copies over a running root never yields a mixture of two bundles."""
-    from airflow_handoff.bundles import readers
-
     path = executable(tmp_path / "a", "dag_a")
     sound = readers.read_verified_manifest
 
@@ -286,6 +285,28 @@ def test_file_that_changes_while_it_is_read_is_rejected(
     monkeypatch.setattr(readers, "read_verified_manifest", interrupted)
     with pytest.raises(BundleError, match="changed while it was read"):
         read_executable(path)
+
+
+@pytest.mark.parametrize("event", ["made executable", "replaced atomically"])
+def test_file_whose_content_is_unchanged_is_read(tmp_path, monkeypatch, event):
+    """A worker or a deployment can do this while the Dag processor reads the file."""
+    path = executable(tmp_path / "a", "dag_a")
+    upload = executable(tmp_path / "upload", "dag_b")
+    path.chmod(0o644)
+    expected = read_executable(path)
+    read_manifest = readers.read_verified_manifest
+
+    def read_after_event(stream, footer):
+        while upload.stat().st_ctime_ns <= path.stat().st_ctime_ns:  # File times have a coarse clock.
+            upload.touch()
+        if event == "made executable":
+            readers.make_executable(path)
+        else:
+            upload.replace(path)
+        return read_manifest(stream, footer)
+
+    monkeypatch.setattr(readers, "read_verified_manifest", read_after_event)
+    assert read_executable(path) == expected
 
 
 @pytest.mark.parametrize(
