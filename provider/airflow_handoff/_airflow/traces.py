@@ -124,7 +124,11 @@ def get_current_traceparent() -> str | None:
     from opentelemetry import trace
     from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-    if not trace.get_current_span().get_span_context().is_valid:
+    span = trace.get_current_span()
+    if not span.get_span_context().is_valid:
+        return None
+    if not HAS_GLOBAL_TRACER and not span.is_recording():
+        # On Airflow 3.1, a worker that the scheduler forks inherits the context of an unrelated task.
         return None
     carrier: dict[str, str] = {}
     TraceContextTextMapPropagator().inject(carrier)

@@ -9,6 +9,7 @@ import pytest
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from opentelemetry.trace import NonRecordingSpan, SpanContext, use_span
 
 from airflow_handoff._airflow import traces
 from airflow_handoff._request import telemetry
@@ -44,6 +45,14 @@ def test_a_request_belongs_to_its_task(
     assert span.parent is not None
     assert f"{span.parent.span_id:016x}" == parent.split("-")[2]
     assert not span.links, "its processes have no spans"
+
+
+def test_a_span_inherited_from_the_scheduler_is_ignored(monkeypatch):
+    """On Airflow 3.1, a LocalExecutor worker keeps the context of the last task before its fork."""
+    monkeypatch.setattr(traces, "_get_tracer_provider", TracerProvider)
+    monkeypatch.setattr(traces, "HAS_GLOBAL_TRACER", False)
+    with use_span(NonRecordingSpan(SpanContext(trace_id=1, span_id=2, is_remote=False))):
+        assert traces.get_current_traceparent() is None
 
 
 @pytest.mark.parametrize(("error", "status"), [("HumanRejected", "ERROR"), (None, "UNSET")])
