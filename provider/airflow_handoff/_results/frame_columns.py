@@ -77,6 +77,8 @@ class FrameColumn:
             array = array.combine_chunks()
         if pa.types.is_dictionary(array.type):
             array = array.dictionary_decode()
+        if pd.api.types.is_object_dtype(values.dtype) and _is_read_as_bytes(array):
+            array = array.storage.cast(pa.binary())
         if isinstance(values.dtype, pd.PeriodDtype) or _has_intervals(values):
             array = pa.array([None if pd.isna(cell) else str(cell) for cell in values], pa.string())
             return cls(name, position, values.dtype, array, is_described=True)
@@ -119,6 +121,14 @@ class FrameColumn:
         if cls is datetime:
             return {**registered_type.schema, ZONED: self.array.type.tz is not None}
         return registered_type.schema
+
+
+def _is_read_as_bytes(array: pa.Array) -> bool:
+    """Return whether these are UUIDs that pyarrow gives back to pandas as bytes, as versions 24 and 25 do."""
+    if getattr(array.type, "extension_name", None) != "arrow.uuid":
+        return False
+    sample = pa.table({"cells": array.drop_null()[:1]}).to_pandas()
+    return any(isinstance(cell, bytes) for cell in sample["cells"])
 
 
 def _has_bytes(array: pa.Array) -> bool:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import importlib.util
+import io
 import sys
+import uuid
 from datetime import datetime, timezone
 from decimal import Decimal
 
@@ -20,6 +22,19 @@ from airflow_handoff.compat import comms
 from airflow_handoff.decorators import Question
 
 TABLE = {"row_key": "id", "edit": True, "allow_exclude": True}
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("key", ["id", "reference"])
+def test_a_frame_with_uuids_can_be_corrected(driver, key):
+    """Depending on the version of pyarrow, a downstream task receives UUIDs or bytes."""
+    pytest.importorskip("pyarrow", minversion="24")
+    frame = pd.DataFrame({"id": [1, 2], "reference": [uuid.UUID(int=1), uuid.UUID(int=2)], "units": [5, 6]})
+    expected = pd.read_parquet(io.BytesIO(frame.assign(units=[7, 6]).to_parquet()))
+    cell = expected[key][0]
+    row = f"0x{cell.hex()}" if isinstance(cell, bytes) else str(cell)
+    approval = Approval(driver, frame, row_key=key, edit=True)
+    assert_frame_equal(approval.approve(row_changes={row: {"units": 7}}).released, expected)
 
 
 def test_numpy_numbers_get_the_inputs_of_python_numbers(driver):
