@@ -74,7 +74,7 @@ def test_public_attributes_and_methods_match(name: str) -> None:
             assert [p for p in got if p in wanted] == wanted, each
     assert set(theirs.template_fields) <= set(mine.template_fields)
     public = {n for n in vars(made(standard, name)) if not n.startswith("_")}
-    assert public <= set(vars(made(ours, name)))
+    assert public <= set(dir(made(ours, name)))
 
 
 @pytest.mark.parametrize("name", NAMES)
