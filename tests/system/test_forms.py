@@ -133,9 +133,12 @@ def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> N
     ambiguous = submit("review", {"option": "Approve", "field-3": "1.200"})
     assert (ambiguous.status_code, "1200 or 1,20" in ambiguous.text) == (400, True)
     assert submit("review", {"option": "Approve", "field-3": "1200"}).status_code == 303
-    page = client.get(page_of(run, "standard")).text
-    control = page.partition('type="radio" name="')[2].partition('"')[0]
-    assert submit("standard", {"option": "OK", control: '"M"', "comment": "Fits"}).status_code == 303
+    page = client.get(page_of(run, "standard"))
+    if run.stack.version == "3.1":  # Its standard provider stores no schemas, so there are no choices.
+        size = {re.search(r'name="(field-\d+)"[^>]*(value="S"|>\s*S<)', page.text)[1]: "M"}
+    else:
+        size = {page.text.partition('type="radio" name="')[2].partition('"')[0]: '"M"'}
+    assert submit("standard", {"option": "OK", "comment": "Fits", **size}).status_code == 303
     assert run.wait_run() == "success"
     assert run.xcom("pay") == "[Decimal('126'), datetime.date(2027, 1, 15), 1200.0]"
     assert run.xcom("standard")["params_input"] == {"size": "M", "note": None}

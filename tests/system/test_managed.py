@@ -50,11 +50,11 @@ def managed(emails):
 
 
 def vote(managed, dag_id, run_id, task_id, user):
-    """Approve, and repeat the answer only while the server asks for that."""
+    """Approve, and repeat the answer if the server asks for that, or a stopping worker did not read it."""
 
     def send():
         response = managed.answer(dag_id, run_id, task_id, "Approve", user=user)
-        return None if response.status_code == 425 else response
+        return None if response.status_code in (425, 502) else response
 
     response = managed.until(f"the vote of {user}", send, timeout=420)
     assert response.status_code == 200, response.text
@@ -120,6 +120,8 @@ def test_no_vote_is_lost_while_workers_are_replaced(managed):
         for one in votes:
             one.result()
     assert not workers <= managed.api_workers(), "no worker was replaced during the votes"
+    # nginx logs this for a request that a worker read and dropped. An unread one resets the connection.
+    assert not re.search(r"prematurely closed.*PATCH.*hitlDetails", (managed.home / "nginx.log").read_text())
     assert managed.wait_run("votes", run_id) == "success"
     assert managed.xcom("votes", run_id, "publish") == "published"
     assert len(managed.xcom("votes", run_id, "ask", key="votes")) == len(users)

@@ -38,8 +38,13 @@ class DefaultAirflow(Stack):
             for name, value in super()._environment().items()
             if not name.startswith("AIRFLOW__") or name.removeprefix("AIRFLOW__") in _KEPT
         }
-        # Otherwise, the order of the files decides which log gets a warning from an imported module.
-        return {**kept, "AIRFLOW__DAG_PROCESSOR__PARSING_PRE_IMPORT_MODULES": "False"}
+        return {
+            **kept,
+            # Otherwise, the order of the files decides which log gets a warning from an imported module.
+            "AIRFLOW__DAG_PROCESSOR__PARSING_PRE_IMPORT_MODULES": "False",
+            # An example times out after a second. A late heartbeat of its first process would fail it.
+            "AIRFLOW__WORKERS__MIN_HEARTBEAT_INTERVAL": "120",
+        }
 
 
 def without_handoff(venv: Path, folder: Path) -> Path:

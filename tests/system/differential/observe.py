@@ -118,9 +118,10 @@ def _backfill(stack: Stack) -> Iterator[str]:
     """Create three runs, each in a savepoint. The scheduler would change them while they are compared."""
     stack.stop("scheduler")
     body = {"dag_id": "daily", "from_date": "2025-03-01T00:00:00Z", "to_date": "2025-03-03T00:00:00Z"}
-    yield from _response("backfill", stack.client().post("/api/v2/backfills", json=body))
+    response = stack.client().post("/api/v2/backfills", json=body)
+    yield from _response("backfill", response)
     runs = stack.get("dags/daily/dagRuns")
-    assert runs["total_entries"] == 3
+    assert runs["total_entries"] == 3, f"{stack.venv}: {response.text}\n{stack.tails()}"
     yield from _flattened("backfilled runs ", runs)
 
 
