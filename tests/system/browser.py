@@ -74,7 +74,11 @@ def _start_webkit(env: dict[str, str]) -> webdriver.Remote:
     for argument in ("--automation", "--geometry=1400x1000"):
         options.add_argument(argument)
     env = env | {"WEBKIT_DISABLE_COMPOSITING_MODE": "1"}
-    return webdriver.WebKitGTK(options, webdriver.WebKitGTKService(shutil.which("WebKitWebDriver"), env=env))
+    service = webdriver.WebKitGTKService(shutil.which("WebKitWebDriver"), env=env)
+    driver = webdriver.WebKitGTK(options, service)
+    # The driver may never answer a script that it receives during a navigation, and has no timeout.
+    driver.command_executor.client_config.timeout = 30
+    return driver
 
 
 @contextlib.contextmanager

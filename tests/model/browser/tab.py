@@ -8,6 +8,7 @@ import itertools
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver import ActionChains, Keys
 from tests.model.browser.proxy import ELSEWHERE
+from urllib3.exceptions import ReadTimeoutError
 
 _MARKS = itertools.count()
 # A page that restores changes, or that fetches its link's token, is about to be replaced.
@@ -56,7 +57,8 @@ class Tab:
         yield
 
         def has_arrived():
-            with contextlib.suppress(WebDriverException):  # The page was replaced during the script.
+            # The page can be replaced during the script.
+            with contextlib.suppress(WebDriverException, ReadTimeoutError):
                 return self.browser.run(_HAS_ARRIVED, mark)
 
         self.browser.until("next page", has_arrived)
