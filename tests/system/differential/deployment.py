@@ -15,7 +15,6 @@ _KEPT = (
     "CORE__DAGBAG_IMPORT_TIMEOUT",
     "CORE__DAGS_FOLDER",
     "CORE__FERNET_KEY",
-    "CORE__PARALLELISM",
     "CORE__SIMPLE_AUTH_MANAGER_PASSWORDS_FILE",
     "CORE__SIMPLE_AUTH_MANAGER_USERS",
     "DAG_PROCESSOR__DAG_FILE_PROCESSOR_TIMEOUT",
@@ -42,8 +41,8 @@ class DefaultAirflow(Stack):
             **kept,
             # Otherwise, the order of the files decides which log gets a warning from an imported module.
             "AIRFLOW__DAG_PROCESSOR__PARSING_PRE_IMPORT_MODULES": "False",
-            # An example times out after a second. A late heartbeat of its first process would fail it.
-            "AIRFLOW__WORKERS__MIN_HEARTBEAT_INTERVAL": "120",
+            # An example times out after a second, and fails if it resumes before its first process exits.
+            "AIRFLOW__CORE__PARALLELISM": "1",
         }
 
 

@@ -116,7 +116,9 @@ def _use(stack: Stack) -> Iterator[str]:
 
 def _backfill(stack: Stack) -> Iterator[str]:
     """Create three runs, each in a savepoint. The scheduler would change them while they are compared."""
-    stack.stop("scheduler")
+    # On SQLite, a savepoint also fails at once if another component writes.
+    for name in set(stack.pids) - {"api-server"}:
+        stack.stop(name)
     body = {"dag_id": "daily", "from_date": "2025-03-01T00:00:00Z", "to_date": "2025-03-03T00:00:00Z"}
     response = stack.client().post("/api/v2/backfills", json=body)
     yield from _response("backfill", response)
