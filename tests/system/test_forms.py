@@ -135,7 +135,7 @@ def test_dictionary_keeps_its_types_and_standard_form_has_choices(run: Any) -> N
     assert submit("review", {"option": "Approve", "field-3": "1200"}).status_code == 303
     page = client.get(page_of(run, "standard"))
     if run.stack.version == "3.1":  # Its standard provider stores no schemas, so there are no choices.
-        size = {re.search(r'name="(field-\d+)"[^>]*(value="S"|>\s*S<)', page.text)[1]: "M"}
+        size = {page.text.partition('value="S" id="')[2].partition('"')[0]: "M"}
     else:
         size = {page.text.partition('type="radio" name="')[2].partition('"')[0]: '"M"'}
     assert submit("standard", {"option": "OK", "comment": "Fits", **size}).status_code == 303
