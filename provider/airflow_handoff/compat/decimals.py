@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import copy
 import dataclasses
+import sys
 from decimal import Decimal
 from typing import Any
 
@@ -67,4 +68,6 @@ def _survives_serialization(number: Decimal) -> bool:
     is_whole = int(number.as_tuple().exponent) >= 0
     if is_whole:
         return number.adjusted() < 18  # Larger integers do not fit in the task SDK's messages.
+    if len(number.as_tuple().digits) > sys.float_info.dig:
+        return False  # MySQL can change the last digit of such a float.
     return str(float(number)) == str(number)

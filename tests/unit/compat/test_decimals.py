@@ -28,3 +28,10 @@ def test_digits_survive_an_xcom(digits, container):
     prepared = decimals.preserve_digits(value)
     assert repr(comms.round_trip_xcom(prepared)) == repr(value)
     assert repr(pickle.loads(pickle.dumps(prepared))) == repr(value)
+
+
+@pytest.mark.parametrize("digits", ["369204491489872.44", "0.9234567890123456"])
+def test_more_than_15_digits_are_not_stored_as_a_float(digits):
+    """Python reads these floats back exactly, but MySQL can change the last digit of such a number."""
+    assert str(float(digits)) == digits
+    assert comms.serialize_xcom(decimals.preserve_digits(Decimal(digits)))["__data__"] == digits

@@ -18,7 +18,9 @@ except ImportError:  # Airflow 3.1
     from airflow.serialization.serde import deserialize, serialize
 
 
-@pytest.mark.parametrize("digits", ["1250.50", "1.25", "12", "12.00", "0.10", "-0.50", "1E+3", "9" * 19])
+@pytest.mark.parametrize(
+    "digits", ["1250.50", "1.25", "12", "12.00", "0.10", "-0.50", "1E+3", "9" * 19, "369204491489872.44"]
+)
 def test_a_decimal_in_the_result_of_a_run_is_a_number(digits):
     """That release stored what Airflow's serializer writes. Python tasks now get every digit too."""
     stored, before = serialize(decimals.preserve_digits(Decimal(digits))), serialize(Decimal(digits))
