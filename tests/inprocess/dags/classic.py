@@ -1,5 +1,6 @@
 """The flow of taskflow.py, written with the standard provider's operators."""
 
+import inspect
 from datetime import timedelta
 
 from airflow.providers.standard.operators.hitl import (
@@ -10,6 +11,10 @@ from airflow.providers.standard.operators.hitl import (
 )
 from airflow.providers.standard.operators.python import PythonOperator
 from airflow.sdk import DAG, Param
+
+# Older releases of the standard provider limit the wait with execution_timeout.
+HAS_RESPONSE_TIMEOUT = "response_timeout" in inspect.signature(HITLOperator.__init__).parameters
+TIMEOUT_ARGUMENT = "response_timeout" if HAS_RESPONSE_TIMEOUT else "execution_timeout"
 
 
 def propose(ti):
@@ -47,7 +52,7 @@ with DAG("classic", schedule=None):
         subject="Which account?",
         options=["travel", "office"],
         defaults="office",
-        response_timeout=timedelta(days=2),
+        **{TIMEOUT_ARGUMENT: timedelta(days=2)},
     )
     when = HITLBranchOperator(
         task_id="when",
