@@ -74,6 +74,7 @@ def test_documented_tests_pass(project: Path) -> None:
     assert "handoff: Airflow started in" in done.stdout
 
 
+@pytest.mark.full
 def test_documented_table(tmp_path: Path) -> None:
     """The guide's test passes with the guide's Dag."""
     for name, text in files_of("hitl/data-review.md").items():

@@ -46,6 +46,7 @@ def test_expense_approval(human: Human) -> None:
     assert human.run(EXAMPLES / "expense_approval.py").state == "failed"
 
 
+@pytest.mark.full
 def test_expense_receipt(human: Human) -> None:
     """The non-Python task is mocked."""
     human.will("manager_approval", "Approve")
@@ -54,6 +55,7 @@ def test_expense_receipt(human: Human) -> None:
 
 
 @pytest.mark.needs("postgresql")
+@pytest.mark.full
 def test_staged_repair(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
     """Of 200,000 prices, 40 are converted and 2 removed. The approver corrects one and keeps two."""
     fill = """
@@ -94,6 +96,7 @@ def test_handoff_sdks(human: Human) -> None:
     assert run.states["publish"] == "success"
 
 
+@pytest.mark.full
 def test_content_moderation(human: Human) -> None:
     """Each flagged post has its own request. The second times out and stays hidden."""
     human.will("moderate.decision", "Publish", map_index=0)
@@ -105,6 +108,7 @@ def test_content_moderation(human: Human) -> None:
     assert run.xcom("report") == "done"
 
 
+@pytest.mark.full
 def test_draft_review(human: Human) -> None:
     """Only the corrected text is sent; the form has no default for it."""
     human.will("correction", "OK", refused=True)
@@ -116,6 +120,7 @@ def test_draft_review(human: Human) -> None:
     assert run.xcom("send") == "sent: It arrives on Friday."
 
 
+@pytest.mark.full
 def test_hitl_all_forms(human: Human) -> None:
     """This covers every kind of request."""
     human.will("trip", "OK", form={"city": "Oslo"})
@@ -142,6 +147,7 @@ def test_policy_quorum(human: Human) -> None:
     assert run.xcom("pay") == ["ada", "dan", "cleo"]
 
 
+@pytest.mark.full
 def test_policy_four_eyes(human: Human) -> None:
     """Neither the one who triggered the run nor the one who reviewed may release."""
     human.will("review", "Approve", by="dag_test", refused=True)
@@ -152,6 +158,7 @@ def test_policy_four_eyes(human: Human) -> None:
     assert run.states["deploy"] == "success"
 
 
+@pytest.mark.full
 def test_policy_escalation(human: Human) -> None:
     """The second level may answer after four hours, the first no longer after eight."""
     human.will("decide", "Approve", by="bob", refused=True)
@@ -163,6 +170,7 @@ def test_policy_escalation(human: Human) -> None:
     assert human.run(EXAMPLES / "policy_escalation.py").states["restart"] == "success"
 
 
+@pytest.mark.full
 def test_policy_changes(human: Human) -> None:
     """A Reject with a comment asks the changed question in the same task."""
     human.will("review", "Reject", refused=True)
@@ -174,6 +182,7 @@ def test_policy_changes(human: Human) -> None:
     assert run.states["send"] == "success"
 
 
+@pytest.mark.full
 def test_policy_by_rule(human: Human) -> None:
     """A small amount is approved by rule, a large one by somebody."""
     run = human.run(EXAMPLES / "policy_by_rule.py", conf={"amount": 80})
@@ -184,6 +193,7 @@ def test_policy_by_rule(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="task groups loop from Airflow 3.4 on")
+@pytest.mark.full
 def test_revise_until_accepted(human: Human) -> None:
     """Each iteration shows the changes requested in the previous one."""
     human.will("revise.review", "Revise", comment="Shorter.")
@@ -204,6 +214,7 @@ def test_every_example_has_a_test() -> None:
     assert {path.stem for path in EXAMPLES.glob("*.py")} <= tests
 
 
+@pytest.mark.full
 def test_payment_callback(human: Human) -> None:
     """This covers success, an invalid payload, and a fatal result that a user decides."""
     human.will_call_back("paid", {"id": "seven"}, refused=True)
@@ -230,6 +241,7 @@ def test_prices_runtime(human: Human) -> None:
 
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="Pydantic AI is installed with the newest Airflow only")
+@pytest.mark.full
 def test_agent_tool_approval(human: Human, monkeypatch: pytest.MonkeyPatch) -> None:
     """A correction needs two votes of its own, and replays call neither the model nor the tool again."""
     from pydantic_ai.models.test import TestModel

@@ -108,6 +108,7 @@ def test_the_program_gets_the_trace(run: tuple[Collector, str]) -> None:
     assert f"00-{span.trace_id}-{span.span_id}-" in log, log[-2000:]
 
 
+@pytest.mark.full
 def test_without_a_collector_nothing_is_kept(tmp_path: Path) -> None:
     """The program sees no trace, and its run is as it was."""
     assert "runs in ''" in played(tmp_path, {})

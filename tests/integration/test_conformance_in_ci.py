@@ -60,7 +60,7 @@ def fresh(folder: Path) -> None:
         subprocess.run([git, "init", "--quiet"], cwd=folder, check=True)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_documented_ci_job(tmp_path: Path) -> None:
     """Every step passes without Airflow, including writing and checking the evidence."""
     repository, python = (tmp_path / name for name in ("repository", "python"))

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import pytest
 from tests.model.run import Run
-from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, SCENARIOS
+from tests.model.scenarios import APPROVAL, CALLBACK, QUORUM, RESULT_QUORUM, SCENARIOS
+
+MAIN_SCENARIOS = [APPROVAL, QUORUM, RESULT_QUORUM, CALLBACK]
+OTHER_SCENARIOS = [
+    pytest.param(scenario, marks=pytest.mark.full) for scenario in SCENARIOS if scenario not in MAIN_SCENARIOS
+]
 
 
-@pytest.mark.parametrize("scenario", SCENARIOS, ids=repr)
+@pytest.mark.parametrize("scenario", [*MAIN_SCENARIOS, *OTHER_SCENARIOS], ids=repr)
 def test_answer_counts_after_the_resumed_worker_is_killed(airflow, scenario):
     run = Run(airflow, scenario, retries=2)
     run.advance()

@@ -69,7 +69,7 @@ review("many")  # type: ignore[arg-type]
 """
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(not HAS_NATIVE_DAGS, reason="only the latest environment has mypy")
 def test_examples_pass_and_mistakes_do_not(tmp_path):
     """The examples are those of the docs and of ``example_dags``, with Handoff's typed ``task``."""

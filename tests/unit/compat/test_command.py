@@ -21,7 +21,7 @@ CASES = (
 
 @pytest.mark.skipif(not HAS_PROVIDER_CLI, reason="Airflow 3.1 takes no commands from providers")
 @pytest.mark.parametrize(
-    ("arguments", "shown"), [*(pytest.param(*case, marks=pytest.mark.slow) for case in CASES[:-1]), CASES[-1]]
+    ("arguments", "shown"), [*(pytest.param(*case, marks=pytest.mark.full) for case in CASES[:-1]), CASES[-1]]
 )
 @pytest.mark.slow
 def test_airflow_handoff_forwards_arguments(arguments, shown, tmp_path):
