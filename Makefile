@@ -159,6 +159,9 @@ browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit 
 
 full-system: full-postgresql full-sqlite full-celery ## Run the system tests on each database and executor
 
+# These targets run in parallel, and must not rebuild the programs that another is running.
+full-postgresql full-sqlite full-celery: export HANDOFF_BUILD_FOLDER = languages-$@
+
 full-postgresql: $(VERSION_ENVS)
 	@HANDOFF_DATABASE=postgresql $(BIN)/python $(PYTEST) -m shared tests/system
 

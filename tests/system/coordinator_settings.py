@@ -13,7 +13,7 @@ from dev.node import NODE
 from dev.stack import ROOT
 
 #: Where the tests of published SDKs build: inside the checkout, ignored by git, kept between runs.
-CACHE = ROOT / ".airflow" / "languages"
+CACHE = ROOT / ".airflow" / os.environ.get("HANDOFF_BUILD_FOLDER", "languages")
 RUNTIMES = ROOT / "tests" / "runtimes"
 SOURCES = ROOT / "tests" / "languages"
 SDKS = ROOT / "sdks"
