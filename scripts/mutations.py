@@ -218,7 +218,7 @@ TESTS = {
     "subclass-leaves-no-record": ("and not self._has_outcome", "and False", (*_STARTS, "decides_by_itself")),
     # Clears and failures
     "failed-input-needs-more": ("if rerun.state not in _STATES_WITHOUT_RESULT:", "if True:", _TABLES),
-    "marked-input-needs-nothing": ("ended_at <= reader.started_at <= marked_at", "False", _TABLES),
+    "marked-input-needs-nothing": ("ended_at <= started_at <= marked_at", "False", _TABLES),
     "unknown-version-is-read": ('if serialized.get("__version") not in _VERSIONS:', "if False:", _TABLES),
     "unknown-edges-are-read": ("if not any(parents.values()) and", "if False and", _TABLES),
     "error-allows-start": ("and not may_have_approvals(", "and bool(", (*_FAILURES, "after_a_restart")),

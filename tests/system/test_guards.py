@@ -87,8 +87,14 @@ def test_skipping_a_pending_approval_gets_no_further_than_rejecting_it(run):
 
 
 @pytest.mark.full
-@pytest.mark.run("guards_cleanup")
+@pytest.mark.run("guards_cleanup", until={"work": "failed"})
 def test_failed_tasks_can_be_cleared_after_a_cleanup(run):
+    # Airflow 3.1 updates a task again when the executor reports its end. If the cleanup has started by
+    # then, the guard mistakes that update for a mark (see the limits in docs/reference/guards.md).
+    log = run.stack.home / "scheduler.log"
+    message = f"TaskInstance Finished: dag_id={run.dag_id}, task_id=work, run_id={run.run_id},"
+    run.stack.until("the executor's report", lambda: message in log.read_text())
+    settle(run)
     assert run.wait_run() == "failed"
     response = run.stack.client("alice").post(
         f"{run.api}/clear", json={"dry_run": False, "only_failed": True}

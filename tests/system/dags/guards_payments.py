@@ -93,7 +93,7 @@ with DAG("guards_cleanup"):
             raise ConnectionError("The service is down.")
 
     done, ask = work(), approval()
-    done >> step("cleanup", trigger_rule="all_done") >> ask >> pay()
+    [done, settled()] >> step("cleanup", trigger_rule="all_done") >> ask >> pay()
     done >> ask
 
 with DAG("guards_deputy"):

@@ -47,6 +47,15 @@ def test_clear_of_an_input(name):
     assert find_tasks_to_clear(graph, [cleared, *kept], []) == set()
 
 
+@pytest.mark.parametrize("state", ["upstream_failed", "skipped"])
+@pytest.mark.parametrize(("ended", "expected"), [(3, set()), (7, {"cleanup"})], ids=["never ran", "ran"])
+def test_only_a_request_that_ran_can_have_read_a_result(state, ended, expected):
+    """The scheduler of Airflow 3.1 updates a failed task after it has applied the trigger rules."""
+    graph = graph_of(lambda: step("total") >> step("cleanup") >> ask())
+    cleared = [ran("total", "failed", 1, 2, marked=4), ran("ask", state, 3, ended)]
+    assert find_tasks_to_clear(graph, cleared, [ran("cleanup", "success", 5, 6)]) == expected
+
+
 def test_form_approves_nothing():
     graph = graph_of(lambda: step("total") >> HITLEntryOperator(task_id="ask", subject="Amount?"))
     assert find_tasks_to_clear(graph, [ran("total", "success", 1, 2)], [PENDING]) == set()

@@ -127,7 +127,13 @@ def _is_result_unused(rerun: Instance, readers: Collection[Instance]) -> bool:
     marked_at = rerun.updated_at
     if not (rerun.started_at and ended_at and marked_at):
         return True
-    return not any(ended_at <= reader.started_at <= marked_at for reader in readers if reader.started_at)
+    starts = [reader.started_at for reader in readers if reader.started_at and not _has_never_run(reader)]
+    return not any(ended_at <= started_at <= marked_at for started_at in starts)
+
+
+def _has_never_run(instance: Instance) -> bool:
+    """Return whether a trigger rule ended the task. Airflow then sets both of its dates to that time."""
+    return instance.state in ("upstream_failed", "skipped") and instance.started_at == instance.ended_at
 
 
 def _will_run_again(
