@@ -148,7 +148,8 @@ def end(components: Sequence[Component], mark: str | None = None, seconds: float
                 process.kill()
             except psutil.Error:
                 continue
-        psutil.wait_procs(alive, timeout=2)
+        # This also waits for zombies, which init can take seconds to reap.
+        psutil.wait_procs(alive, timeout=0.1)
         if time.monotonic() > deadline:
             raise RuntimeError(f"These processes did not exit: {alive}")
     for component in components:

@@ -162,19 +162,24 @@ class Stack(AirflowApi):
             names.append("worker")
         return tuple(names)
 
+    @property
+    def airflow_command(self) -> list[str]:
+        """The command that runs Airflow's CLI."""
+        return [str(self.venv / "bin" / "airflow")]
+
     def _command(self, name: str) -> list[str]:
-        airflow = str(self.venv / "bin" / "airflow")
-        return {
-            "api-server": [airflow, "api-server", "--host", "127.0.0.1", "--port", str(self.port)],
-            "scheduler": [airflow, "scheduler", "--skip-serve-logs"],
-            "second-scheduler": [airflow, "scheduler", "--skip-serve-logs"],
-            "dag-processor": [airflow, "dag-processor"],
-            "triggerer": [airflow, "triggerer", "--skip-serve-logs"],
+        arguments = {
+            "api-server": ["api-server", "--host", "127.0.0.1", "--port", str(self.port)],
+            "scheduler": ["scheduler", "--skip-serve-logs"],
+            "second-scheduler": ["scheduler", "--skip-serve-logs"],
+            "dag-processor": ["dag-processor"],
+            "triggerer": ["triggerer", "--skip-serve-logs"],
             "worker": [
-                *(airflow, "celery", "worker", "--skip-serve-logs", "--concurrency", "8"),
+                *("celery", "worker", "--skip-serve-logs", "--concurrency", "8"),
                 *("--queues", ",".join(self.queues)),
             ],
-        }[name]
+        }
+        return [*self.airflow_command, *arguments[name]]
 
     def _environment(self) -> dict[str, str]:
         keep = {k: v for k, v in os.environ.items() if not k.startswith(("AIRFLOW", "HANDOFF_", "PYTEST_"))}
@@ -273,7 +278,7 @@ class Stack(AirflowApi):
     def airflow(self, *arguments: str, check: bool = True) -> str:
         """Run one ``airflow`` command in the stack's environment and return what it printed."""
         done = subprocess.run(
-            [str(self.venv / "bin" / "airflow"), *arguments],
+            [*self.airflow_command, *arguments],
             env=self.env,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -350,13 +355,14 @@ class Stack(AirflowApi):
 
         def healthy() -> bool:
             try:
-                answer = httpx.get(f"{self.url}/api/v2/monitor/health", timeout=30, trust_env=False)
+                answer = client.get(f"{self.url}/api/v2/monitor/health")
                 body = answer.json() if answer.status_code == 200 else {}
             except (httpx.HTTPError, ValueError):
                 return False
             return all((body.get(name) or {}).get("status") == "healthy" for name in wanted)
 
-        self.until("healthy " + ", ".join(wanted), healthy, timeout=timeout)
+        with httpx.Client(timeout=30, trust_env=False) as client:
+            self.until("healthy " + ", ".join(wanted), healthy, timeout=timeout, every=0.3)
 
     def wait_tasks(
         self, dag_id: str, run_id: str, expected: Expected, *, timeout: float = 180.0

@@ -44,6 +44,7 @@ LINK_KEY = secrets.token_hex(32)
 LANGUAGES = {"receipt": "JavaScript, as a stub task", "copy": "JavaScript, from a Python task"}
 MATRIX = Path("docs/language-sdks/compatibility-matrix.md")
 MATRIX_ROWS = ("Dimension", "success", "awaiting_input", "xcom-read-write")
+POLL_SECONDS = 0.3
 
 
 @dataclass(frozen=True)
@@ -106,6 +107,16 @@ PLAIN_DEMO = Demo(
 KEEPS = False
 
 
+class DemoStack(Stack):
+    """An Airflow that starts faster, because it collects garbage less often."""
+
+    @property
+    def airflow_command(self) -> list[str]:
+        """The command that runs Airflow's CLI."""
+        program = "import gc; gc.set_threshold(50_000); from airflow.__main__ import main; main()"
+        return [str(self.venv / "bin" / "python"), "-c", program]
+
+
 class Clock:
     """Prints progress with the elapsed time, and records the duration of each phase."""
 
@@ -149,7 +160,7 @@ def run_demo(stack: Stack, clock: Clock) -> bool:
         run_id = stack.trigger(DEMO.dag_id, DEMO.conf, "demo")
         clock.log(f"triggered {DEMO.dag_id}, run {run_id}")
         progress = Progress(stack, run_id, clock)
-        stack.until("the question", lambda: _suspended(stack, progress))
+        stack.until("the question", lambda: _suspended(stack, progress), every=POLL_SECONDS)
     (request,) = stack.hitl(DEMO.dag_id, run_id)
     with clock.phase("wait for the answer"):
         print_request(request, clock)
@@ -163,9 +174,7 @@ def run_demo(stack: Stack, clock: Clock) -> bool:
             if answer.status_code != 200:
                 raise StackError(f"The answer was not accepted: {answer.status_code} {answer.text}")
             clock.log(f"{user} answered {chosen}")
-        stack.until(
-            "the end", lambda: progress() and stack.run(DEMO.dag_id, run_id)["state"] in ("success", "failed")
-        )
+        stack.until("the end", lambda: _has_finished(stack, progress), every=POLL_SECONDS)
     return report(stack, run_id, clock)
 
 
@@ -174,6 +183,12 @@ def _suspended(stack: Stack, progress: Progress) -> bool:
     if "failed" in states.values():
         raise StackError(stack.describe(DEMO.dag_id, progress.run_id))
     return states.get(DEMO.question) == stack.suspended_state
+
+
+def _has_finished(stack: Stack, progress: Progress) -> bool:
+    state = stack.run(DEMO.dag_id, progress.run_id)["state"]
+    progress()
+    return state in ("success", "failed")
 
 
 def _respondent(stack: Stack, request: Mapping[str, Any]) -> str:
@@ -338,7 +353,7 @@ def main() -> int:
         begun = time.monotonic()
         env = {**DEMO.env, "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY}
         users = {"admin": "admin", "manager": "user", "accounting": "user"}
-        with Stack(options.version, folder, users=users, env=env, verbose=clock.log) as stack:
+        with DemoStack(options.version, folder, users=users, env=env, verbose=clock.log) as stack:
             clock.phases.append(("start Airflow", time.monotonic() - begun))
             clock.log(f"Airflow {options.version} is up at {stack.url}: {', '.join(stack.component_names)}")
             good = run_demo(stack, clock)

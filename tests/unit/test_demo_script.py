@@ -52,7 +52,7 @@ def as_it_was(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
     before = [signal.getsignal(number) for number in numbers]
     monkeypatch.setattr(demo, "DEMO", demo.DEMO)
-    monkeypatch.setattr(demo, "Stack", StackDouble)
+    monkeypatch.setattr(demo, "DemoStack", StackDouble)
     monkeypatch.setattr(sys, "argv", ["demo.py", "--version", "3.2"])
     yield
     for number, handler in zip(numbers, before, strict=True):
