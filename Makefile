@@ -50,10 +50,13 @@ tools: ## Install PostgreSQL, browsers and other system packages for the tests (
 executors: .venv-$(NEWEST)-executors/ready ## Install what the tests of KubernetesExecutor and EdgeExecutor need
 	@scripts/install-kubernetes.sh
 
+install-mysql:
+	@scripts/install-mysql.sh
+
 clean: ## Remove environments, caches and build results
 	rm -rf .venv .venv-* .tools .airflow build dist docs/_build .*_cache
 
-.PHONY: help venv environments constraints tools executors clean
+.PHONY: help venv environments constraints tools executors install-mysql clean
 
 # -- Tier 1: tests without the markers slow and full
 
@@ -173,11 +176,10 @@ full-celery: $(DEV_ENV)
 		$(BIN)/python $(PYTEST) -m "portable and not older" tests/system
 
 # These tests choose their own database and executor.
-full-deployments: $(ALL_ENVS) executors ## Run the system tests that start their own deployment
+full-deployments: $(ALL_ENVS) executors install-mysql ## Run the system tests that start their own deployment
 	@$(BIN)/python $(PYTEST) -m "not shared" --ignore tests/system/test_managed.py tests/system
 
-mysql: $(FAB_ENV) ## Run the model-based tests on MySQL
-	@scripts/install-mysql.sh
+mysql: $(FAB_ENV) install-mysql ## Run the model-based tests on MySQL
 	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) tests/model --ignore tests/model/browser
 
 # Airflow 3.3.1 is also the patch release on which the guards need a workaround.
