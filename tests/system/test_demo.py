@@ -75,7 +75,8 @@ def terminal(*command: str) -> Iterator[Terminal]:
         started = opened.processes()
         assert len(started) >= 3
         yield opened
-        assert not [process for process in started if process.is_running()]
+        _, alive = psutil.wait_procs(started, timeout=10)  # Orphans are zombies until init reaps them.
+        assert not alive
     finally:
         for process in [p for p in started if p.is_running()]:
             process.kill()
