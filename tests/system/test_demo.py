@@ -65,6 +65,14 @@ class Terminal:
         return psutil.Process(self.pid).children(recursive=True)
 
 
+def has_exited(process):
+    """Return whether a process has exited, even if init has not reaped it yet."""
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
 @contextmanager
 def terminal(*command: str) -> Iterator[Terminal]:
     """Run a program on a terminal, and always clean up its processes."""
@@ -75,10 +83,9 @@ def terminal(*command: str) -> Iterator[Terminal]:
         started = opened.processes()
         assert len(started) >= 3
         yield opened
-        _, alive = psutil.wait_procs(started, timeout=10)  # Orphans are zombies until init reaps them.
-        assert not alive
+        assert not [process for process in started if not has_exited(process)]
     finally:
-        for process in [p for p in started if p.is_running()]:
+        for process in [p for p in started if not has_exited(p)]:
             process.kill()
         os.close(opened.screen)
 
