@@ -229,12 +229,12 @@ def test_a_long_result_is_not_approved_from_chat(airflow, teams):
 def test_secrets_and_snapshots(airflow, teams, capsys, monkeypatch):
     """A masked value is still released. Without snapshots, the audit log has no result."""
     monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "false")
-    run = Approval(airflow, value := {"host": "db1", "password": "hunter2"})
+    run = Approval(airflow, value := {"host": "warehouse", "password": "hunter2"})
     seen = run.views(capsys) | run.messages(teams)
-    assert {("db1" in text, "hunter2" in text) for text in seen.values()} == {(True, False)}
+    assert {("warehouse" in text, "hunter2" in text) for text in seen.values()} == {(True, False)}
     run.answer("ask", "Approve")
-    assert "db1" not in airflow.read_audit_log(run.dag_id)
-    assert (run.paid, "db1" in run.page()) == ([value], True)
+    assert "warehouse" not in airflow.read_audit_log(run.dag_id)
+    assert (run.paid, "warehouse" in run.page()) == ([value], True)
 
 
 def test_without_snapshots_a_correction_records_only_the_submitted_value(airflow, monkeypatch):
