@@ -10,12 +10,14 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import httpx
 import psutil
 import pytest
 from dev.stack import ROOT
+
+from tests.system.running_programs import is_gone
 
 DEMO = [sys.executable, str(ROOT / "scripts" / "demo.py")]
 TIMEOUT_FACTOR = 400.0
@@ -65,14 +67,6 @@ class Terminal:
         return psutil.Process(self.pid).children(recursive=True)
 
 
-def has_exited(process):
-    """Return whether a process has exited, even if init has not reaped it yet."""
-    try:
-        return process.status() == psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return True
-
-
 @contextmanager
 def terminal(*command: str) -> Iterator[Terminal]:
     """Run a program on a terminal, and always clean up its processes."""
@@ -83,10 +77,11 @@ def terminal(*command: str) -> Iterator[Terminal]:
         started = opened.processes()
         assert len(started) >= 3
         yield opened
-        assert not [process for process in started if not has_exited(process)]
+        assert not [process for process in started if not is_gone(process.pid)]
     finally:
-        for process in [p for p in started if not has_exited(p)]:
-            process.kill()
+        for process in started:
+            with suppress(psutil.NoSuchProcess):
+                process.kill()
         os.close(opened.screen)
 
 
