@@ -40,6 +40,7 @@ def retry():
 
 def reschedule():
     """Reschedule once, late enough for the scheduler to have seen this process exit."""
+    say(f"started at {time.time()}")
     if context["task_reschedule_count"] == 0:
         ask("RescheduleTask", reschedule_date=at(15), end_date=at(0), state="up_for_reschedule")
     else:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 from typing import Any
 
@@ -36,6 +37,8 @@ def test_every_way_to_end(run: Any) -> None:
         }
     )
     assert (run.xcom("retry"), run.xcom("reschedule")) == (2, 1)
+    first_start, second_start = re.findall(r"started at ([\d.]+)", run.task_log("reschedule"))
+    assert float(second_start) - float(first_start) >= 15
     assert run.xcom("defer") == ["after_the_wait", [1, 2], True]
     assert run.xcom("question") == [3, ["yes"]]
     # The program's inputs and results go through the XCom backend.

@@ -19,8 +19,6 @@ from collections.abc import Callable, Collection, Mapping, Sequence  # noqa: E40
 from datetime import datetime, timedelta, timezone  # noqa: E402
 from typing import TYPE_CHECKING, Any, ClassVar  # noqa: E402
 
-from airflow.sdk import BaseOperator  # noqa: E402
-
 from airflow_handoff._airflow.supervisor.config import read_json_option  # noqa: E402
 from airflow_handoff._airflow.supervisor.replies import Reply, build_error_reply  # noqa: E402
 from airflow_handoff._schema.keys import Call  # noqa: E402
@@ -31,6 +29,7 @@ from airflow_handoff.compat.errors import (  # noqa: E402
     AirflowRescheduleException,
     AirflowSkipException,
 )
+from airflow_handoff.compat.rescheduling import ReschedulableOperator  # noqa: E402
 from airflow_handoff.compat.suspension import FAIL_METHOD, defer_to_trigger, get_resume_delay, suspend_task  # noqa: E402
 from airflow_handoff.compat.taskflow import DecoratedOperator, TaskDecorator, task_decorator_factory  # noqa: E402
 from airflow_handoff.coordinators.arguments import (  # noqa: E402
@@ -73,7 +72,7 @@ class ProgramReportedFailure(AirflowFailException):
     """Raised when the program reports a failure that must not be retried."""
 
 
-class ExternalRuntimeOperator(BaseOperator):
+class ExternalRuntimeOperator(ReschedulableOperator):
     """
     Run a non-Python program and return its result.
 
