@@ -31,6 +31,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 from dev.rest import StackError, TaskKey
 from dev.services import has_tool
@@ -196,6 +197,16 @@ class Run:
     def route(self) -> str:
         """The run's path in Handoff's REST API."""
         return f"/handoff/v1/dags/{self.dag_id}/runs/{self.run_id}"
+
+    def answer(self, *args: Any, **kwargs: Any) -> httpx.Response:
+        """Answer a request, and retry while the answer is waiting for a slow scheduler's heartbeat."""
+
+        def send_answer() -> httpx.Response | None:
+            response = self.stack.answer(self.dag_id, self.run_id, *args, **kwargs)
+            is_too_early = response.status_code == 425 and "The task is not ready" in response.text
+            return None if is_too_early else response
+
+        return self.stack.until("the resume delay to pass", send_answer)
 
     def stands(self) -> bool:
         """Return whether the run has reached the state that its test needs."""
