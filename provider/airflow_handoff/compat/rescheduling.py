@@ -43,7 +43,7 @@ class _SensorLikeOperator(BaseOperator):
         return _SensorLikePartial(operator_class=cls, kwargs=original.kwargs, params=original.params)
 
 
-if TYPE_CHECKING or HAS_RESCHEDULE_FOR_ALL_TASKS:
+if TYPE_CHECKING or HAS_RESCHEDULE_FOR_ALL_TASKS:  # noqa: SIM108 - mypy needs a plain alias as a base class
     ReschedulableOperator = BaseOperator
 else:
     ReschedulableOperator = _SensorLikeOperator
