@@ -18,12 +18,16 @@ _HAS_ARRIVED = """
   if (!document.querySelector('main, #elsewhere')) return false;
   if ('reloading' in root.dataset || document.querySelector('main')?.inert) return false;
   return !('link' in root.dataset && document.querySelector('.empty'))"""
+# A menu follows its anchor only in the frame after a scroll. Until then, its position is out of date.
 _IS_REACHABLE = """
-  const target = document.querySelector(arguments[0]);
+  const [selector, done] = arguments;
+  const target = document.querySelector(selector);
   target.scrollIntoView({block: 'center'});
-  const box = target.getBoundingClientRect();
-  const topmost = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
-  return target.contains(topmost) && target"""
+  requestAnimationFrame(() => requestAnimationFrame(() => {
+    const box = target.getBoundingClientRect();
+    const topmost = document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2);
+    done(target.contains(topmost) && target);
+  }))"""
 # Drivers wait for a page that is loading, so this step is a script. It can reach only what a user can.
 _TYPE_WHILE_LOADING = """
   const [button, control, text] = arguments;
@@ -105,8 +109,8 @@ class Tab:
         return self.browser.find(selector).get_property("value")
 
     def click(self, selector, *, twice=False):
-        """Click an element, once nothing covers it."""
-        element = self.browser.until(selector, lambda: self.browser.run(_IS_REACHABLE, selector))
+        """Click an element, once it is in place and nothing covers it."""
+        element = self.browser.until(selector, lambda: self.browser.run_async(_IS_REACHABLE, selector))
         mouse = ActionChains(self.browser.driver, duration=0)
         if twice:
             mouse.double_click(element)
