@@ -31,6 +31,8 @@ def test_click_hits_a_button_in_a_menu_after_scrolling(airflow, site, browser):
     for _ in range(CLICKS):
         browser.run_async(_SCROLL_TO_TOP)
         tab.click(button)
-        assert browser.run("return scrollY") > 0
+        assert tab.has(":popover-open")
 
     browser.until("last click", lambda: browser.run("return window.clicks") == CLICKS)
+    if browser.name == "chromium":  # The other browsers do not scroll the page for a control in a menu.
+        assert browser.run("return scrollY") > 0
