@@ -203,9 +203,10 @@ class Run:
 
         def send_answer() -> httpx.Response | None:
             response = self.stack.answer(self.dag_id, self.run_id, *args, **kwargs)
+            is_too_early = response.status_code == 425 and "The task is not ready" in response.text
             # A quick 425 is returned, because the server must wait for the resume delay itself.
-            has_waited = response.elapsed.total_seconds() > 2 * SETTLE
-            return None if response.status_code == 425 and has_waited else response
+            has_waited = response.elapsed.total_seconds() > SETTLE
+            return None if is_too_early and has_waited else response
 
         return self.stack.until("the resume delay to pass", send_answer)
 
