@@ -61,7 +61,7 @@ ENVIRONMENTS = {
     "3.2": Environment("3.2.2", {"sqlalchemy": "2.0", "pandas": "3"}),
     "3.3": Environment("3.3.2", {"sqlalchemy": "2.0", "pandas": "3"}, groups=("test", "git")),
     "3.4": Environment(
-        "3.4.0",
+        "3.4.1",
         {"sqlalchemy": "2.1", "pandas": "3"},
         groups=("test", "lint", "docs", "node", "git", "ai", "coverage", "tables", "browser"),
         is_release_day=False,
