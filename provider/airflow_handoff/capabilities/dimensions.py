@@ -249,12 +249,11 @@ def load_known_dimensions() -> DimensionList:
 
 
 @lru_cache(maxsize=1)
-def load_known_schemas() -> dict[tuple[int, int], tuple[str, ...]]:
-    """Return the supervisor schema versions that each Airflow release accepts, keyed by (major, minor)."""
+def load_known_schemas() -> dict[tuple[int, ...], tuple[str, ...]]:
+    """Return the supervisor schema versions that each Airflow release accepts, such as (3, 4, 1)."""
     path = Path(__file__).with_name("schemas.yaml")
     data = load_yaml(path.read_text(encoding="utf-8"))
-    schemas_by_release: dict[tuple[int, int], tuple[str, ...]] = {}
+    schemas_by_release: dict[tuple[int, ...], tuple[str, ...]] = {}
     for release, versions in data.items():
-        major, minor = release.split(".")
-        schemas_by_release[int(major), int(minor)] = tuple(versions)
+        schemas_by_release[tuple(map(int, release.split(".")))] = tuple(versions)
     return schemas_by_release

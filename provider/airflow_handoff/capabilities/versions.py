@@ -72,7 +72,7 @@ def find_newest_version(versions: list[str]) -> str | None:
     return newest_text
 
 
-def parse_major_minor(airflow_version: str) -> tuple[int, int]:
-    """Return ``(major, minor)`` for a version that matches ``AIRFLOW_VERSION_PATTERN``."""
-    major, minor = airflow_version.split(".")[:2]
-    return int(major), int(re.match(r"\d+", minor)[0])  # type: ignore[index]
+def parse_release(airflow_version: str) -> tuple[int, ...]:
+    """Return ``(major, minor)`` or ``(major, minor, patch)`` for a valid ``AIRFLOW_VERSION_PATTERN``."""
+    numbers = re.match(r"\d+\.\d+(\.\d+)?", airflow_version)[0]  # type: ignore[index]
+    return tuple(map(int, numbers.split(".")))

@@ -19,6 +19,7 @@ from airflow_handoff.capabilities.dimensions import (
     parse_dimensions,
 )
 from airflow_handoff.capabilities.document import read_document
+from airflow_handoff.capabilities.versions import parse_release
 from airflow_handoff.exceptions import CapabilitiesError
 from airflow_handoff.textfile import load_yaml
 
@@ -101,6 +102,7 @@ def test_installed_airflow_accepts_exactly_the_schemas_that_are_listed() -> None
     from airflow.sdk.execution_time.schema.versions import get_bundle
     from airflow.version import version
 
-    major, minor = version.split(".")[:2]
+    schemas = load_known_schemas()
+    listed_release = max(release for release in schemas if release <= parse_release(version))
     accepted = {entry.value for entry in get_bundle().versions}
-    assert accepted == set(load_known_schemas()[int(major), int(minor)])
+    assert accepted == set(schemas[listed_release])

@@ -9,7 +9,7 @@ import pytest
 from airflow_handoff.capabilities.versions import (
     find_newest_version,
     is_older,
-    parse_major_minor,
+    parse_release,
     parse_version,
 )
 
@@ -67,5 +67,5 @@ def test_unparseable_version_is_older_if_different() -> None:
 
 
 def test_release_of_an_airflow_version() -> None:
-    """Patches and pre-releases belong to it."""
-    assert [parse_major_minor(text) for text in ("3.3", "3.10.2", "3.4rc1")] == [(3, 3), (3, 10), (3, 4)]
+    """A pre-release counts as its release."""
+    assert [parse_release(text) for text in ("3.3", "3.10.2", "3.4rc1")] == [(3, 3), (3, 10, 2), (3, 4)]

@@ -33,5 +33,5 @@ def test_import_error_is_reported(tmp_path):
     """The SDK accepts this schedule, but Airflow does not."""
     program = tmp_path / "sales.py"
     program.write_text(EXAMPLE.read_text().replace("@daily", "6 30 * * *"))
-    with pytest.raises(DagFileUnreadable, match=r"sales\.py:\d+: Dag 'sales_python': \w*TimetableInvalid"):
+    with pytest.raises(DagFileUnreadable, match=r"sales\.py:\d+: Dag 'sales_python': .*6 30 \* \* \*"):
         load_native_dags(program)

@@ -46,8 +46,8 @@ def finalize(*entries: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("old", "new", "fact"),
     [
-        ("0 6 * * *", "6 30 * * *", "TimetableInvalid"),
-        ("0 6 * * *", "every day at six am", "TimetableInvalid"),
+        ("0 6 * * *", "6 30 * * *", "6 30 * * *"),
+        ("0 6 * * *", "every day at six am", "every day at six am"),
         ('"publish"', '"pub lish"', "pub lish"),
         ("finance", "x" * 101, "100"),
         ('"required_approvals": 2', '"required_approvals": 4', "4"),

@@ -64,10 +64,16 @@ INVALID = {
 
 
 def serialized(value: Any) -> Any:
-    """Return a value as Airflow stores it in an XCom."""
+    """Return a value as Airflow stores it in an XCom, with decimals as numbers, as before Airflow 3.4.1."""
     from airflow.sdk.serde import serialize
 
-    return json.loads(json.dumps(serialize(value)))
+    return json.loads(json.dumps(serialize(value)), object_hook=_convert_decimal_string)
+
+
+def _convert_decimal_string(entries: dict[str, Any]) -> dict[str, Any]:
+    if entries.get("__classname__") == "decimal.Decimal" and isinstance(entries["__data__"], str):
+        entries["__data__"] = float(entries["__data__"])
+    return entries
 
 
 def _accept_decimal_strings(entries: dict[str, Any]) -> dict[str, Any]:

@@ -269,6 +269,8 @@ def test_message_fields_match_airflow(name: str) -> None:
             {*render(one, defs).replace("list[any]", "list").split("|")} - {"any"}
             for one, defs in ((found["properties"][field], mine), (schema, theirs))
         )
+        if (name, field) == ("DeferTask", "trigger_kwargs") and NEWEST >= "2026-12-01":
+            right.add("string")  # The models also describe the older schemas, which accept it.
         # Null is accepted for absent values and wherever Airflow sends it, but not for fields with defaults.
         assert left - {"null"} == right - {"null"}, field
         assert "null" in left or "null" not in right or schema.get("default") is not None, field

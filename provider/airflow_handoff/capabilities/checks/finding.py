@@ -59,7 +59,7 @@ class ManifestContext:
 
     document: Document
     dimensions: DimensionList
-    schemas: Mapping[tuple[int, int], tuple[str, ...]]
+    schemas: Mapping[tuple[int, ...], tuple[str, ...]]
     evidence: Evidence | None = None
     build_file: BuildFile | None = None
     unmet: tuple[str, ...] = ()

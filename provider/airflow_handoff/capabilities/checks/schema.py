@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from airflow_handoff.capabilities.checks.finding import Finding, ManifestContext, Rule
 from airflow_handoff.capabilities.locate import BuildValue, LocatorError, locate_schema_version
 from airflow_handoff.capabilities.patterns import AIRFLOW_VERSION_PATTERN, SCHEMA_VERSION_PATTERN
-from airflow_handoff.capabilities.versions import parse_major_minor
+from airflow_handoff.capabilities.versions import parse_release
 
 _SCHEMA_KEY = "supervisor_schema_version"
 _OLDEST_SCHEMA_KEY = "oldest_schema_version"
@@ -28,10 +28,11 @@ def check_airflow_accepts_schema(subject: ManifestContext) -> Iterator[Finding]:
         return
     if not re.fullmatch(AIRFLOW_VERSION_PATTERN, airflow) or not re.fullmatch(SCHEMA_VERSION_PATTERN, schema):
         return
-    release = parse_major_minor(airflow)
-    if release > max(subject.schemas):
+    release = parse_release(airflow)
+    if release[:2] > max(subject.schemas):
         return
-    accepted_schemas = subject.schemas.get(release)
+    earlier_releases = [candidate for candidate in subject.schemas if candidate <= release]
+    accepted_schemas = subject.schemas[max(earlier_releases)] if earlier_releases else None
     if accepted_schemas is None:
         oldest_release = ".".join(map(str, min(subject.schemas)))
         yield subject.build_finding(
@@ -57,8 +58,8 @@ def check_airflow_accepts_schema(subject: ManifestContext) -> Iterator[Finding]:
         newest_schema = accepted_schemas[-1]
         fix = f"Write `{key}: '{newest_schema}'`"
         if supporting_releases:
-            major, minor = supporting_releases[0]
-            fix += f", or `min_airflow_version: '{major}.{minor}'`"
+            first_release = ".".join(map(str, supporting_releases[0]))
+            fix += f", or `min_airflow_version: '{first_release}'`"
         fix += "."
         if key == _SCHEMA_KEY and supporting_releases:
             fix += (

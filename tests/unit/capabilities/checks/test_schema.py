@@ -37,6 +37,15 @@ def test_supported_schema_passes(airflow: str, schema: str) -> None:
     )
 
 
+def test_schema_of_a_patch_release() -> None:
+    """Airflow 3.4.0 would refuse such a bundle."""
+    manifest = changed(min_airflow_version="3.4", supervisor_schema_version="2026-12-01")
+    (finding,) = found(check_airflow_accepts_schema, manifest)
+    assert "`min_airflow_version: '3.4.1'`" in finding.fix
+    for airflow in ("3.4.1", "3.4.2rc1"):
+        assert not found(check_airflow_accepts_schema, manifest | {"min_airflow_version": airflow})
+
+
 def test_airflow_must_support_oldest_schema() -> None:
     """An SDK that supports both schemas runs on Airflow 3.3."""
     both = changed(supervisor_schema_version="2026-10-30") | {"oldest_schema_version": "2026-06-16"}
@@ -82,7 +91,7 @@ def test_schema_not_located(tmp_path: Path) -> None:
     assert not found(check_schema_matches_build_file, sound(), build_file=BuildFile(build))
 
 
-@pytest.mark.parametrize(("schema", "is_warning"), [("2026-12-01", True), ("2026-10-03", False)])
+@pytest.mark.parametrize(("schema", "is_warning"), [("2027-02-28", True), ("2026-10-03", False)])
 def test_schema_newer_than_all_known_is_a_warning(schema: str, is_warning: bool) -> None:
     """A patch release of Airflow can add a schema, but not an earlier one."""
     manifest = changed(min_airflow_version="3.4.1", supervisor_schema_version=schema)
