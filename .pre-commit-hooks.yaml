@@ -2,10 +2,12 @@
 - id: handoff-capabilities
   name: Validate SDK capability manifests
   description: Checks capabilities.yaml files and reports each error with its line number and a fix.
-  entry: handoff-capabilities
+  entry: handoff-capabilities --every-commit
   language: python
-  # The manifest, its evidence, and the build files that it must agree with.
-  files: (^|/)(capabilities\.(ya?ml|json)|[^/]+\.evidence\.json|handoff\.toml|gradle\.properties|Cargo\.toml|package\.json|pyproject\.toml|[^/]+\.go)$
+  # The configuration can name any file, and a deleted file is never passed, so the hook selects the SDKs.
+  always_run: true
+  # Such a file name would be read as an option.
+  exclude: ^-
   require_serial: true
 - id: handoff-matrix
   name: Update the SDK compatibility matrix

@@ -24,6 +24,7 @@ repos:
       - id: handoff-matrix
 """
 README = "# Zig SDK\n\nBy hand.\n\n<!-- handoff:begin sdk zig -->\n<!-- handoff:end -->\n"
+BUILD_FILE = '{"supervisorSchemaVersion": "2026-06-16"}'
 IDENTITY = ("-c", "user.name=A. Maintainer", "-c", "user.email=maintainer@example.org")
 
 
@@ -79,7 +80,10 @@ def sdk_repository(tmp_path: Path, hook_repository: tuple[Path, str]) -> Path:
     path, revision = hook_repository
     (folder / ".pre-commit-config.yaml").write_text(CONFIG.format(path=path, revision=revision))
     (folder / "capabilities.yaml").write_text(yaml.safe_dump(sound(), sort_keys=False))
-    (folder / "handoff.toml").write_text('sdks = ["capabilities.yaml"]\ntargets = ["README.md"]\n')
+    (folder / "build.zig.json").write_text(BUILD_FILE)
+    (folder / "handoff.toml").write_text(
+        'sdks = [{manifest = "capabilities.yaml", build_file = "build.zig.json"}]\ntargets = ["README.md"]\n'
+    )
     (folder / "README.md").write_text(README)
     commit(folder)
     return folder
@@ -91,9 +95,9 @@ def test_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_path: 
     """The first run rewrites and fails, the second passes, an edited table and a bad claim fail."""
     readme = sdk_repository / "README.md"
 
-    def run() -> tuple[int, str]:
+    def run(*, all_files: bool = True) -> tuple[int, str]:
         done = subprocess.run(
-            [tool, "run", "--all-files", "--color", "never"],
+            [tool, "run", *(["--all-files"] if all_files else []), "--color", "never"],
             cwd=sdk_repository,
             env=environment(tmp_path),
             stdin=subprocess.DEVNULL,
@@ -116,6 +120,20 @@ def test_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_path: 
     code, shown = run()
     assert code == 0, shown
     assert shown.count("Passed") == 2
+
+    build_file = sdk_repository / "build.zig.json"
+    build_file.write_text(BUILD_FILE.replace("06-16", "10-30"))
+    git(sdk_repository, "add", "-A")
+    code, shown = run(all_files=False)
+    assert (code, "build.zig.json" in shown) == (1, True), shown
+
+    # A deletion is not among the files that a hook receives.
+    build_file.unlink()
+    (sdk_repository / "main.zig").write_text("// Unrelated.\n")
+    git(sdk_repository, "add", "-A")
+    code, shown = run(all_files=False)
+    assert (code, "build.zig.json" in shown) == (1, True), shown
+    build_file.write_text(BUILD_FILE)
 
     config = sdk_repository / ".pre-commit-config.yaml"
     lenient = config.read_text()

@@ -73,6 +73,9 @@ def capabilities() -> None:
 @click.option(
     "--changed", is_flag=True, hidden=True, help="Treat FILES as the changed files passed to a hook."
 )
+@click.option(
+    "--every-commit", is_flag=True, hidden=True, help="Like --changed, and also ask Git for deleted files."
+)
 @_config_option
 @json_option
 def check(
@@ -83,6 +86,7 @@ def check(
     unmet: tuple[str, ...],
     fix: bool,
     changed: bool,
+    every_commit: bool,
     config_path: Path | None,
     as_json: bool,
 ) -> None:
@@ -102,20 +106,21 @@ def check(
     """
     from dataclasses import replace
 
+    from airflow_handoff.capabilities.changes import complete_changed_files, find_affected_manifests
     from airflow_handoff.capabilities.locate import BuildFile
     from airflow_handoff.capabilities.project import (
         check_sdk,
-        find_affected_manifests,
         remove_stale_unmet_entries,
         select_sdk_sources,
     )
 
     config = _read_config(config_path)
-    if changed and files:
-        affected_manifests = find_affected_manifests(files, config)
-        if affected_manifests == ():
+    if every_commit:
+        files = complete_changed_files(files, config, needs_single_sdk=bool(build_file or unmet))
+    if every_commit or (changed and files):
+        files = find_affected_manifests(files, config, build_file)
+        if not files:
             return
-        files = affected_manifests or ()  # None means that all SDKs are affected.
     if fix and config:
         config, removal_messages = remove_stale_unmet_entries(config, files)
         for line in removal_messages:

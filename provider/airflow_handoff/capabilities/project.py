@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -21,12 +20,10 @@ from airflow_handoff.capabilities.dimensions import (
     load_known_schemas,
 )
 from airflow_handoff.capabilities.document import read_manifest
-from airflow_handoff.capabilities.evidence import evidence_path, manifest_of, read_evidence_beside
+from airflow_handoff.capabilities.evidence import evidence_path, read_evidence_beside
 from airflow_handoff.capabilities.manifest import is_valid_entry
 from airflow_handoff.capabilities.modes import flatten_modes
 from airflow_handoff.exceptions import CapabilitiesError
-
-_MANIFEST_NAME = re.compile(r"capabilities\.(ya?ml|json)")
 
 
 def check_sdk(source: SdkSource, *, require_evidence: bool = False) -> tuple[Finding, ...]:
@@ -164,19 +161,19 @@ class Project:
 
         :raises CapabilitiesError: If a target cannot be rendered.
         """
-        from airflow_handoff.capabilities.targets import read_and_regenerate
+        from airflow_handoff.capabilities.targets import regenerate_target
 
         contents = {
-            target.path: read_and_regenerate(
+            target.path: regenerate_target(
                 target, self.build_region_renderer(target), self.build_file_renderer(target)
             )
             for target in targets
         }
-        updates = {path: expected for path, (current, expected) in contents.items() if current != expected}
+        updates = {path: content for path, content in contents.items() if content is not None}
         if write:
             for path, content in updates.items():
                 path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_bytes(content.encode())
+                path.write_bytes(content)
         return list(updates)
 
     def build_region_renderer(self, target: MatrixTarget) -> Callable[[str], str]:
@@ -243,22 +240,3 @@ def select_sdk_sources(files: Iterable[Path], config: Config | None) -> tuple[Sd
     sources_by_manifest = {source.manifest.resolve(): source for source in configured_sources}
     selected_sources = tuple(sources_by_manifest.get(path.resolve(), SdkSource(path)) for path in files)
     return selected_sources or configured_sources
-
-
-def find_affected_manifests(files: Iterable[Path], config: Config | None) -> tuple[Path, ...] | None:
-    """
-    Return the manifests affected by changed files, or ``None`` if all SDKs are affected.
-
-    An evidence file affects its manifest. Any other file, such as a build file, affects all SDKs.
-    """
-    configured_sources = config.sdks if config else ()
-    configured_manifests = {source.manifest.resolve() for source in configured_sources}
-    manifests: list[Path] = []
-    for path in files:
-        manifest = manifest_of(path) if path.name.endswith(".evidence.json") else path
-        is_configured = manifest is not None and manifest.resolve() in configured_manifests
-        if manifest and (is_configured or _MANIFEST_NAME.fullmatch(manifest.name)):
-            manifests.append(manifest)
-        elif configured_manifests:
-            return None
-    return tuple(dict.fromkeys(manifests))

@@ -293,6 +293,32 @@ def test_capabilities_hook_checks_affected_sdks(
     assert hooked(hook.capabilities_hook, monkeypatch, "capabilities.evidence.json") == 1
 
 
+@pytest.mark.parametrize(
+    ("changed_file", "is_checked"),
+    [
+        ("zig/sdk.yaml", True),
+        ("zig/sdk.evidence.json", True),
+        ("zig/schema/deleted.go", True),
+        ("zig/build.zig.json", True),
+        ("ci/sdks.toml", True),
+        (".pre-commit-config.yaml", True),
+        ("zig/main.zig", False),
+    ],
+)
+def test_capabilities_hook_follows_the_configuration(
+    changed_file: str, is_checked: bool, repository: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Any file that the configuration names can change the result, whatever its name."""
+    (repository / "ci").mkdir()
+    (repository / "ci/sdks.toml").write_text(
+        '[[sdks]]\nmanifest = "../zig/sdk.yaml"\n'
+        'build_file = "../zig/schema"\nrelease_file = "../zig/build.zig.json"\n'
+    )
+    # The manifest is missing, so a check fails.
+    code = hooked(hook.capabilities_hook, monkeypatch, "--config", "ci/sdks.toml", changed_file)
+    assert code == (1 if is_checked else 0)
+
+
 def test_unwritable_target(repository: Path) -> None:
     """One line and exit code 2, no traceback."""
     (repository / "a").write_text("a file, not a folder")

@@ -90,7 +90,7 @@ def test_hooks_that_are_shown_exist() -> None:
     assert [hook["id"] for hook in shown["repos"][0]["hooks"]] == [hook["id"] for hook in hooks]
     scripts = (ROOT / "pyproject.toml").read_text()
     for hook in hooks:
-        assert f"\n{hook['entry']} = " in scripts
+        assert f"\n{hook['entry'].split()[0]} = " in scripts
 
 
 def test_each_sdk_of_the_repository_is_checked_and_has_its_table() -> None:
