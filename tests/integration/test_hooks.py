@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from tests.unit.capabilities.samples import DATA, sound
+from tests.unit.capabilities.samples import DATA, remove_padding, sound
 
 ROOT = Path(__file__).resolve().parents[2]
 CONFIG = """\
@@ -113,7 +113,7 @@ def test_hooks_in_a_fresh_repository(tool: str, sdk_repository: Path, tmp_path: 
     assert "README.md: rewritten" in shown
     assert "Run `handoff capabilities matrix` and commit the result." in shown
     assert "compatibility matrix" in shown
-    assert "| `failed` | MUST | unproven | 3.3 | 1.0.0 |  |" in readme.read_text()
+    assert "| `failed` | MUST | unproven | 3.3 | 1.0.0 | |" in remove_padding(readme.read_text())
     assert readme.read_text().startswith("# Zig SDK\n\nBy hand.\n")
     commit(sdk_repository)
 

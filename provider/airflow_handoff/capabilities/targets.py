@@ -11,6 +11,7 @@ from pathlib import Path
 from airflow_handoff.capabilities.comparison import has_same_content
 from airflow_handoff.capabilities.config import MatrixTarget
 from airflow_handoff.capabilities.document import read_text
+from airflow_handoff.capabilities.layout import format_markdown
 from airflow_handoff.capabilities.markers import (
     CODE_INDENT,
     COMMENT_TEMPLATES,
@@ -83,6 +84,8 @@ def rewrite_regions(text: str, target: MatrixTarget, render_region: Callable[[st
             raise CapabilitiesError(error.path, error.reason, region.begin.index + 1) from None
         inside = slice(region.begin.index + 1, region.end.index)
         if not _is_up_to_date(lines[inside], region, content, target.format):
+            if target.format == "md":
+                content = format_markdown(content)
             marker_line = raw_lines[region.begin.index]
             newline = marker_line[len(marker_line.rstrip("\r\n")) :]
             new_lines = ["", *content.split("\n"), ""]

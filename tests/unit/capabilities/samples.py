@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from copy import deepcopy
 from pathlib import Path
 from typing import Any
@@ -86,3 +87,8 @@ def entries(data: dict[str, Any]) -> dict[str, Any]:
 def claims(data: dict[str, Any] | None = None, proven: Evidence | None = None, **kwargs: Any) -> Claims:
     """Return the claims of a manifest, the valid one by default."""
     return build_claims(data or sound(), load_known_dimensions(), proven, **kwargs)
+
+
+def remove_padding(markdown: str) -> str:
+    """Return Markdown with one space wherever a table is aligned."""
+    return re.sub(" +", " ", markdown)

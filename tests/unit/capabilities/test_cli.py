@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 from click.testing import CliRunner, Result
-from tests.unit.capabilities.samples import DATA, changed, evidence, line_of, sound
+from tests.unit.capabilities.samples import DATA, changed, evidence, line_of, remove_padding, sound
 
 from airflow_handoff.capabilities import hook
 from airflow_handoff.capabilities.cli import capabilities
@@ -164,7 +164,7 @@ def test_matrix_updates_targets(repository: Path) -> None:
     )
     assert run("matrix").exit_code == 0
     after = (repository / "README.md").read_text()
-    assert "| `failed` | MUST | unproven | 3.3 | 1.0.0 |  |" in after
+    assert "| `failed` | MUST | unproven | 3.3 | 1.0.0 | |" in remove_padding(after)
     assert run("matrix", "--check").output == "1 target up to date.\n"
     assert (repository / "README.md").read_text() == after
 
@@ -176,7 +176,7 @@ def test_matrix_of_named_files_into_named_targets(tmp_path: Path, monkeypatch: p
     files = [DATA / "go.yaml", DATA / "java.yaml", DATA / "ts.yaml"]
     result = run("matrix", *files, "--target", "README", "--format", "md")
     assert result.exit_code == 0, result.output
-    assert "| Dimension | Tier | go | java | ts |" in (tmp_path / "README").read_text()
+    assert "| Dimension | Tier | go | java | ts |" in remove_padding((tmp_path / "README").read_text())
     result = run(
         "matrix", *files, "--target", "a/page.html", "--target", "a.json", "--target", "a.rst", "--json"
     )

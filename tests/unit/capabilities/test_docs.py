@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 from click.testing import CliRunner
+from tests.unit.capabilities.samples import remove_padding
 
 from airflow_handoff.capabilities.checks import RULES
 from airflow_handoff.capabilities.checks.proof import PROOF_RULES
@@ -52,7 +53,7 @@ def test_documented_session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
             compare(block)
             commands += block.count("$ ")
         elif language == "markdown":
-            assert block in Path("README.md").read_text()
+            assert block in remove_padding(Path("README.md").read_text())
     assert commands == 5
     assert "<h2>zig</h2>" in Path("matrix.html").read_text()
 
