@@ -45,7 +45,8 @@ def has_same_content(current: str, expected: str, output_format: str) -> bool:
 
 
 def _has_same_markdown(current: str, expected: str) -> bool:
-    rows = zip_longest(_iter_markdown_rows(current), _iter_markdown_rows(expected), fillvalue=[])
+    missing_row: list[str] = []
+    rows = zip_longest(_iter_markdown_rows(current), _iter_markdown_rows(expected), fillvalue=missing_row)
     for current_row, expected_row in rows:
         if current_row == expected_row:
             continue
