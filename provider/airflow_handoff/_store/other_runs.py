@@ -17,12 +17,16 @@ from airflow_handoff._store.records import (
     select_request_columns,
 )
 from airflow_handoff._store.sql import sort_query
+from airflow_handoff.compat.versions import HAS_PARTITIONS
 
 
 def read_task_instances(
     record: RequestRecord, states: Collection[str], *, newer: bool, limit: int
 ) -> list[RequestRecord]:
-    """Read the task's instances in newer or older runs, newest first. Runs are ordered by ``run_after``."""
+    """Read the task's instances in newer or older runs of the same partition, newest first.
+
+    Runs are ordered by ``run_after``.
+    """
     run = aliased(DagRun)
     with create_session(scoped=False) as session:
         own_run = session.execute(
@@ -42,5 +46,7 @@ def read_task_instances(
             )
             .where(TI.state.in_(states), run.id != own_run.id, is_wanted)
         )
+        if HAS_PARTITIONS:
+            query = query.where(run.partition_key == record.partition_key)  # None becomes IS NULL.
         query = sort_query(query, run.run_after.desc(), run.id.desc())
         return [parse_request_record(row) for row in session.execute(query.limit(limit))]

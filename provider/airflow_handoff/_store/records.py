@@ -23,7 +23,7 @@ from sqlalchemy import JSON, Text, and_, case, cast, false, literal_column, null
 
 from airflow_handoff._store import edge_jobs
 from airflow_handoff._store.sql import open_read_session, parse_json
-from airflow_handoff.compat.versions import HAS_REGIONS
+from airflow_handoff.compat.versions import HAS_PARTITIONS, HAS_REGIONS
 
 if TYPE_CHECKING:
     from airflow_handoff._store.sql import AnyRow, AnySelect
@@ -143,6 +143,7 @@ class RequestRecord:
     :param plain_kwargs: Whether *next_kwargs* is known to have no serialization envelopes.
     :param bundle_version: The bundle version to which the run is pinned, if any.
     :param edge_job_unfinished: Whether an Edge worker has yet to report the exit of the task's process.
+    :param partition_key: The partition of the run, if it has one.
     """
 
     dag_id: str
@@ -172,6 +173,7 @@ class RequestRecord:
     plain_kwargs: bool = False
     bundle_version: str | None = None
     edge_job_unfinished: bool = False
+    partition_key: str | None = None
 
     @property
     def task_key(self) -> TaskKey:
@@ -294,6 +296,7 @@ def _build_request_query(has_edge_jobs: bool) -> AnySelect:
         DagRun.triggering_user_name.label("started_by"),
         DagRun.start_date.label("started_at"),
         edge_job_unfinished.label("edge_job_unfinished"),
+        (DagRun.partition_key if HAS_PARTITIONS else null()).label("partition_key"),
     )
     return (
         query.outerjoin(Job, (Job.id == TI.queued_by_job_id) & (Job.state == "running"))
@@ -364,6 +367,7 @@ def parse_request_record(result: AnyRow) -> RequestRecord:
         times_out_at=row.trigger_timeout,
         bundle_version=row.bundle_version,
         edge_job_unfinished=bool(row.edge_job_unfinished),
+        partition_key=row.partition_key,
     )
 
 
