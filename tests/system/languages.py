@@ -18,7 +18,8 @@ from dev.node import NODE
 from tests.system.coordinator_settings import CACHE, SOURCES
 from tests.tools import skip_or_fail
 
-SCHEMA = "2026-06-16"
+#: The schema of Airflow's Java SDK 1.0.0.
+SCHEMA = "2026-10-30"
 GO_SDK = "github.com/apache/airflow/go-sdk"
 
 
@@ -130,6 +131,7 @@ def build_node() -> None:
     run([pack, "main.ts", "--outdir", root], work, PATH=path)
 
 
+@built_once("java")
 def build_java() -> None:
     """Compile a runtime of our own into a jar; the schema is in a second one, as with the published SDK."""
     work, root = fresh("java")

@@ -39,3 +39,13 @@ def test_a_program_reads_returns_logs_and_is_tried_again(run: Any, name: str) ->
     }
     assert f"doubling in {name.partition('_')[0]}" in run.task_log("double")
     assert run.task_instance("flaky")["try_number"] == 2
+
+
+@pytest.mark.since("3.4")
+@pytest.mark.parametrize("name", [program(f"java_{form}", build=build_java) for form in ("stub", "runtime")])
+def test_java_gets_what_a_python_task_gets(run: Any, name: str) -> None:
+    """It takes arguments, a task expands over its result, and a retry keeps its state but not its XComs."""
+    assert run.wait_run() == "success", run.describe()
+    assert [run.xcom("negate", map_index=index) for index in (0, 1)] == [-10, -20]
+    assert run.xcom("resume") == [7, None]
+    assert "the first try stops halfway" in run.task_log("resume", try_number=1)

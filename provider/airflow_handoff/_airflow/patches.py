@@ -322,7 +322,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "signals",
-            ("compat.suspension", "coordinators.attempt"),
+            ("compat.suspension", "coordinators.signals"),
             "Temporarily replaces signal handlers and pauses the `execution_timeout` timer.",
             "Limits notifier run time, and controls how programs stop.",
             requires=("airflow.sdk.execution_time.timeout:TimeoutPosix.handle_timeout(signum)",),

@@ -23,6 +23,7 @@ from airflow_handoff._airflow.supervisor.config import (
     get_host_environment,
     read_newest_schema_version,
 )
+from airflow_handoff._airflow.supervisor.workload import Workload
 from airflow_handoff._native.relay import Address, ParseRelay
 from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
 from airflow_handoff.coordinators import base
@@ -98,37 +99,37 @@ class _DagParser(base.SubprocessCoordinator):
 class _ApprovalRunner(_DagParser):
     """Runs the approvals of native Dags as Python tasks."""
 
-    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
-        from airflow_handoff.coordinators.attempt import run_program
+    def _run_attempt(self, workload: Workload, extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+        from airflow_handoff.coordinators.program import run_program
 
         try:
-            entry = self._load_approval_dag(task)
+            entry = self._load_approval_dag(workload)
         except Exception as error:
             failed_launch = PreparedLaunch(
-                failure=f"Cannot load the Dag from {task['dag_rel_path']}: {error}"
+                failure=f"Cannot load the Dag from {workload.dag_rel_path}: {error}"
             )
-            return run_program(self.settings, lambda: failed_launch, task)
+            return run_program(self.settings, lambda: failed_launch, workload)
         if entry is None:
-            return super()._run_attempt(task, extra_kwargs)
+            return super()._run_attempt(workload, extra_kwargs)
         with tempfile.TemporaryDirectory(prefix="handoff-approval-") as folder:
             dag_file = Path(folder, "approval.py")
             dag_file.write_text(_DAG_FILE_TEMPLATE.format(entry=json.dumps(entry)), encoding="utf-8")
             dag_file.parent.chmod(0o711)  # The task may run as [core] default_impersonation.
-            return native.run_python_task({**task, **extra_kwargs, "dag_rel_path": dag_file})
+            return native.run_python_task({**workload.to_kwargs(), **extra_kwargs, "dag_rel_path": dag_file})
 
-    def _load_approval_dag(self, task: Mapping[str, Any]) -> dict[str, Any] | None:
+    def _load_approval_dag(self, workload: Workload) -> dict[str, Any] | None:
         """Return the task's Dag at the version of its run, if the task is an approval in a native Dag."""
-        if self.problems or not native.is_native_dag_file(task["dag_rel_path"]):
+        if self.problems or not native.is_native_dag_file(workload.dag_rel_path):
             return None
-        with dagbundles.open_dag_bundle(task["bundle_info"]) as dag_bundle:
-            bundle = self._read_dag_file(dag_bundle.path / task["dag_rel_path"])
+        with dagbundles.open_dag_bundle(workload.bundle_info) as dag_bundle:
+            bundle = self._read_dag_file(dag_bundle.path / workload.dag_rel_path)
             if not bundle.metadata.approvals:
                 return None
             launch = self.launch_of(bundle)
             result = read_native_dags(
                 launch.command, self._build_parsing_environment(launch), self.settings.startup_timeout
             )
-        ti = task["what"]
+        ti = workload.ti
         entries: list[dict[str, Any]] = result["serialized_dags"]
         for entry in entries:
             if entry["data"]["dag"]["dag_id"] == ti.dag_id:
@@ -179,8 +180,5 @@ class JavaCoordinator(base.JavaCoordinator, _DagParser, java.JavaCoordinator):  
         return any((schema or "") >= NATIVE_DAG_SCHEMA for schema in schemas)
 
     def _build_launch_with_airflow(self, roots: Sequence[Path], jar: Path | None = None) -> Launch:
-        try:
-            command, schema = native.build_java_command(self, roots, jar)
-        except (OSError, ValueError) as error:
-            raise BundleError(str(jar or roots[0]), str(error)) from error
+        command, schema = native.build_java_command(self, roots, jar)
         return Launch(command=command, schema_version=schema, what=command[-1])

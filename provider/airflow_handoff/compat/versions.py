@@ -57,6 +57,8 @@ IS_UNTESTED = _VERSION > LATEST_TESTED
 HAS_PARAM_SCHEMAS = _read_installed_release() >= (3, 1, 3)
 #: Reading a HITL request also requires access to its task instance (3.4.1 and later).
 HITL_READ_NEEDS_TASK_ACCESS = _read_installed_release() >= (3, 4, 1)
+#: A task passes the team of its Dag run to the worker's secrets backends (3.4.1 and later).
+HAS_TEAM_SECRETS = _read_installed_release() >= (3, 4, 1)
 #: Airflow suspends a waiting task in the scheduler-owned state ``awaiting_input`` (3.3 and later).
 HAS_AWAITING_INPUT = _VERSION >= (3, 3)
 #: The scheduler reads the skip decision of a task in a mapped task group by map index (not 3.2 and 3.3).

@@ -66,7 +66,7 @@ class ReplySource(Protocol):
 
 class FakeSupervisor:
     """
-    A simulated :class:`~airflow_handoff.coordinators.run.Supervisor` for one run.
+    A simulated :class:`~airflow_handoff.coordinators.run.ProgramHandler` for one run.
 
     :param startup: The body of the first frame.
     :param answers: The source of replies.

@@ -66,26 +66,31 @@ def check_accepts_arguments(runtime: object, names: Collection[str], launch: Lau
     Check that the program can receive arguments.
 
     :param runtime: The coordinator that runs the program.
-    :param launch: The program, if known. One coordinator can run programs from several SDKs.
+    :param launch: The program. Until it is known, only the coordinator's own setting can refuse arguments.
     :raises InvalidArguments: If there are arguments and the program cannot receive them.
     """
     if not names:
         return
-    sdk = launch.sdk if launch else ""
-    language = sdk.partition(" ")[0]
-    is_supported = getattr(runtime, "takes_arguments", True)
-    if sdk in SDKS_WITHOUT_ARGUMENTS or language in SDKS_WITHOUT_ARGUMENTS:
-        is_supported = False
-    if launch and (launch.effective_schema(SCHEMA_WITH_ARGUMENTS) or "") >= SCHEMA_WITH_ARGUMENTS:
-        is_supported = True
-    # An explicit takes_arguments setting overrides what is known about the SDK.
-    instance_settings = getattr(runtime, "__dict__", {})
-    if not instance_settings.get("takes_arguments", is_supported):
+    # An explicit takes_arguments setting overrides what is known about the program.
+    is_supported = getattr(runtime, "__dict__", {}).get("takes_arguments")
+    if is_supported is None:
+        is_supported = launch is None or _can_bind_arguments(runtime, launch)
+    if not is_supported:
+        sdk = launch.sdk if launch else ""
         raise InvalidArguments(
             f"{type(runtime).__name__} cannot pass arguments to {sdk or 'its'} programs, but got "
             f"{', '.join(names)}. Return them from an upstream task and read its XCom in the program, "
             "or set takes_arguments if the program's SDK supports arguments."
         )
+
+
+def _can_bind_arguments(runtime: object, launch: Launch) -> bool:
+    if (launch.effective_schema(SCHEMA_WITH_ARGUMENTS) or "") >= SCHEMA_WITH_ARGUMENTS:
+        return True
+    language = launch.sdk.partition(" ")[0]
+    if launch.sdk in SDKS_WITHOUT_ARGUMENTS or language in SDKS_WITHOUT_ARGUMENTS:
+        return False
+    return bool(getattr(runtime, "takes_arguments", True))
 
 
 def _build_binding(name: str, value: object) -> dict[str, Any]:

@@ -24,6 +24,7 @@ from airflow_handoff._airflow.supervisor.config import (
     read_newest_schema_version,
 )
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
+from airflow_handoff._airflow.supervisor.workload import Workload
 from airflow_handoff.coordinators.arguments import check_accepts_arguments
 from airflow_handoff.coordinators.languages import (
     Executables,
@@ -46,7 +47,7 @@ from airflow_handoff.suggestions import format_suggestion
 from airflow_handoff.wire.limits import DEFAULT_MAX_FRAME_BYTES, DEFAULT_MAX_LINE, Limits
 
 if TYPE_CHECKING:
-    from airflow_handoff.coordinators.attempt import RunningTask
+    from airflow_handoff.coordinators.running_task import RunningTask
     from airflow_handoff.wire.requests import Terminal
 
 if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before any task runs.
@@ -83,18 +84,18 @@ class Coordinator(BaseCoordinator):
         """
         if not HAS_COORDINATORS:
             raise NoCoordinators
-        task = {
-            "what": what,
-            "dag_rel_path": dag_rel_path,
-            "bundle_info": bundle_info,
-            "client": client,
-            "logger": logger,
-            "sentry_integration": sentry_integration,
-            "subprocess_logs_to_stdout": subprocess_logs_to_stdout,
-        }
-        return self.ExecutionResult(*self._run_attempt(task, kwargs))
+        workload = Workload(
+            ti=what,
+            dag_rel_path=dag_rel_path,
+            bundle_info=bundle_info,
+            client=client,
+            logger=logger,
+            sentry_integration=sentry_integration,
+            subprocess_logs_to_stdout=subprocess_logs_to_stdout,
+        )
+        return self.ExecutionResult(*self._run_attempt(workload, kwargs))
 
-    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+    def _run_attempt(self, workload: Workload, extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
         """Return an exit code and the final state."""
         raise NotImplementedError
 
@@ -102,18 +103,30 @@ class Coordinator(BaseCoordinator):
 class DirectCoordinator(Coordinator):
     """Run tasks by calling :meth:`run_task`, which subclasses implement. This class is thread-safe."""
 
+    #: Whether a task fails, instead of logging a warning, if it has options or arguments that have no effect.
+    strict_options: bool = False
+    #: Whether :meth:`run_task` reads the task's arguments. If not, they are not checked.
+    takes_arguments: bool = True
+
     def run_task(self, task: RunningTask) -> Terminal:
         """
         Run the task and return a terminal message that describes its outcome.
 
-        An exception fails the task, or retries it if retries remain.
+        An exception fails the task, or retries it if retries remain. So does exceeding the task's
+        ``execution_timeout``, after which ``task.heartbeat()`` returns False.
         """
         raise NotImplementedError(f"{type(self).__name__} must implement run_task()")
 
-    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
-        from airflow_handoff.coordinators.attempt import run_method
+    def _run_attempt(self, workload: Workload, extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+        from airflow_handoff.coordinators.method import run_method
 
-        return run_method(self.run_task, task, use_xcom_backend=self.use_xcom_backend)
+        settings = RunSettings(
+            name=type(self).__name__,
+            ignores_arguments=not self.takes_arguments,
+            strict_options=self.strict_options,
+            use_xcom_backend=self.use_xcom_backend,
+        )
+        return run_method(settings, self.run_task, workload)
 
 
 class SubprocessCoordinator(Language, Coordinator):
@@ -212,14 +225,14 @@ class SubprocessCoordinator(Language, Coordinator):
         if attrs_init.__code__.co_filename.startswith("<attrs generated"):
             cls.__init__ = initialize  # type: ignore[method-assign]
 
-    def _run_attempt(self, task: Mapping[str, Any], extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
-        from airflow_handoff.coordinators.attempt import run_program
+    def _run_attempt(self, workload: Workload, extra_kwargs: Mapping[str, Any]) -> tuple[int, str]:
+        from airflow_handoff.coordinators.program import run_program
 
         def prepare_launch() -> PreparedLaunch:
-            origin = {"bundle_info": task["bundle_info"], "dag_file": task["dag_rel_path"]}
-            return self.prepare(task["what"], **origin, **extra_kwargs)
+            origin = {"bundle_info": workload.bundle_info, "dag_file": workload.dag_rel_path}
+            return self.prepare(workload.ti, **origin, **extra_kwargs)
 
-        return run_program(self.settings, prepare_launch, task)
+        return run_program(self.settings, prepare_launch, workload)
 
     # -- preparing
 

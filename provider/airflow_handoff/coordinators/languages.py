@@ -52,7 +52,7 @@ class Language:
         """Whether the program is configured directly, without a bundle."""
         return False
 
-    #: Whether the SDKs for this language can bind task arguments.
+    #: Whether programs in this language can bind task arguments even if their schema has none.
     takes_arguments = True
 
     def __init__(self, *, bundles_root: Any = ()) -> None:

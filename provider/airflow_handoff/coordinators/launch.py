@@ -35,7 +35,7 @@ class Launch:
 
     :param command: The program and its arguments. ``--comm`` and ``--logs`` are appended.
     :param schema_version: The supervisor schema that the runtime supports, if declared.
-    :param newest_schema_version: A later schema that it also supports.
+    :param newest_schema_version: A later schema that it also supports, as it does those in between.
     :param environment: Additional environment variables for this launch.
     :param directory: The working directory. Defaults to the worker's.
     :param execution_timeout: A timeout in seconds that overrides the coordinator's.
@@ -57,10 +57,15 @@ class Launch:
     tasks: Sequence[str] = ()
 
     def effective_schema(self, newest: str) -> str | None:
-        """Return the schema to use for this runtime, given the ``newest`` one that Airflow supports."""
-        if self.newest_schema_version and self.newest_schema_version <= newest:
-            return self.newest_schema_version
-        return self.schema_version
+        """
+        Return the newest schema that both this runtime and Airflow support, or else the runtime's oldest.
+
+        :param newest: The newest schema that Airflow supports.
+        """
+        if not self.newest_schema_version:
+            return self.schema_version
+        shared_schema = min(self.newest_schema_version, newest)
+        return max(shared_schema, self.schema_version or "")
 
 
 def read_native_dags(

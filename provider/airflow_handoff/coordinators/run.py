@@ -1,7 +1,7 @@
 """
 The run loop that starts, serves and terminates the program of a non-Python task.
 
-It is shared by coordinators (``attempt.py``), Python tasks (``operators/runtime.py``) and the conformance
+It is shared by coordinators (``program.py``), Python tasks (``operators/runtime.py``) and the conformance
 suite, which runs without Airflow.
 """
 
@@ -16,6 +16,7 @@ import msgspec
 from airflow_handoff.coordinators.launch import PreparedLaunch, RunSettings, describe_missing_task
 from airflow_handoff.process import Host, Phase
 from airflow_handoff.wire.ending import describe_exit
+from airflow_handoff.wire.frames import UnencodableFrame
 from airflow_handoff.wire.logs import LogRecord
 from airflow_handoff.wire.requests import Terminal
 from airflow_handoff.wire.session import RequestReceived, RequestRefused, SupervisorSession
@@ -39,7 +40,7 @@ _TIMEOUT_ERROR = {
 }
 
 
-class Supervisor(Protocol):
+class ProgramHandler(Protocol):
     """Handles a program's requests and logs. All methods are called on the thread of the run."""
 
     def handle_connect(self) -> None:
@@ -85,6 +86,20 @@ class RunResult(msgspec.Struct, frozen=True):
     failure: str | None
 
 
+class _Termination(msgspec.Struct):
+    """
+    The state of a program that is being terminated.
+
+    :param reason: The first failure message, which applies unless the task has reported an outcome.
+    :param kill_time: The monotonic time of SIGKILL.
+    :param is_timeout: Whether it timed out. It can then send requests to clean up, but not report a state.
+    """
+
+    reason: str | None = None
+    kill_time: float = float("inf")
+    is_timeout: bool = False
+
+
 class Run:
     """
     A single-use context manager that runs one program on the current thread.
@@ -109,10 +124,9 @@ class Run:
         self._timers: dict[Callable[[], None], float] = {}
         self.report_body: dict[str, Any] | None = None
         self.connected_at: float | None = None
-        self._failure: str | None = None
-        self._stopping = self._timed_out = self._answering = False
-        self._kill_deadline = float("inf")
-        self._kill_reason: str | None = None
+        self._termination: _Termination | None = None
+        self._requested_stop_reason: str | None = None
+        self._is_answering = False
         self._prepared = PreparedLaunch()
         self.host = Host(self)
 
@@ -139,8 +153,7 @@ class Run:
         self._prepared = prepared
         launch = prepared.launch
         if launch is None:
-            self._failure = prepared.failure
-            self.host.stop(0)
+            self.stop(prepared.failure, grace=0)
             return
         self._settings = settings
         self._timeout_seconds = launch.execution_timeout or settings.execution_timeout
@@ -156,7 +169,7 @@ class Run:
 
     def serve(
         self,
-        supervisor: Supervisor,
+        handler: ProgramHandler,
         start_task: Callable[[], Mapping[str, Any]],
         overtime: float = OVERTIME_SECONDS,
         suspended_overtime: float = OVERTIME_SECONDS,
@@ -168,25 +181,36 @@ class Run:
         :param overtime: Seconds that the program may keep running after it reports its outcome.
         :param suspended_overtime: The equivalent limit if the task is suspended or rescheduled.
         """
-        self._supervisor = supervisor
+        self._handler = handler
         self._overtime = overtime
         self._suspended_overtime = suspended_overtime
         terminal: Literal["final", "provisional"] = "final" if self._report_is_final else "provisional"
         self._session: SupervisorSession = SupervisorSession(
-            limits=self._settings.limits, parse=supervisor.parse_request, terminal=terminal
+            limits=self._settings.limits, parse=handler.parse_request, terminal=terminal
         )
         for level, text in self._prepared.notes:
-            supervisor.log_message(level, text, {})
+            handler.log_message(level, text, {})
         try:
             details = start_task()
             if self.host.phase is not Phase.ENDED:
-                self._session.start(details)
-                self._send_queued_frames()  # the host sends it as soon as the program is connected
+                self._send_startup_details(details)
             self._run_until_exit()
         except BaseException:  # Airflow's execution_timeout can raise at any point.
             self.stop_and_wait()
             raise
         return self._build_result()
+
+    def _send_startup_details(self, details: Mapping[str, Any]) -> None:
+        try:
+            self._session.start(details)
+        except UnencodableFrame as error:
+            self.stop(
+                f"Cannot send the startup details to the program: {error}. Check the run's conf and the "
+                "task's arguments. A number must fit in 64 bits, so pass a larger one as a string."
+            )
+            self.stop_and_wait()
+        else:
+            self._send_queued_frames()  # The host sends them as soon as the program is connected.
 
     def _run_until_exit(self) -> None:
         while self.host.phase is not Phase.ENDED:
@@ -194,8 +218,8 @@ class Run:
 
     def _run_due_timer(self) -> float:
         """Handle a requested stop and the first timer that is due, and return the seconds until the next."""
-        if self._kill_reason is not None and not self._stopping:
-            self.stop(self._kill_reason, self._max_grace)
+        if self._requested_stop_reason is not None and self._termination is None:
+            self.stop(self._requested_stop_reason, self._max_grace)
         callback = min(self._timers, key=self._timers.__getitem__, default=None)
         if callback is None:
             return float("inf")
@@ -209,30 +233,33 @@ class Run:
 
     def keep_alive(self) -> bool:
         """
-        Run the timers while the supervisor is busy with a slow request, or with starting the task.
+        Run the timers while the handler is busy with a slow request, or with starting the task.
 
         :returns: False if the program has been terminated, so that it cannot use the result.
         """
         while self._run_due_timer() == 0:
             pass
-        if self.host.phase is Phase.BOOTING and not self._answering:
+        if self.host.phase is Phase.BOOTING and not self._is_answering:
             self.host.handle_events(0)  # Accept the program's connections before the startup timeout.
-        return time.monotonic() < self._kill_deadline
+        return self._termination is None or time.monotonic() < self._termination.kill_time
+
+    @property
+    def _has_timed_out(self) -> bool:
+        return self._termination is not None and self._termination.is_timeout
 
     def _build_result(self) -> RunResult:
         exit_code = self.host.exit_code
         outcome = self._session.finish(exit_code)
-        if outcome.report is None or self._timed_out:
+        stop_reason = self._termination.reason if self._termination else None
+        if outcome.report is None or self._has_timed_out:
             launch_failure = str(self.host.failure) if self.host.failure else None
-            return RunResult(
-                report=None, body=None, failure=self._failure or launch_failure or outcome.failure
-            )
-        late_failure = self._failure  # A failure after the report does not change the outcome.
-        if exit_code and not self._stopping:
+            return RunResult(report=None, body=None, failure=stop_reason or launch_failure or outcome.failure)
+        late_failure = stop_reason  # A failure after the report does not change the outcome.
+        if exit_code and self._termination is None:
             exit_text = describe_exit(exit_code)
             late_failure = f"The program ended with {exit_text} after it had reported {outcome.report.state}."
         if late_failure:
-            self._supervisor.log_message(_WARNING, late_failure, {})
+            self._handler.log_message(_WARNING, late_failure, {})
         return RunResult(outcome.report, self.report_body, failure=None)
 
     def fail_if_task_missing(self, result: RunResult, task_id: str) -> RunResult:
@@ -255,7 +282,7 @@ class Run:
 
         :param seconds: The timeout to show in the task log.
         """
-        if self.report_body or self._stopping:
+        if self.report_body or self._termination is not None:
             return
         if deadline < self._timers.get(self._handle_timeout, float("inf")):
             self._timeout_seconds = seconds
@@ -263,21 +290,21 @@ class Run:
 
     def _handle_timeout(self) -> None:
         subject = "task" if self._report_is_final else "program"  # A Python task has a separate timeout.
-        self._timed_out = True  # The program can still send requests to clean up, but not report a state.
+        self._termination = _Termination(is_timeout=True)
         self.stop(
             f"The {subject} exceeded its execution_timeout of {self._timeout_seconds:g} s and was stopped."
         )
 
     def _stop_lingering_program(self) -> None:
         last_action = "had reported" if self.report_body is not None else "had closed its channel"
-        self._supervisor.log_message(
+        self._handler.log_message(
             _WARNING, f"The program was still running after it {last_action}, and was stopped.", {}
         )
         self.stop(reason=None)
 
     def request_stop(self, reason: str) -> None:
         """Request a :meth:`stop`. This is safe to call from signal handlers and other threads."""
-        self._kill_reason = reason
+        self._requested_stop_reason = reason
         self.host.wake()
 
     def stop(self, reason: str | None, grace: float = float("inf")) -> None:
@@ -287,18 +314,18 @@ class Run:
         :param reason: The failure message to use if the task has not reported an outcome.
         :param grace: An upper bound on the configured seconds between SIGTERM and SIGKILL.
         """
-        self._stopping = True
-        self._failure = self._failure or reason
+        termination = self._termination = self._termination or _Termination()
+        termination.reason = termination.reason or reason
         self._timers.clear()
         grace = min(self._settings.kill_grace, grace)
-        self._kill_deadline = min(self._kill_deadline, time.monotonic() + grace)
+        termination.kill_time = min(termination.kill_time, time.monotonic() + grace)
         self.host.stop(grace)
 
     def stop_and_wait(self) -> None:
         """Terminate the program and its descendants, and wait for them to exit."""
         self.stop(reason=None, grace=self._max_grace)
         # During a request, the host is already in a step, and the loop waits after the reply.
-        while self.host.phase is not Phase.ENDED and not self._answering:
+        while self.host.phase is not Phase.ENDED and not self._is_answering:
             self.host.handle_events(1)
 
     # -- callbacks from the host
@@ -306,38 +333,38 @@ class Run:
     def handle_connect(self) -> None:
         """Start the execution timer."""
         self.connected_at = time.monotonic()
-        self._supervisor.handle_connect()
+        self._handler.handle_connect()
         if self._timeout_seconds is not None:
             self.set_deadline(self._timeout_seconds, self.connected_at + self._timeout_seconds)
 
     def receive_comm(self, data: bytes) -> None:
         """Handle the program's requests."""
-        self._supervisor.observe_data("comm", data)
+        self._handler.observe_data("comm", data)
         for event in self._session.receive_comm(data):
             if isinstance(event, RequestReceived):
                 self._answer_request(event)
                 continue
-            self._supervisor.observe_invalid_input(event)
+            self._handler.observe_invalid_input(event)
             if event is self._session.violation:
                 self.stop(f"The program violated the wire protocol and was stopped: {event.reason}.")
         self._send_queued_frames()
-        is_stop_planned = self._stopping or self._stop_lingering_program in self._timers
+        is_stop_planned = self._termination is not None or self._stop_lingering_program in self._timers
         if not data and not is_stop_planned:
             self.call_at(time.monotonic() + self._overtime, self._stop_lingering_program)
 
     def _answer_request(self, request: RequestReceived) -> None:
         if request.note:
-            self._supervisor.log_message(_WARNING, request.note, {})
-        if request.terminal and self._timed_out:
+            self._handler.log_message(_WARNING, request.note, {})
+        if request.terminal and self._has_timed_out:
             if self._report_is_final:
                 self._session.reply(request, error=_TIMEOUT_ERROR)
             return
         if self._report_is_final or not request.terminal:  # else the session has acknowledged it
-            self._answering = True
+            self._is_answering = True
             try:
-                self._session.reply(request, *self._supervisor.answer_request(request))
+                self._session.reply(request, *self._handler.answer_request(request))
             finally:
-                self._answering = False
+                self._is_answering = False
         if request.terminal and self._session.report is not None:
             self.report_body = request.body
             self._timers.pop(self._handle_timeout, None)
@@ -347,12 +374,12 @@ class Run:
 
     def _send_queued_frames(self) -> None:
         for frame in self._session.data_to_send():
-            self._supervisor.send_frame(self.host, frame)
+            self._handler.send_frame(self.host, frame)
 
     def receive_logs(self, data: bytes) -> None:
         """Forward the program's log records."""
-        self._supervisor.observe_data("logs", data)
-        self._supervisor.write_records("logs", self._session.receive_logs(data))
+        self._handler.observe_data("logs", data)
+        self._handler.write_records("logs", self._session.receive_logs(data))
 
     def receive_stdout(self, data: bytes) -> None:
         """Forward the program's standard output."""
@@ -363,5 +390,5 @@ class Run:
         self._forward_output("stderr", data)
 
     def _forward_output(self, stream: Literal["stdout", "stderr"], data: bytes) -> None:
-        self._supervisor.observe_data(stream, data)
-        self._supervisor.write_records(stream, self._session.receive_output(stream, data))
+        self._handler.observe_data(stream, data)
+        self._handler.write_records(stream, self._session.receive_output(stream, data))

@@ -150,7 +150,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
-        capture = _ResultCapture(TaskBridge(), context)
+        capture = _ResultCapture(TaskBridge(context.get("dag_run")), context)
         try:
             with Run(final=False) as run:
                 self.__dict__["_running"] = run
@@ -171,7 +171,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         resumed: tuple[str, Mapping[str, Any]] | None,
     ) -> RunResult:
         from airflow_handoff._airflow.supervisor.bridge import build_startup_details
-        from airflow_handoff.coordinators.supervisor import AirflowSupervisor
+        from airflow_handoff.coordinators.forwarder import AirflowForwarder
         from airflow_handoff.coordinators.telemetry import RunTelemetry
 
         ti: Any = context["ti"]
@@ -188,7 +188,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
             )
             run.launch(runtime.settings, prepared, telemetry.record_launch)
             outcome = run.serve(
-                AirflowSupervisor(capture, telemetry),
+                AirflowForwarder(capture, telemetry),
                 lambda: build_startup_details(ti, resume_call=resumed, bindings=bindings),
             )
             outcome = run.fail_if_task_missing(outcome, ti.task_id)

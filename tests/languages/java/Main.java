@@ -5,18 +5,25 @@ import java.io.IOException;
 import java.io.OutputStream;
 import java.net.Socket;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** A runtime without any SDK: two sockets, a little MessagePack and two tasks. */
+/**
+ * A program that behaves on the wire as Airflow's Java SDK does. It sends no mapped_length and no retry_reason,
+ * ignores xcom_keys_to_clear, computes the expiry of task state from a setting, and logs an exception as a field.
+ */
 public final class Main {
   private final DataInputStream in;
   private final OutputStream out;
   private final OutputStream logs;
   private long next = 1;
+  private Map<?, ?> ti;
+  private Map<?, ?> context;
 
   private Main(Socket comm, Socket logs) throws IOException {
     this.in = new DataInputStream(new java.io.BufferedInputStream(comm.getInputStream()));
@@ -41,36 +48,89 @@ public final class Main {
   }
 
   private void run() throws IOException {
-    Map<?, ?> ti = (Map<?, ?>) ((Map<?, ?>) frame().get(1)).get("ti");
+    Map<?, ?> details = (Map<?, ?>) frame().get(1);
+    ti = (Map<?, ?>) details.get("ti");
+    context = (Map<?, ?>) details.get("ti_context");
     System.err.println("[main] INFO org.example.Main - printed by the JVM");
-    Map<String, Object> where = new LinkedHashMap<>();
-    for (String name : List.of("dag_id", "run_id")) where.put(name, ti.get(name));
-    long attempt = (Long) ti.get("try_number");
-    if ("flaky".equals(ti.get("task_id")) && attempt == 1) {
-      ask("RetryTask", Map.of("state", "up_for_retry", "end_date", Instant.now().toString(),
-          "retry_reason", "java.lang.IllegalStateException: the first try never works"));
+    try {
+      setXCom("return_value", runTask());
+    } catch (RuntimeException error) {
+      log("error", "Error executing task", ",\"error\":\"" + error + "\"");
+      if (Boolean.TRUE.equals(context.get("should_retry"))) {
+        ask("RetryTask", Map.of("state", "up_for_retry", "end_date", Instant.now().toString()));
+      } else {
+        ask("TaskState", Map.of("state", "failed", "end_date", Instant.now().toString()));
+      }
       return;
     }
-    Object value = attempt;
-    if ("double".equals(ti.get("task_id"))) {
-      log("doubling in java");
-      Map<String, Object> wanted = new LinkedHashMap<>(where);
-      wanted.put("task_id", "numbers");
-      wanted.put("key", "return_value");
-      List<Object> doubled = new ArrayList<>();
-      for (Object n : (List<?>) ((Map<?, ?>) ask("GetXCom", wanted).get(1)).get("value")) doubled.add(2 * (Long) n);
-      value = doubled;
-    }
-    Map<String, Object> pushed = new LinkedHashMap<>(where);
-    pushed.put("task_id", ti.get("task_id"));
-    pushed.put("key", "return_value");
-    pushed.put("value", value);
-    ask("SetXCom", pushed);
     ask("SucceedTask", Map.of("state", "success", "end_date", Instant.now().toString()));
   }
 
-  private void log(String event) throws IOException {
-    String line = "{\"event\":\"" + event + "\",\"level\":\"info\",\"logger\":\"org.example\"}\n";
+  private Object runTask() throws IOException {
+    String taskId = (String) ti.get("task_id");
+    boolean isFirstTry = (Long) ti.get("try_number") == 1;
+    switch (taskId) {
+      case "double":
+        log("info", "doubling in java", "");
+        return multiply(getXCom("numbers", "return_value"), 2);
+      case "scale":
+        return multiply(getArgument(0), (Long) getArgument(1));
+      case "flaky":
+        if (isFirstTry) throw new IllegalStateException("the first try never works");
+        return ti.get("try_number");
+      case "resume":
+        if (isFirstTry) {
+          setXCom("progress", 7L);
+          setState("cursor", 7L);
+          throw new IllegalStateException("the first try stops halfway");
+        }
+        Object cursor = getValue("GetTaskStateStore", Map.of("ti_id", ti.get("id"), "key", "cursor"));
+        return Arrays.asList(cursor, getXCom(taskId, "progress"));
+      default:
+        throw new IllegalArgumentException("unknown task " + taskId);
+    }
+  }
+
+  private static List<Object> multiply(Object numbers, long factor) {
+    List<Object> products = new ArrayList<>();
+    for (Object number : (List<?>) numbers) products.add(factor * (Long) number);
+    return products;
+  }
+
+  private Object getArgument(int position) throws IOException {
+    Map<?, ?> binding = (Map<?, ?>) ((List<?>) context.get("arg_bindings")).get(position);
+    if ("xcom".equals(binding.get("kind"))) return getXCom((String) binding.get("task_id"), "return_value");
+    return binding.get("value");
+  }
+
+  private Map<String, Object> buildXComKey(Object taskId, String key) {
+    return new LinkedHashMap<>(
+        Map.of("dag_id", ti.get("dag_id"), "run_id", ti.get("run_id"), "task_id", taskId, "key", key));
+  }
+
+  private Object getXCom(String taskId, String key) throws IOException {
+    return getValue("GetXCom", buildXComKey(taskId, key));
+  }
+
+  private void setXCom(String key, Object value) throws IOException {
+    Map<String, Object> fields = buildXComKey(ti.get("task_id"), key);
+    fields.put("map_index", ti.get("map_index"));
+    fields.put("value", value);
+    ask("SetXCom", fields);
+  }
+
+  private void setState(String key, Object value) throws IOException {
+    long days = Long.parseLong(System.getenv("AIRFLOW__STATE_STORE__DEFAULT_RETENTION_DAYS"));
+    String expiry = Instant.now().plus(Duration.ofDays(days)).toString();
+    ask("SetTaskStateStore", Map.of("ti_id", ti.get("id"), "key", key, "value", value, "expires_at", expiry));
+  }
+
+  private Object getValue(String type, Map<String, Object> fields) throws IOException {
+    return ((Map<?, ?>) ask(type, fields).get(1)).get("value");
+  }
+
+  private void log(String level, String event, String fields) throws IOException {
+    String line = "{\"event\":\"" + event + "\",\"level\":\"" + level + "\",\"logger\":\"org.example\"" + fields + "}\n";
     logs.write(line.getBytes(StandardCharsets.UTF_8));
   }
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from airflow.sdk import DAG, Asset, task
 from airflow.serialization import serialized_objects
 
-from airflow_handoff._airflow.supervisor.limits import list_ignored_options
+from airflow_handoff._airflow.supervisor.limits import list_ignored_options, read_stubs_by_queue
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 
 
@@ -54,3 +55,11 @@ def test_stub_limits() -> None:
     (lost,) = options.pop("template")
     assert "arguments" in lost
     assert options == {"parts": ["multiple_outputs"], "whole": []}
+
+
+def test_doctor_lists_default_impersonation_for_each_stub(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It replaces the ``run_as_user`` of a task."""
+    stub = SimpleNamespace(dag_id="d", task_id="t", task_type="_StubOperator", queue="go", is_mapped=False)
+    monkeypatch.setattr("airflow_handoff._store.dags.read_all_tasks", lambda: [stub])
+    monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", "another-user")
+    assert read_stubs_by_queue() == {"go": [("d", "t", ["[core] default_impersonation"])]}

@@ -38,6 +38,11 @@ class FakeApi:
     next_method: str | None = None
     next_kwargs: dict[str, Any] | None = None
     arg_bindings: list[dict[str, Any]] | None = None
+    team_name: str | None = None
+    max_map_length: int = 1024
+    #: The ``mapped_length`` of each XCom that was pushed, whether or not it was accepted.
+    lengths: list[int | None] = field(default_factory=list)
+    conf: dict[str, Any] = field(default_factory=dict)
     #: The plugin's response for ``execution_timeout``, or None if it is not installed.
     limit: list[float | None] | None = field(default_factory=lambda: [None])
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
@@ -91,6 +96,10 @@ class FakeApi:
             return httpx.Response(200, json=self.mapped_xcoms)
         if path.startswith("/xcoms/") and request.method != "DELETE":
             if request.method == "POST":
+                length = request.url.params.get("mapped_length")
+                self.lengths.append(length and int(length))
+                if length and int(length) > self.max_map_length:
+                    return httpx.Response(400, json={"detail": {"reason": "unmappable_return_value_length"}})
                 self.xcoms[path.split("/")[-1]] = body
                 return httpx.Response(201, json={})
             return self._found(self.xcoms, path, lambda key, value: {"key": key, "value": value})
@@ -111,8 +120,8 @@ class FakeApi:
         run = {
             "dag_id": "d", "run_id": "r", "logical_date": None, "data_interval_start": None,
             "data_interval_end": None, "run_after": now, "start_date": now, "end_date": None,
-            "clear_number": 0, "run_type": "manual", "state": "running", "conf": {},
-            "consumed_asset_events": [], "partition_key": None, "note": None,
+            "clear_number": 0, "run_type": "manual", "state": "running", "conf": self.conf,
+            "consumed_asset_events": [], "partition_key": None, "note": None, "team_name": self.team_name,
         }  # fmt: skip
         later = {} if self.arg_bindings is None else {"arg_bindings": self.arg_bindings}
         return {

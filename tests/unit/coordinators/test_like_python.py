@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import getpass
 import sys
 from pathlib import Path
 from typing import Any
@@ -10,7 +11,7 @@ import attrs
 import pytest
 from tests.unit.sdks import programs
 
-from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_TEAM_SECRETS
 from airflow_handoff.coordinators.base import SubprocessCoordinator
 from airflow_handoff.coordinators.launch import Launch
 
@@ -39,6 +40,84 @@ def test_worker_environment_precedes_the_api_server(stage: Any, monkeypatch: pyt
     """)
     assert result.api.xcoms["return_value"] == ["worker", "only-on-the-worker"]
     assert "only-on-the-worker" not in result.text
+
+
+@pytest.mark.compat
+@pytest.mark.parametrize("team", ["finance", "sales", None])
+def test_team_secrets_precede_shared_ones(stage: Any, monkeypatch: pytest.MonkeyPatch, team: Any) -> None:
+    """Before Airflow 3.4.1, a Python task does not get the team's either."""
+    monkeypatch.setenv("AIRFLOW_CONN_WAREHOUSE", "postgres://shared")
+    monkeypatch.setenv("AIRFLOW_CONN__FINANCE___WAREHOUSE", "postgres://finance")
+    monkeypatch.setenv("AIRFLOW_VAR__FINANCE___LEDGER", "finance")
+    stage.api.variables["ledger"] = "shared"
+    stage.api.team_name = team
+    result = stage.script("""
+        host = ask("GetConnection", conn_id="warehouse")[0]["host"]
+        set_xcom([host, ask("GetVariable", key="ledger")[0]["value"]])
+        succeed()
+    """)
+    owner = "finance" if team == "finance" and HAS_TEAM_SECRETS else "shared"
+    assert result.api.xcoms["return_value"] == [owner, owner]
+
+
+def test_masked_names_are_airflows(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Airflow 3.4.1 added names that are sensitive only as a whole."""
+    from airflow.sdk._shared.secrets_masker import secrets_masker
+
+    names = sorted(getattr(secrets_masker, "DEFAULT_SENSITIVE_FIELD_NAMES", ["password"]))
+    for name in names:
+        monkeypatch.setenv(f"AIRFLOW_VAR_{name.upper()}", f"hidden-{name}")
+    result = stage.script(f"""
+        for name in {names}:
+            say("read " + ask("GetVariable", key=name)[0]["value"])
+        succeed()
+    """)
+    assert result.lines().count("read ***") == len(names)
+
+
+@pytest.mark.parametrize(
+    ("source", "map_index", "lengths"),
+    [
+        ("set_xcom([1, 2]); set_xcom({'a': 1}); set_xcom([])", -1, [2, 1, 0]),
+        ("set_xcom('ab'); set_xcom([1], 'rows'); set_xcom({'__classname__': 'shop.Order'})", -1, [None] * 3),
+        ("set_xcom([1, 2])", 0, [None]),
+        ("set_xcom([1, 2, 3])", -1, [3, None]),
+        ("ask('SetXCom', mapped_length=3, **result); ask('SetXCom', **result)", -1, [3, None]),
+    ],
+    ids=["collections", "other-values", "mapped", "too-long", "too-long-for-an-sdk"],
+)
+def test_result_gets_its_length(stage: Any, source: str, map_index: int, lengths: list[Any]) -> None:
+    """Airflow's SDKs omit it, and no task could expand over the result."""
+    stage.map_index = map_index
+    stage.api.max_map_length = 2
+    fields = {"dag_id": "d", "run_id": "r", "task_id": "t", "key": "return_value", "value": [1, 2, 3]}
+    result = stage.script(f"result = {fields}; {source}; succeed()")
+    assert (result.state, result.api.lengths) == ("success", lengths)
+    assert "return_value" in result.api.xcoms
+
+
+def test_startup_details_that_cannot_be_encoded(stage: Any) -> None:
+    """PostgreSQL returns a conf of 1e20 as an integer."""
+    stage.api.conf = {"limit": 10**20}
+    result = stage.script("succeed()")
+    assert result.state == "failed"
+    assert "Cannot send the startup details" in result.lines("error")[-1]
+
+
+@pytest.mark.parametrize(
+    ("user", "strict", "state", "levels"),
+    [
+        ("another-user", True, "failed", {"error", "warning"}),
+        ("another-user", False, "success", {"warning"}),
+        (getpass.getuser(), True, "success", set()),
+    ],
+)
+def test_default_impersonation_is_an_ignored_option(stage, monkeypatch, user, strict, state, levels):
+    """The program would run as the worker's user."""
+    monkeypatch.setenv("AIRFLOW__CORE__DEFAULT_IMPERSONATION", user)
+    result = stage.script("set_xcom(True); succeed()", strict_options=strict)
+    assert (result.state, bool(result.api.xcoms)) == (state, state == "success")
+    assert {record["level"] for record in result.log if "default_impersonation" in record["event"]} == levels
 
 
 @pytest.mark.slow

@@ -12,7 +12,7 @@ import pytest
 from airflow.sdk.execution_time.xcom import BaseXCom  # The first import must not see a test's backend.
 
 from airflow_handoff._schema import keys
-from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_TEAM_SECRETS
 from airflow_handoff.coordinators.base import DirectCoordinator
 from airflow_handoff.wire.requests import SucceedTask
 
@@ -132,6 +132,23 @@ def test_backend_can_use_a_connection_from_the_database(scripted):
     scripted.api.xcoms["input"] = "connect"
     scripted.script('set_xcom(get_xcom("up", "input")); succeed()')
     assert scripted.api.xcoms["return_value"] == "stored:bucket.example"
+
+
+@pytest.mark.skipif(not HAS_TEAM_SECRETS, reason="tasks read team secrets from Airflow 3.4.1 on")
+def test_backend_uses_the_teams_connection(scripted, monkeypatch):
+    """It would otherwise read from the shared bucket."""
+    monkeypatch.setenv("AIRFLOW_CONN_STORAGE", "s3://shared")
+    monkeypatch.setenv("AIRFLOW_CONN__FINANCE___STORAGE", "s3://finance")
+    scripted.api.team_name = "finance"
+    scripted.api.xcoms["input"] = "connect"
+    scripted.script('set_xcom(get_xcom("up", "input")); succeed()')
+    assert scripted.api.xcoms["return_value"] == "stored:finance"
+
+
+def test_length_is_that_of_the_value_not_of_its_reference(scripted):
+    """The backend has replaced the list when Airflow gets it."""
+    scripted.script("set_xcom([1, 2]); succeed()")
+    assert (scripted.api.xcoms["return_value"], scripted.api.lengths) == ("stored:[1, 2]", [2])
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ import datetime
 import decimal
 import json
 import uuid
+import zipfile
 from contextlib import nullcontext
 from types import SimpleNamespace
 
@@ -65,28 +66,38 @@ JAVA = "airflow_handoff.coordinators.JavaCoordinator"
 LOST = "JavaCoordinator.*rows, limit"
 
 
-@pytest.mark.parametrize("runtime", ["java", JAVA])
-def test_unsupported_arguments_fail_at_parse_time(monkeypatch, runtime):
-    """This requires the runtime to be known then."""
-    monkeypatch.setenv("AIRFLOW__HANDOFF__RUNTIMES", json.dumps({"java": {"classpath": JAVA}}))
+@pytest.mark.parametrize(("schema", "binds"), [("2026-06-16", False), ("2026-10-30", True)])
+def test_argument_support_of_java_depends_on_the_jar(tmp_path, monkeypatch, schema, binds):
+    """The Dag is valid if the JAR exists only on workers."""
+    runtimes = {"java": {"classpath": JAVA, "kwargs": {"jars_root": str(tmp_path)}}}
+    monkeypatch.setenv("AIRFLOW__HANDOFF__RUNTIMES", json.dumps(runtimes))
     with DAG("d", schedule=None):
 
-        @task.runtime(runtime)
+        @task.runtime("java")
         def price(rows, limit=5): ...
 
-        @task.runtime(runtime)
-        def plain(): ...
-
-        with pytest.raises(InvalidArguments, match=LOST):
+        price([1])
+        with zipfile.ZipFile(tmp_path / "tasks.jar", "w") as jar:
+            manifest = f"Main-Class: Main\nAirflow-Supervisor-Schema-Version: {schema}\n"
+            jar.writestr("META-INF/MANIFEST.MF", manifest)
+        with nullcontext() if binds else pytest.raises(InvalidArguments, match=LOST):
             price([1])
-        with pytest.raises(InvalidArguments, match=LOST):
-            ExternalRuntimeOperator(task_id="t", runtime=runtime, arguments={"rows": [1], "limit": 5})
-        plain()
-        ExternalRuntimeOperator(task_id="none", runtime=runtime)
+        ExternalRuntimeOperator(task_id="none", runtime="java")
         ExternalRuntimeOperator(
-            task_id="bound", runtime=runtime, runtime_kwargs={"takes_arguments": True}, arguments={"x": 1}
+            task_id="bound", runtime="java", runtime_kwargs={"takes_arguments": True}, arguments={"x": 1}
         )
         ExternalRuntimeOperator(task_id="elsewhere", runtime="on-workers-only", arguments={"x": 1})
+
+
+def test_coordinator_without_arguments_refuses_them_at_parse_time():
+    """The program does not have to be available."""
+    with DAG("d", schedule=None), pytest.raises(InvalidArguments, match=LOST):
+        ExternalRuntimeOperator(
+            task_id="t",
+            runtime=JAVA,
+            runtime_kwargs={"takes_arguments": False},
+            arguments={"rows": [], "limit": 5},
+        )
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend
-from airflow_handoff._airflow.supervisor.lookups import Lookups
+from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
 from airflow_handoff._airflow.supervisor.masking import mask_secrets
 from airflow_handoff._airflow.supervisor.replies import (
     LogWriter,
@@ -53,13 +53,18 @@ def _get_request_adapter() -> Any:
 
 
 class TaskBridge:
-    """Handles a program's requests through the supervisor of its Python task."""
+    """
+    Handles a program's requests through the supervisor of its Python task.
 
-    def __init__(self) -> None:
+    :param dag_run: The task's Dag run, whose team selects the secrets.
+    """
+
+    def __init__(self, dag_run: Any = None) -> None:
         self.log_message: LogWriter = _build_log_writer()
         #: The most recent HITL request.
         self.last_hitl_request: dict[str, Any] = {}
         self._lookups = Lookups(self.log_message)
+        self._lookups.team_name = get_secrets_team(dag_run)
         self._has_pushed = False
 
     def parse_request(self, body: dict[str, Any]) -> Any:

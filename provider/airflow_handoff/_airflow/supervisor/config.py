@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import getpass
 import importlib.resources
 import json
 import os
@@ -29,6 +31,9 @@ __all__ = [
 _BRIDGED_SCHEMA = "2026-06-16"
 #: The first supervisor schema with arguments. SDKs that support it can bind them.
 SCHEMA_WITH_ARGUMENTS = "2026-10-30"
+#: Pairs of an older and a newer schema that need no translation. 2026-12-01 only stopped accepting a string
+#: as ``trigger_kwargs``, which Airflow does not convert either.
+EQUIVALENT_SCHEMAS = frozenset({("2026-10-30", "2026-12-01")})
 #: The other options that Airflow's coordinators pass to programs, with their fallbacks.
 _SDK_SETTINGS = (
     ("api", "base_url", "/"),
@@ -81,6 +86,12 @@ def read_newest_schema_version() -> str:
         return max(_list_translatable_schemas())
 
 
+def needs_translation(schema: str | None) -> bool:
+    """Return whether the messages of a runtime must pass through Airflow's schema migrator."""
+    newest = read_newest_schema_version()
+    return schema not in (None, newest) and (schema, newest) not in EQUIVALENT_SCHEMAS
+
+
 def _list_translatable_schemas() -> tuple[str, ...]:
     from airflow.sdk.execution_time.schema import get_schema_version_migrator
 
@@ -96,6 +107,8 @@ def list_candidate_schemas(schema: str | None = None) -> tuple[str, ...]:
     newest = read_newest_schema_version()
     if not HAS_COORDINATORS or schema is None or schema >= newest:
         return (newest,)
+    if not needs_translation(schema):
+        return (newest, schema)
     return tuple(sorted(_list_translatable_schemas(), reverse=True))
 
 
@@ -138,6 +151,17 @@ def get_custom_xcom_backend() -> str | None:
     if not path or is_default:
         return None
     return path
+
+
+def get_default_impersonation() -> str | None:
+    """Return the user that Python tasks run as by default, unless this process already runs as that user."""
+    user = _import_conf().get("core", "default_impersonation", fallback=None)
+    if not user:
+        return None
+    with contextlib.suppress(KeyError, OSError):  # A container's user may have no name.
+        if user == getpass.getuser():
+            return None
+    return str(user)
 
 
 def get_host_environment() -> Mapping[str, str]:

@@ -12,6 +12,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from airflow_handoff._airflow.supervisor.config import get_default_impersonation
 from airflow_handoff._airflow.supervisor.native import is_native_dag_file
 from airflow_handoff._schema.keys import Call
 from airflow_handoff.exceptions import HandoffError
@@ -40,9 +41,16 @@ class LimitUnknown(HandoffError):
     """Raised when the API server does not provide a task's options."""
 
 
-def fetch_timeout_and_ignored_options(client: Any, ti: Any) -> tuple[float | None, list[str]]:
+class TaskOptions(NamedTuple):
+    """A stub's ``execution_timeout``, and the names of the options that have no effect on it."""
+
+    timeout_seconds: float | None
+    ignored: list[str]
+
+
+def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
     """
-    Fetch a task's timeout in seconds (or None) and its ignored options. This runs on the worker.
+    Fetch a task's options. This runs on the worker.
 
     :param client: Airflow's API client, with the task's token.
     :param ti: The task instance.
@@ -52,7 +60,7 @@ def fetch_timeout_and_ignored_options(client: Any, ti: Any) -> tuple[float | Non
     if not isinstance(options, list):
         raise LimitUnknown("Handoff is not installed on the API server")
     timeout_seconds = None if options[0] is None else float(options[0])
-    return timeout_seconds, [str(name) for name in options[1:]]
+    return TaskOptions(timeout_seconds, [str(name) for name in options[1:]])
 
 
 def read_timeout_and_ignored_options(ti_id: str) -> list[Any]:
@@ -98,6 +106,11 @@ def list_ignored_options(task: Any) -> list[str]:
     return [name.removeprefix("has_").removesuffix("_hook").removeprefix("_") for name in option_names]
 
 
+def list_ignored_settings() -> list[str]:
+    """Return the settings of this host that Airflow applies to Python tasks only."""
+    return ["[core] default_impersonation"] if get_default_impersonation() else []
+
+
 class Stub(NamedTuple):
     """A stub task and its ignored options."""
 
@@ -117,6 +130,6 @@ def read_stubs_by_queue() -> dict[str, list[Stub]]:
     stubs_by_queue: dict[str, list[Stub]] = {}
     for task in dags.read_all_tasks():
         if (getattr(task, "operator_name", None) or task.task_type) in ("@task.stub", "_StubOperator"):
-            stub = Stub(task.dag_id, task.task_id, list_ignored_options(task))
+            stub = Stub(task.dag_id, task.task_id, [*list_ignored_options(task), *list_ignored_settings()])
             stubs_by_queue.setdefault(str(task.queue or "default"), []).append(stub)
     return stubs_by_queue

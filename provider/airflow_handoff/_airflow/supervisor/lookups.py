@@ -14,6 +14,7 @@ from typing import Any
 
 from airflow_handoff._airflow.supervisor.masking import mask_secrets
 from airflow_handoff._airflow.supervisor.replies import LogWriter, Reply, build_error_reply
+from airflow_handoff.compat.versions import HAS_TEAM_SECRETS
 
 _ENVIRONMENT_BACKEND = "airflow.secrets.environment_variables.EnvironmentVariablesBackend"
 _CONNECTION_FIELDS = ("host", "schema", "login", "password", "port", "extra")
@@ -31,6 +32,8 @@ class Lookups:
         self._log_message = log_message
         #: The tasks whose results are arguments of the program.
         self.argument_tasks: Collection[str] = ()
+        #: The team whose secrets take precedence over shared ones. See :func:`get_secrets_team`.
+        self.team_name: str | None = None
 
     def answer_request(self, request: Any, forward: Callable[[Any], Reply]) -> Reply:
         """
@@ -89,8 +92,13 @@ class Lookups:
 
     def _is_in_environment(self, request: Any) -> bool:
         if type(request).__name__ == "GetVariable":
-            return f"AIRFLOW_VAR_{request.key}".upper() in self._environment_names
-        return f"AIRFLOW_CONN_{request.conn_id}".upper() in self._environment_names
+            prefix, secret_id = "AIRFLOW_VAR_", request.key
+        else:
+            prefix, secret_id = "AIRFLOW_CONN_", request.conn_id
+        names = [f"{prefix}{secret_id}"]
+        if self.team_name:
+            names.append(f"{prefix}_{self.team_name}___{secret_id}")
+        return any(name.upper() in self._environment_names for name in names)
 
     def _select_backends(self, request: Any) -> list[Any]:
         if self._is_in_environment(request):
@@ -105,7 +113,7 @@ class Lookups:
             return build_error_reply(message, status_code=None)
         for backend in backends:
             try:
-                secret = _read_secret(backend, request)
+                secret = _read_secret(backend, request, self.team_name)
             except Exception as error:
                 # The message is omitted because it can contain a connection URI.
                 problem = f"The secrets backend {type(backend).__name__} raised {type(error).__name__}"
@@ -119,24 +127,38 @@ class Lookups:
         return None
 
 
+def get_secrets_team(dag_run: Any) -> str | None:
+    """Return the team that a Python task of this Dag run would pass to the secrets backends."""
+    return getattr(dag_run, "team_name", None) if HAS_TEAM_SECRETS else None
+
+
 def _is_missing_xcom(reply: Reply) -> bool:
     return reply.body is not None and reply.body["type"] == "XComResult" and reply.body.get("value") is None
 
 
-def _read_secret(backend: Any, request: Any) -> Any:
+def _read_secret(backend: Any, request: Any, team_name: str | None) -> Any:
     """Return Airflow's model of the reply, or None if the backend does not have the value."""
     from airflow.sdk.execution_time.comms import ConnectionResult, GetVariable, VariableResult
 
     if isinstance(request, GetVariable):
-        value = backend.get_variable(key=request.key)
+        value = _call_backend(backend.get_variable, team_name, key=request.key)
         if value is None:
             return None
         return VariableResult(key=request.key, value=_to_text(value))
-    connection = backend.get_connection(conn_id=request.conn_id)
+    connection = _call_backend(backend.get_connection, team_name, conn_id=request.conn_id)
     if not connection:
         return None
     fields = {name: getattr(connection, name) for name in _CONNECTION_FIELDS}
     return ConnectionResult(conn_id=request.conn_id, conn_type=connection.conn_type or "", **fields)
+
+
+def _call_backend(method: Callable[..., Any], team_name: str | None, **arguments: str) -> Any:
+    if not HAS_TEAM_SECRETS:
+        return method(**arguments)
+    from airflow.sdk._shared.secrets_backend.base import call_secrets_backend_method
+
+    # It omits the team for backends that do not accept one.
+    return call_secrets_backend_method(method, team_name=team_name, **arguments)
 
 
 def _to_text(value: object) -> str:

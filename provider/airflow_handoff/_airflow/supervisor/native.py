@@ -9,6 +9,7 @@ from typing import Any
 
 from airflow_handoff._airflow.supervisor.config import read_json_option
 from airflow_handoff.compat.versions import HAS_NATIVE_DAGS
+from airflow_handoff.exceptions import BundleError
 
 #: The class paths of Airflow's coordinators that parse native Dags, by class name.
 PARSER_CLASSPATHS = {
@@ -108,8 +109,13 @@ def find_coordinator_queue(coordinator: object) -> str:
 
 
 def build_java_command(options: Any, roots: Sequence[Path], jar: Path | None) -> tuple[list[str], str | None]:
-    """Return the command and schema that Airflow would use for a native Dag's JAR, or for a stub task."""
+    """
+    Return the command and schema that Airflow would use for a native Dag's JAR, or for a stub task.
+
+    :raises BundleError: If the JARs cannot run.
+    """
     from airflow.sdk.coordinators.java import JavaCoordinator
+    from airflow.sdk.execution_time.coordinator import TaskLaunchError
 
     # Airflow's coordinator is not thread-safe, so each call gets a new one.
     coordinator = JavaCoordinator(
@@ -118,15 +124,18 @@ def build_java_command(options: Any, roots: Sequence[Path], jar: Path | None) ->
         main_class=options.main_class,
     )
     unused: Any = None
-    with coordinator._set_scan_roots(roots):
-        if jar is None:
-            return coordinator._build_execute_task_command(what=unused)
-        return coordinator._build_dag_file_command(what=unused, path=jar)
+    try:
+        with coordinator._set_scan_roots(roots):
+            if jar is None:
+                return coordinator._build_execute_task_command(what=unused)
+            return coordinator._build_dag_file_command(what=unused, path=jar)
+    except (OSError, ValueError, TaskLaunchError) as error:
+        raise BundleError(str(jar or roots[0]), str(error)) from error
 
 
-def run_python_task(task: Mapping[str, Any]) -> tuple[int, str]:
+def run_python_task(kwargs: Mapping[str, Any]) -> tuple[int, str]:
     """Run a task with Airflow's Python coordinator, and return its exit code and final state."""
     from airflow.sdk.execution_time.coordinator import _build_python_coordinator
 
-    result = _build_python_coordinator().execute_task(**task)
+    result = _build_python_coordinator().execute_task(**kwargs)
     return result.exit_code, result.final_state

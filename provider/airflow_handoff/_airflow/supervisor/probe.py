@@ -7,7 +7,12 @@ import pkgutil
 import re
 from collections.abc import Iterable
 
-from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_XCOM_COORDINATES, get_airflow_version
+from airflow_handoff.compat.versions import (
+    HAS_REPORTED_TIMEOUT,
+    HAS_TEAM_SECRETS,
+    HAS_XCOM_COORDINATES,
+    get_airflow_version,
+)
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 _MODULE = "airflow.sdk.execution_time.supervisor"
@@ -44,6 +49,10 @@ _MEMBERS_SINCE_3_4 = (
     "_execution_timeout_enforce_at",
     "_execution_timeout_seconds",
 )
+_TEAM_API = (
+    "airflow.sdk._shared.secrets_backend.base:call_secrets_backend_method(method, team_name)",
+    "airflow.sdk.execution_time.context:set_current_team_name(team_name)",
+)
 _CONSTANTS = (
     "MIN_HEARTBEAT_INTERVAL",
     "SERVER_TERMINATED",
@@ -63,6 +72,7 @@ SUPERVISOR_API = (
     *(f"{_MODULE}:{name}" for name in _CONSTANTS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS),
     *(f"{_MODULE}:ActivitySubprocess.{name}" for name in _MEMBERS_SINCE_3_4 if HAS_REPORTED_TIMEOUT),
+    *(entry for entry in _TEAM_API if HAS_TEAM_SECRETS),
 )
 _XCOM_SINCE_3_4 = ("_own_coordinate(ti)", "BaseXCom._load(result)", "BaseXCom._store(coordinate, map_index)")
 #: The members that the process of a custom XCom backend uses.

@@ -20,9 +20,11 @@ from airflow_handoff._airflow.supervisor.config import (
     BaseCoordinator,
     NoCoordinators,
     get_custom_xcom_backend,
+    needs_translation,
     read_newest_schema_version,
 )
-from airflow_handoff._airflow.supervisor.lookups import Lookups
+from airflow_handoff._airflow.supervisor.lengths import ResultLengths, forward_with_length
+from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
 from airflow_handoff._airflow.supervisor.masking import (
     MAX_REASON_CHARS,
     mask_derived_secrets,
@@ -37,6 +39,7 @@ from airflow_handoff._airflow.supervisor.replies import (
     convert_validation_error,
     sanitize_request_body,
 )
+from airflow_handoff._airflow.supervisor.workload import Workload
 from airflow_handoff.compat.versions import HAS_REPORTED_TIMEOUT, HAS_TERMINATION_RECEIPT
 
 if HAS_COORDINATORS:
@@ -76,10 +79,8 @@ class TaskSupervisor(ActivitySubprocess):
     """
     Reports one task attempt to the API server, and handles its requests, heartbeats and logs.
 
-    :param task: The keyword arguments of ``execute_task``. Without a logger, logs go to standard output.
     :param pid: The PID to report to the API server.
-    :param schema_version: The schema to translate messages to. None or Airflow's newest schema disables
-        translation.
+    :param schema_version: The runtime's schema. None disables translation.
     :param kill_tree: Terminates the runtime and its descendants, and waits for them.
     :param set_deadline: Called with the timeout that the runtime set and the deadline for terminating it,
         which includes Airflow's grace period.
@@ -90,7 +91,7 @@ class TaskSupervisor(ActivitySubprocess):
 
     def __init__(
         self,
-        task: Mapping[str, Any],
+        workload: Workload,
         *,
         pid: int,
         schema_version: str | None = None,
@@ -99,21 +100,21 @@ class TaskSupervisor(ActivitySubprocess):
         use_xcom_backend: bool = True,
         keep_alive: Callable[[], bool] | None = None,
     ) -> None:
-        if schema_version == read_newest_schema_version():
+        if not needs_translation(schema_version):
             schema_version = None
         super().__init__(
-            id=task["what"].id,
+            id=workload.ti.id,
             pid=pid,
             process=_Process(pid),  # type: ignore[arg-type]  # only its pid is used here
-            process_log=task["logger"] or structlog.get_logger(logger_name="task").bind(),
+            process_log=workload.logger or structlog.get_logger(logger_name="task").bind(),
             start_time=time.monotonic(),
             stdin=None,  # type: ignore[arg-type]  # send_msg is overridden
-            client=task["client"],
+            client=workload.client,
             subprocess_schema_version=schema_version,
-            subprocess_logs_to_stdout=bool(task["subprocess_logs_to_stdout"]),
+            subprocess_logs_to_stdout=bool(workload.subprocess_logs_to_stdout),
         )
         self.selector.close()  # The host has its own selector.
-        self._task = task
+        self._workload = workload
         self._kill_tree = kill_tree
         self._set_deadline = set_deadline
         # Use a list because setting undeclared attributes on an attrs class is slow.
@@ -122,10 +123,11 @@ class TaskSupervisor(ActivitySubprocess):
         self._argument_names: tuple[str, ...] = ()
         self.log_message = build_log_writer(self._get_target_loggers())
         self._lookups = Lookups(self.log_message)
+        self._result_lengths = ResultLengths(workload.ti)
         self._xcom_backend: XComBackend | None = None
         if use_xcom_backend and (backend := get_custom_xcom_backend()):
             self._xcom_backend = XComBackend(
-                backend, task["what"], self.log_message, keep_alive or self.keep_task_alive
+                backend, workload.ti, self.log_message, keep_alive or self.keep_task_alive
             )
 
     # -- start
@@ -137,10 +139,10 @@ class TaskSupervisor(ActivitySubprocess):
         :raises Exception: If the API server returns an error. The process tree is killed first.
         """
         self._on_child_started(
-            ti=self._task["what"],
-            dag_rel_path=self._task["dag_rel_path"],
-            bundle_info=self._task["bundle_info"],
-            sentry_integration=self._task["sentry_integration"],
+            ti=self._workload.ti,
+            dag_rel_path=self._workload.dag_rel_path,
+            bundle_info=self._workload.bundle_info,
+            sentry_integration=self._workload.sentry_integration,
         )
         self._last_heartbeat_attempt = time.monotonic()  # Starting the task counts as a heartbeat.
         body: dict[str, Any] = {}
@@ -159,7 +161,7 @@ class TaskSupervisor(ActivitySubprocess):
 
     def clear_xcoms(self, details: Mapping[str, Any]) -> None:
         """Delete the XComs of earlier attempts, which Airflow's SDKs expect the supervisor to do."""
-        ti = self._task["what"]
+        ti = self._workload.ti
         context = details.get("ti_context") or {}
         for key in context.get("xcom_keys_to_clear") or ():
             task_key = {name: getattr(ti, name) for name in ("dag_id", "run_id", "task_id", "map_index")}
@@ -172,10 +174,13 @@ class TaskSupervisor(ActivitySubprocess):
             context["xcom_keys_to_clear"] = []
 
     def _prepare_ti_context(self, ti: Any, ti_context: Any) -> Any:
-        """Record the stub's argument names, which Airflow 3.4 sends only in its newest schema."""
+        """Record the run's team and the stub's argument names, which older schemas do not have."""
         bindings = [binding.root for binding in ti_context.arg_bindings or ()]
         self._argument_names = tuple(str(binding.name) for binding in bindings)
         self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
+        self._lookups.team_name = get_secrets_team(ti_context.dag_run)
+        if self._xcom_backend is not None:
+            self._xcom_backend.team_name = self._lookups.team_name
         return ti_context
 
     @property
@@ -205,15 +210,13 @@ class TaskSupervisor(ActivitySubprocess):
 
     def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
-
-        def forward(request: Any) -> Reply:
-            return self._forward_request(request, request_id, carrier)
-
-        if self._xcom_backend is None:
-            return self._lookups.answer_request(model, forward)
-        return self._lookups.answer_request(
-            model, functools.partial(self._xcom_backend.answer_request, forward=forward)
-        )
+        forward = functools.partial(self._forward_request, request_id=request_id, carrier=carrier)
+        length = self._result_lengths.measure_result(model)
+        if length is not None:
+            forward = functools.partial(forward_with_length, length=length, forward=forward)
+        if self._xcom_backend is not None:
+            forward = functools.partial(self._xcom_backend.answer_request, forward=forward)
+        return self._lookups.answer_request(model, forward)
 
     def _forward_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         self._replies.clear()

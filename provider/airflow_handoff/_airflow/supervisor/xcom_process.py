@@ -19,15 +19,18 @@ if TYPE_CHECKING:
     from multiprocessing.connection import Connection
 
 
-def serve_backend_calls(channel: Connection, worker_pid: int) -> None:
+def serve_backend_calls(channel: Connection, worker_pid: int, team_name: str | None) -> None:
     """
     Answer calls until the channel is closed.
 
     :param worker_pid: The PID of the parent process.
+    :param team_name: The team whose secrets the backend reads, if Airflow supports that.
     """
     _detach_from_worker(channel, worker_pid)
-    from airflow.sdk.execution_time import task_runner
+    from airflow.sdk.execution_time import context, task_runner
 
+    if team_name:
+        context.set_current_team_name(team_name)
     task_runner.SUPERVISOR_COMMS = _ParentComms(channel)  # type: ignore[assignment]
     while True:
         function_name, arguments = channel.recv()

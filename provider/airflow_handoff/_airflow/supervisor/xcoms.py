@@ -55,6 +55,8 @@ class XComBackend:
         self._log_message = log_message
         self._keep_alive = keep_alive
         self._process: tuple[int, Connection] | None = None
+        #: The team whose connections and Variables the backend reads.
+        self.team_name: str | None = None
 
     def answer_request(self, request: Any, forward: RequestForwarder) -> Reply:
         """
@@ -101,7 +103,7 @@ class XComBackend:
         """Call a function of ``xcom_process``, and forward its requests for connections and Variables."""
         try:
             if self._process is None:
-                self._process = _fork_backend_process()
+                self._process = _fork_backend_process(self.team_name)
             _pid, channel = self._process
             channel.send((function_name, arguments))
             while self._keep_alive():
@@ -132,7 +134,7 @@ class XComBackend:
                 os.waitpid(pid, 0)
 
 
-def _fork_backend_process() -> tuple[int, Connection]:
+def _fork_backend_process(team_name: str | None) -> tuple[int, Connection]:
     # ``multiprocessing.Process`` cannot be used, because the workers of some executors are daemon processes.
     from multiprocessing import Pipe
 
@@ -144,6 +146,6 @@ def _fork_backend_process() -> tuple[int, Connection]:
         if pid := os.fork():
             return pid, parent_end
         try:
-            serve_backend_calls(child_end, worker_pid)
+            serve_backend_calls(child_end, worker_pid, team_name)
         finally:
             os._exit(0)

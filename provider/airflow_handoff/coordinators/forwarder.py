@@ -39,9 +39,9 @@ class AirflowRequest(Request, frozen=True, kw_only=True):
     model: Any
 
 
-class AirflowSupervisor:
+class AirflowForwarder:
     """
-    The :class:`~airflow_handoff.coordinators.run.Supervisor` for tasks that run in Airflow.
+    The :class:`~airflow_handoff.coordinators.run.ProgramHandler` for tasks that run in Airflow.
 
     :param airflow: Handles the requests.
     :param telemetry: Collects telemetry.
