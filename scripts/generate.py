@@ -23,6 +23,7 @@ from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.manifest import SCHEMA_FILE, build_json_schema
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl import export
+from airflow_handoff.hitl.intake import Intake, TaskPhase, decide_intake
 from airflow_handoff.hitl.policy import APPROVAL_ONLY, ApprovalPolicy
 from airflow_handoff.wire.limits import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
 from airflow_handoff.wire.messages import REQUESTS
@@ -523,6 +524,30 @@ def patches(reach: str) -> str:
     return "\n".join(lines) + "\n"
 
 
+def render_intake_table() -> str:
+    """Return what happens to an answer in each phase of its task."""
+    labels = {
+        Intake.SAVE: "Saved",
+        Intake.DELAY_WHILE_RUNNING: "Delayed",
+        Intake.DELAY_WHILE_COUNTING: "Delayed",
+        Intake.REFUSE_CLOSED: "Refused",
+        Intake.REFUSE_LATE: "Refused",
+        Intake.REFUSE_PAUSED: "Turned away",
+    }
+    columns = {"In time": {}, "In time, Dag paused": {"is_paused": True}, "Late": {"is_late": True}}
+    lines = [f"| Situation | {' | '.join(columns)} |", "|---" * (len(columns) + 1) + "|"]
+    for phase in TaskPhase:
+        cells = []
+        for facts in columns.values():
+            label = labels[decide_intake(phase, **facts)]
+            vote_label = labels[decide_intake(phase, **facts, is_partial_vote=True)]
+            if vote_label != label:
+                label += f" (partial vote: {vote_label.lower()})"
+            cells.append(label)
+        lines.append(f"| {phase.value} | {' | '.join(cells)} |")
+    return "\n".join(lines) + "\n"
+
+
 def differences() -> str:
     """Return the list of differences that the differential test allows."""
     entries = yaml.safe_load((ROOT / "tests" / "system" / "differential" / "expected.yaml").read_text())
@@ -692,6 +717,7 @@ def outputs() -> dict[Path, str]:
                 column for name, column in export.CHANGE_COLUMNS.items() if name not in export.COLUMNS
             ),
         },
+        "reference/answers.md": {"intake": render_intake_table()},
         "reference/operators.md": {"operators": operators()},
         "language-sdks/compatibility-matrix.md": {"operations": operations(), "dimensions": dimensions()},
         "reference/native-dags.md": {"options": options_table()},

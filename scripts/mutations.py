@@ -59,8 +59,8 @@ MUTATIONS = {
     ),
     "retry-taken-for-clear": ("if attempt.max_tries != previous.max_tries or", "if attempt.max_tries or"),
     "answer-refused-while-counting": (
-        "if request.vote_being_counted is not None:\n            return _D",
-        "if False:\n            return _D",
+        "if self.vote_being_counted is not None:\n            return TaskPhase",
+        "if False:\n            return TaskPhase",
     ),
     # Order and deadline
     "tickets-ignored": (
@@ -68,7 +68,8 @@ MUTATIONS = {
         "if True:",
     ),
     "late-answer-accepted": ("deadline is not None and submission.arrived_at > deadline", "False"),
-    "timeout-ignores-tickets": ("if not plugin_calls.has_delayed_answers(ti):", "if True:"),
+    "timeout-ignores-tickets": ('if unprocessed.get("tickets"):', "if False:"),
+    "timeout-overrules-users": ("if not overruled_users:", "if True:"),
     # Skipping
     "majority-is-one": ("instances // 2 + 1", "1"),
     "rejection-skips-first-index": (

@@ -21,7 +21,7 @@ from airflow.sdk import DAG, Param
 from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome
 from msgspec.structs import replace
 
-from airflow_handoff.hitl import verdict
+from airflow_handoff.hitl import validation, verdict
 from airflow_handoff.hitl.policy import EscalationStep, Group
 from airflow_handoff.hitl.question import Answer, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
@@ -36,8 +36,8 @@ OPERATORS = {
 }
 #: The name of a step's result in a case, by the type of the decision.
 WORDS = {
-    verdict.Accepted: "answered",
-    verdict.Refused: "refused",
+    validation.Accepted: "answered",
+    validation.Refused: "refused",
     verdict.Counted: "counted",
     verdict.Approved: "approved",
     verdict.Rejected: "rejected",
@@ -165,11 +165,11 @@ def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
             person = Respondent(id=step.who, name=step.who)
             answer = step.answer.model_copy(update={"respondent": person, "responded_at": now})
         if step.expected.get("by") == "api-server":
-            yield Turn(step, state, answer, verdict.Refused((), cause="person"), state)
+            yield Turn(step, state, answer, validation.Refused((), cause="person"), state)
             continue
         decided = verdict.evaluate_event(state, answer, now)
         assert word(state, decided) == step.expected["is"], decided
-        if isinstance(decided, verdict.Refused):
+        if isinstance(decided, validation.Refused):
             decided = replace(decided, answer=answer)
             assert step.expected["says"] in " ".join(decided.reasons)
             assert decided.cause == step.expected.get("because", "answer")
@@ -195,7 +195,7 @@ def turns(case: Mapping[str, Any], state: RequestState) -> Iterator[Turn]:
 
 def word(state: RequestState, decided: verdict.Decision) -> str:
     """Return what a case calls a decision; the one answer to an approval without a policy is its outcome."""
-    if isinstance(decided, verdict.Accepted) and state.kind == "approval":
+    if isinstance(decided, validation.Accepted) and state.kind == "approval":
         return "approved" if decided.answer.approved else "rejected"
     return WORDS[type(decided)]
 
@@ -224,6 +224,7 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
         notified.clear()
         # Only who tells knows who has heard.
         state = turn.state.model_copy(update={"notified": suspended_with(suspended).notified})
+        state = state.model_copy(update={"wakes_at": verdict.find_next_timer(state)})
         suspended = driver.resume_with(task, {**suspended.kwargs, **state.to_kwargs(), "event": event(turn)})
         assert sorted(notified) == turn.step.expected.get("tells", [])
         if turn.step.expected["is"] in ENDS:

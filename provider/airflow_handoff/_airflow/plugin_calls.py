@@ -40,6 +40,19 @@ class RequesterInfo(TypedDict):
     name: str | None
 
 
+class UnprocessedAnswers(TypedDict, total=False):
+    """The answers that a task has not seen. API servers before 0.6 send only ``tickets``."""
+
+    #: How many are waiting to be saved, or are saved and have not been delivered.
+    tickets: int
+    #: Whether the HITL row has a user's answer.
+    is_in_row: bool
+    #: The users who sent an answer to the current question in time, and have had none saved.
+    turned_away: list[str]
+    #: The users who rejected an earlier attempt, or were turned away from it.
+    earlier_objectors: list[str]
+
+
 def fetch_attempts(ti: Any) -> AttemptsInfo | None:
     """Describe the task's attempts, or return ``None`` without the plugin."""
     reply: AttemptsInfo | None = comms.pull_from_database(ti, Call.ATTEMPTS)
@@ -51,10 +64,10 @@ def is_start_check_enabled(ti: Any) -> bool:
     return comms.pull_from_database(ti, Call.CHECKS_STARTS) is True
 
 
-def has_delayed_answers(ti: Any) -> bool:
-    """Return whether an answer holds a ticket for this attempt."""
-    reply = comms.pull_from_database(ti, Call.DELAYED_ANSWERS)
-    return isinstance(reply, dict) and bool(reply.get("tickets"))
+def fetch_unprocessed_answers(ti: Any) -> UnprocessedAnswers:
+    """Describe the answers that the task has not seen. The result is empty without the plugin."""
+    reply: UnprocessedAnswers | None = comms.pull_from_database(ti, Call.DELAYED_ANSWERS)
+    return reply if isinstance(reply, dict) else {}
 
 
 def fetch_requester(ti: Any) -> RequesterInfo | None:

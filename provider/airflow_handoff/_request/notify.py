@@ -85,9 +85,18 @@ class Notifications:
             list(self._call_notifiers(context, editors.values(), update=True))
 
     def announce_outcome(
-        self, state: RequestState, outcome: str, answer: Answer | None, *, timedout: bool
+        self,
+        state: RequestState,
+        outcome: str,
+        answer: Answer | None,
+        *,
+        timedout: bool,
+        explanation: str = "",
     ) -> None:
-        """Announce the outcome."""
+        """Announce the outcome.
+
+        :param explanation: Why a timeout did not apply the default.
+        """
         facts: dict[str, Any] = {
             "outcome": outcome,
             "by": None,
@@ -96,6 +105,8 @@ class Notifications:
             "said": outcomes.describe_outcome(state, outcome, answer, timedout=timedout),
             "chosen": [],
         }
+        if explanation:
+            facts["explanation"] = explanation
         if answer is not None:
             facts.update(
                 values=answer.params_input, comment=answer.comment, chosen=list(answer.chosen_options)
@@ -189,7 +200,7 @@ class Notifications:
             should_retry |= error is not None and not is_permanent
         if event in _NOTIFIER_FIELD_BY_EVENT:
             return state
-        state = state.model_copy(update={"threads": threads, "slack_members": tuple(sorted(members))})
+        state = transitions.record_messages(state, threads, members)
         return self._record_deliveries(state, delivery_errors, should_retry=should_retry)
 
     def _record_deliveries(

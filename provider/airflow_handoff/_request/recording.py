@@ -26,12 +26,18 @@ def record_outcome(
     answer: Answer | None,
     *,
     timedout: bool,
+    explanation: str = "",
 ) -> None:
-    """Write the outcome to XComs, the run's note, the metrics and the trace."""
+    """Write the outcome to XComs, the run's note, the metrics and the trace.
+
+    :param explanation: Why a timeout did not apply the default.
+    """
     ti = context["ti"]
     pushed_answer = answer if request_args.do_xcom_push else None
     record = outcomes.build_record(state, outcome, code, pushed_answer, timedout=timedout)
     record["voters"] = outcomes.list_voters(state, answer)
+    if explanation:
+        record["explanation"] = explanation
     # The audit log needs the result if it may differ from the one that the API server has seen, if any.
     is_decided_by_rule = outcome.endswith("_by_rule")
     if state.result is not None and (state.result.edited or state.table or is_decided_by_rule):
@@ -46,7 +52,17 @@ def record_outcome(
     )
     ti.xcom_push(key=keys.XCom.OUTCOME, value=record)
     if comms.has_custom_xcom_backend():
-        names = ("approval_key", "outcome", "code", "subject", "timedout", "voters", "result", "attachments")
+        names = (
+            "approval_key",
+            "outcome",
+            "code",
+            "subject",
+            "timedout",
+            "voters",
+            "result",
+            "attachments",
+            "explanation",
+        )
         summary = {name: record[name] for name in names if name in record}
         comms.push_to_database(ti, keys.XCom.OUTCOME_SUMMARY, summary)
     if request_args.note_on_run:

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff.hitl.digest import V2_PREFIX
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import Delegation, RequestState
-from airflow_handoff.hitl.verdict import Accepted, Counted, evaluate_event
+from airflow_handoff.hitl.validation import Accepted
+from airflow_handoff.hitl.verdict import Counted, evaluate_event
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from airflow_handoff._airflow import plugin_calls, traces
 from airflow_handoff._request import (
     arguments,
-    delayed,
     exclusions,
     opening,
     outcomes,
@@ -44,19 +43,18 @@ from airflow_handoff._store import variables
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowSkipException
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl import delegation, events, transitions
+from airflow_handoff.hitl import delegation, events, timeouts, transitions
 from airflow_handoff.hitl.annotations import Notifier
 from airflow_handoff.hitl.fields import display
 from airflow_handoff.hitl.question import APPROVE, APPROVED_OUTCOMES, REJECT, Answer, Question
 from airflow_handoff.hitl.state import MAX_INVALID_ANSWERS, Delegation, InvalidAnswer, RequestState
+from airflow_handoff.hitl.validation import Accepted, Refused, validate_defaults
 from airflow_handoff.hitl.verdict import (
-    Accepted,
     Approved,
     Corrected,
     Counted,
     Decision,
     Escalate,
-    Refused,
     Rejected,
     Remind,
     RetryNotifications,
@@ -64,7 +62,6 @@ from airflow_handoff.hitl.verdict import (
     TimedOut,
     apply_decision,
     evaluate_event,
-    validate_defaults,
 )
 from airflow_handoff.hitl.votes import compute_progress
 
@@ -172,7 +169,7 @@ class RequestRunner:
         may_have_notifiers = self.arguments.notifiers or self.policy.callables
         if may_have_notifiers and self._began_before:
             threads = plugin_calls.fetch_notification_threads(self.context["ti"])
-            state = state.model_copy(update={"threads": threads})
+            state = transitions.restore_threads(state, threads)
         self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
         if state.policy is None:
@@ -185,9 +182,10 @@ class RequestRunner:
             return self.open_unless_answered(state)
         return self._recover_votes(state)
 
-    def _is_plugin_loaded(self) -> bool:
-        """Probe the API server with a call that only the plugin answers."""
-        return bool(plugin_calls.fetch_attempts(self.context["ti"]))
+    def _can_rewrite_row(self) -> bool:
+        """Return whether writing the row loses no answer. With the plugin, none arrives while this runs."""
+        unprocessed = plugin_calls.fetch_unprocessed_answers(self.context["ti"])
+        return bool(unprocessed) and not unprocessed.get("is_in_row")
 
     def _recover_votes(self, state: RequestState) -> Any:
         """Count the votes of earlier attempts, and open the request unless they decide it."""
@@ -297,11 +295,11 @@ class RequestRunner:
         if state.question.assigned_users:
             all_delegations = delegation.parse_delegations(variables.read_in_task(delegation.VARIABLE))
             delegations = delegation.select_for_request(all_delegations, state, utcnow())
-            # The inbox finds delegates through the row. With the plugin, no answer arrives while this runs.
+            # The inbox finds delegates through the row.
             if not write and set(delegations) != set(state.delegations):
-                write = self._is_plugin_loaded()
+                write = self._can_rewrite_row()
             reassignments = state.reassignments or self._fetch_reassignments()
-            state = state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
+            state = transitions.replace_delegates(state, delegations, reassignments)
         self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
         selected_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)
@@ -311,6 +309,8 @@ class RequestRunner:
         self.notifications.update_messages(state)
         if not self._has_fixed_deadline:
             state = transitions.extend_deadline(state, utcnow() - notifying_started_at)
+        if transitions.is_opening_overdue(state, utcnow()):
+            self.log.warning("The due date %s has passed, so nobody can answer this request.", state.deadline)
         resumed_by_server = False
         params = self.task._expose_question(state)  # The deadline may have changed.
         if write:
@@ -340,9 +340,8 @@ class RequestRunner:
         if state is None:  # The standard provider's operator suspended the task with the same question.
             state = self.task._create_state(self)
             deadline = self.arguments.compute_deadline(self.context["ti"].start_date)
-            state = state.model_copy(
-                update={"row_people": state.question.assigned_users, "deadline": deadline}
-            )
+            state = transitions.set_deadline(state, deadline)
+            state = transitions.record_row_assignees(state, state.question.assigned_users)
         self.task._expose_question(state)
         self.notifications.remember_threads(state)
         self._skip_if_superseded(state)
@@ -361,12 +360,9 @@ class RequestRunner:
                     return self._count_vote_or_suspend(state, decision)
                 return DecidedRequest(state, decision.answer)
             case TimedOut():
-                if postponed := delayed.postpone_timeout(state, self.context["ti"], self.log):
-                    # Writing the row removes the defaults with which Airflow has answered.
-                    self.open_and_suspend(
-                        postponed, notifiers=(), write=isinstance(resume_event, events.DefaultsApplied)
-                    )
-                return self._handle_timeout(apply_decision(state, decision, utcnow()), event)
+                return self._time_out(
+                    state, event, has_defaults_in_row=isinstance(resume_event, events.DefaultsApplied)
+                )
             case events.Withdrawn(by=requester, note=note):
                 self.task.hitl_summary_extra["error_type"] = event["error_type"]
                 withdrawal = Answer(chosen_options=(), respondent=requester, comment=note)
@@ -382,7 +378,7 @@ class RequestRunner:
         """Act on a timer or a change of assignees, without overwriting an answer that has just arrived."""
         self.log_progress(state)
         previous_rules = state.policy
-        state = self.refresh_assignees(state.model_copy(update={"progress": ()}))
+        state = self.refresh_assignees(transitions.clear_progress(state))
         notifiers: Sequence[Notifier] = ()
         match decision:
             case Escalate():
@@ -394,10 +390,39 @@ class RequestRunner:
                     self.notifications.note = decision.note
                 notifiers = self.notifications.get_escalation_notifiers(range(state.level))
         # The user who caused the lookup is waiting for the row to list them.
-        write = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
-        self.open_and_suspend(state, notifiers=notifiers, write=write)
+        has_new_assignees = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
+        self.open_and_suspend(state, notifiers=notifiers, write=has_new_assignees and self._can_rewrite_row())
 
-    def _handle_timeout(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
+    def _time_out(
+        self, state: RequestState, event: Mapping[str, Any], *, has_defaults_in_row: bool
+    ) -> DecidedRequest:
+        """Apply the timeout, unless that could overrule an answer.
+
+        :param has_defaults_in_row: Whether Airflow has answered with the defaults, which a write removes.
+        """
+        if timeouts.is_woken_before_deadline(state):
+            self.log.info("Suspending once more, so that Airflow delivers any answer that was saved in time.")
+            self.open_and_suspend(state, notifiers=(), write=has_defaults_in_row)
+        unprocessed = plugin_calls.fetch_unprocessed_answers(self.context["ti"])
+        if unprocessed.get("tickets"):
+            self.log.info("The deadline has passed, but an answer that arrived in time is waiting.")
+            postponed = transitions.postpone_timeout(state, utcnow())
+            write = has_defaults_in_row and not unprocessed.get("is_in_row")
+            self.open_and_suspend(postponed, notifiers=(), write=write)
+        state = apply_decision(state, TimedOut(), utcnow())
+        overruled_users = timeouts.find_overruled_users(
+            state, unprocessed.get("turned_away", ()), unprocessed.get("earlier_objectors", ())
+        )
+        if not overruled_users:
+            return self._apply_timeout_action(state, event)
+        if has_defaults_in_row:
+            self._write_row(state, self.task._expose_question(state))
+        explanation = timeouts.describe_overruled_users(state, overruled_users)
+        self.task.hitl_summary_extra["error_type"] = "timeout"
+        self.report_outcome(state, "timed_out", HumanTimeout.__name__, timedout=True, explanation=explanation)
+        raise HumanTimeout(state.approval_key, explanation)
+
+    def _apply_timeout_action(self, state: RequestState, event: Mapping[str, Any]) -> DecidedRequest:
         """Apply ``on_timeout`` or the defaults."""
         action = state.policy.on_timeout if state.policy else None
         if "error" in event:
@@ -453,8 +478,8 @@ class RequestRunner:
         if digest and state_with_votes.has_digest(digest):
             state = state_with_votes
         invalid_answers = tuple(InvalidAnswer.model_validate(record) for record in invalid_records or ())
-        deadline = self.arguments.compute_deadline(ti.start_date)
-        state = state.model_copy(update={"refused": invalid_answers, "deadline": deadline})
+        state = transitions.restore_invalid_answers(state, invalid_answers)
+        state = transitions.set_deadline(state, self.arguments.compute_deadline(ti.start_date))
         self.discard_answer_and_reopen(state, Refused((f"the form input cannot be stored: {reason}.",)))
 
     def discard_answer_and_reopen(self, state: RequestState, verdict: Refused) -> NoReturn:
@@ -511,14 +536,27 @@ class RequestRunner:
         answer: Answer | None = None,
         *,
         timedout: bool = False,
+        explanation: str = "",
     ) -> None:
-        """Record the outcome and send notifications. Must be called before raising."""
+        """Record the outcome and send notifications. Must be called before raising.
+
+        :param explanation: Why a timeout did not apply the default.
+        """
         recording.record_outcome(
-            self.arguments, self.context, state, outcome, code, answer, timedout=timedout
+            self.arguments,
+            self.context,
+            state,
+            outcome,
+            code,
+            answer,
+            timedout=timedout,
+            explanation=explanation,
         )
         if self.policy.fields.get("supersede") and outcome in APPROVED_OUTCOMES:
             superseding.cancel_older_requests(self.context["ti"], state.approval_key)
-        self.notifications.announce_outcome(state, outcome, answer, timedout=timedout)
+        self.notifications.announce_outcome(
+            state, outcome, answer, timedout=timedout, explanation=explanation
+        )
 
     # -- votes
 
@@ -558,7 +596,7 @@ class RequestRunner:
         revised_fields = revision.said() if isinstance(revision, QuestionChange) else {}
         if "attachments" in revised_fields:
             attachments = uploads.store_attachments(self.context["ti"], revised_fields["attachments"])
-            state = state.model_copy(update={"attachments": attachments})
+            state = transitions.replace_attachments(state, attachments)
         revised_state = self.task._apply_revision(self, state, revision)
         new_question = revised_state.question
         options = state.question.options
@@ -570,14 +608,9 @@ class RequestRunner:
             raise InvalidQuestion(" ".join(problems))
         state = apply_decision(state, replace(verdict, question=question), utcnow())
         if revised_state.held is not None:
-            update = {
-                "result": revised_state.result,
-                "result_round": state.round,
-                "attachments": revised_state.attachments,
-            }
-            state = state.model_copy(update=update).replace_question(question, held=revised_state.held)
+            state = transitions.adopt_revised_result(state, revised_state, question)
         self.log.info("Changes were requested. Starting round %d.", state.round)
-        return state.model_copy(update={"deadline": self.arguments.compute_deadline()})
+        return transitions.set_deadline(state, self.arguments.compute_deadline())
 
     def refresh_assignees(self, state: RequestState) -> RequestState:
         """Call the resolver again and add any new users.
@@ -587,7 +620,7 @@ class RequestRunner:
         current_rules = state.policy
         if current_rules is None or not self.policy.has_resolver:
             return state
-        state = state.model_copy(update={"people_at": utcnow()})
+        state = transitions.record_resolver_call(state, utcnow())
         try:
             latest_rules = policy.resolve_policy(self.policy, vars(self.arguments), current_rules.excluded)
             rules = current_rules.joined_by(latest_rules)

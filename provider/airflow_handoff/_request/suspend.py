@@ -20,10 +20,7 @@ from airflow_handoff.hitl.question import RESUMES_KEY, Respondent
 from airflow_handoff.hitl.state import (
     RequestState,
 )
-from airflow_handoff.hitl.verdict import (
-    Accepted,
-    validate_defaults,
-)
+from airflow_handoff.hitl.validation import Accepted, validate_defaults
 from airflow_handoff.hitl.votes import compute_progress
 
 if TYPE_CHECKING:
@@ -64,7 +61,7 @@ def write_row(
         )
     row_users = getattr(row, "assigned_users", None) or ()
     row_people = tuple(Respondent(id=user.id, name=user.name) for user in row_users)
-    state = state.model_copy(update={"row_people": row_people, "admitted": ()})
+    state = transitions.record_row_assignees(state, row_people)
     return state, RESUMES_KEY in (getattr(row, "params", None) or {})
 
 

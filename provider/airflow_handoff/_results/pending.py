@@ -13,7 +13,7 @@ from airflow_handoff._results.values import build_diff, is_frame
 from airflow_handoff.hitl.fields import resolve_field_type
 from airflow_handoff.hitl.question import FormField, to_field_name
 from airflow_handoff.hitl.tables.review import Patch, Review, Row
-from airflow_handoff.hitl.verdict import MAX_REASONS
+from airflow_handoff.hitl.validation import MAX_REASONS
 
 
 @dataclass(frozen=True, eq=False)

@@ -409,7 +409,10 @@ class FilePart(Details):
 
 
 class Ticket(Details):
-    """Takes, renews or releases the place of a delayed answer. Times are those of ``tickets.Ticket``."""
+    """Takes, renews or releases the place of a delayed answer. Times are those of ``tickets.Ticket``.
+
+    :param question_number: The round or ``ask()`` call that the answer was meant for.
+    """
 
     event = Event.TICKET
 
@@ -418,6 +421,8 @@ class Ticket(Details):
     arrived_at: AwareDatetime | None = None
     expires: float = 0
     released: bool = False
+    respondent: User | None = None
+    question_number: int = 1
 
 
 def _walk_subclasses(model: type[Details]) -> Iterable[type[Details]]:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow import settings
 from airflow.models.taskinstance import TaskInstance as TI
@@ -39,6 +39,21 @@ _REQUESTS_PER_BATCH = 200
 def is_sqlite() -> bool:
     """Return whether the database is SQLite, which allows only one writer."""
     return settings.engine is not None and settings.engine.dialect.name == "sqlite"
+
+
+def list_woken_states() -> tuple[str, ...]:
+    """Return the states of a resumed task in which its resume event can still be replaced.
+
+    A worker reads the event when it starts the task, and locks the task's row for that, except on SQLite.
+    """
+    return ("scheduled",) if is_sqlite() else ("scheduled", "queued")
+
+
+def _is_still_waiting(task: AnyRow, record: RequestRecord) -> bool:
+    """Return whether a locked task is still suspended, or still waiting for a worker, as in *record*."""
+    if record.state in list_woken_states():
+        return task.state in list_woken_states()
+    return task.state in SUSPENDED_STATES
 
 
 def _take_write_lock(session: Session, ti_ids: Sequence[Any]) -> None:
@@ -90,7 +105,7 @@ def lock_pending_request(session: Session, record: RequestRecord) -> HITLDetail 
     ti_id = to_id_column_type(HITLDetail.ti_id, record.ti_id)
     _take_write_lock(session, [ti_id])
     task = _lock_task(session, to_id_column_type(TI.id, record.ti_id))
-    if task is None or task.state not in SUSPENDED_STATES or task.next_kwargs != record.next_kwargs:
+    if task is None or not _is_still_waiting(task, record) or task.next_kwargs != record.next_kwargs:
         return None
     detail: HITLDetail | None = session.scalar(
         select(HITLDetail).where(HITLDetail.ti_id == ti_id).with_for_update(of=HITLDetail)
@@ -186,13 +201,21 @@ class ValidAnswer:
     ticket_key: str | None = None
 
 
-def store_answers(answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]) -> list[datetime | str]:
+class Conflict(NamedTuple):
+    """An answer was not stored, because its request has changed since it was validated."""
+
+    reason: str
+
+
+def store_answers(
+    answers: Sequence[ValidAnswer], trigger_classes: Sequence[str]
+) -> list[datetime | Conflict]:
     """Store answers with their audit log entries and resume their tasks, in one transaction.
 
     An answer is stored only if its locked request is exactly the one that it was validated against, and
     no earlier answer holds a ticket.
 
-    :returns: For each answer, its timestamp or the reason why it was not stored.
+    :returns: For each answer, its timestamp or why it was not stored.
     """
     from airflow.models.hitl import HITLDetail
 
@@ -224,16 +247,16 @@ def _store_answer(
     detail: HITLDetail | None,
     queued_tickets: Sequence[tickets.Ticket],
     trigger_classes: Sequence[str],
-) -> datetime | str:
-    if locked_task is None or locked_task.state not in SUSPENDED_STATES or detail is None:
-        return "This request is no longer open: its task is not waiting."
+) -> datetime | Conflict:
+    if locked_task is None or not _is_still_waiting(locked_task, answer.record) or detail is None:
+        return Conflict("This request is no longer open: its task is not waiting.")
     if detail.responded_at is not None:
-        return "This request has already been answered."
+        return Conflict("This request has already been answered.")
     row = answer.record.row
     if locked_task.next_kwargs != answer.record.next_kwargs or (row and row.created_at != detail.created_at):
-        return "This request was asked again while it was answered."
+        return Conflict("This request was asked again while it was answered.")
     if queued_tickets and queued_tickets[0].key != answer.ticket_key:
-        return "An earlier answer to this request is waiting to be saved."
+        return Conflict("An earlier answer to this request is waiting to be saved.")
     if answer.ticket_key is not None:
         session.add(tickets.build_release_entry(answer.record, answer.username, answer.ticket_key))
     has_new_kwargs = answer.kwargs is not answer.record.next_kwargs
@@ -250,7 +273,9 @@ def _store_answer(
         session.add(
             audit_log.build_entry(timestamped_details, answer.record, answer.username, answer.display_name)
         )
-    if HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes):
+    if locked_task.state not in SUSPENDED_STATES:
+        _replace_event_with_answer(session, task, detail)
+    elif HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes):
         _resume_with_answer(session, task, detail)
     return answered_at
 
@@ -277,6 +302,15 @@ def _resume_with_answer(session: Session, task: Any, detail: HITLDetail) -> None
     handle_event_submit(event, task_instance=task, session=session)
 
 
+def _replace_event_with_answer(session: Session, task: Any, detail: HITLDetail) -> None:
+    """Airflow schedules the task again, which would keep a worker that is on its way from starting it."""
+    state = task.state
+    scheduled_at = task.scheduled_dttm
+    _resume_with_answer(session, task, detail)
+    task.state = state
+    task.scheduled_dttm = scheduled_at
+
+
 def can_resume_with_event() -> bool:
     """Return whether :func:`resume_with_event` works with this Airflow version and database."""
     return HAS_AWAITING_INPUT or not is_sqlite()
@@ -285,9 +319,9 @@ def can_resume_with_event() -> bool:
 def resume_with_event(
     record: RequestRecord, event: Mapping[str, Any], trigger_classes: Sequence[str]
 ) -> bool:
-    """Resume the task of a pending request with *event* instead of an answer, and return whether it was."""
+    """Resume a suspended task with *event* instead of an answer, and return whether it was."""
     with create_session(scoped=False) as session:
-        if lock_pending_request(session, record) is None:
+        if record.state not in SUSPENDED_STATES or lock_pending_request(session, record) is None:
             return False
         task = session.get(TI, to_id_column_type(TI.id, record.ti_id))
         if task is None or not (HAS_AWAITING_INPUT or _can_bypass_trigger(session, task, trigger_classes)):

@@ -1,8 +1,8 @@
 """Tickets: audit log entries that hold the place of a delayed answer.
 
-A ticket does not contain the answer, so losing one loses only the order. Entries are never changed: the
-latest one with a key renews or releases that ticket. Places and expiry use the database's clock, which all
-API servers share.
+A ticket does not contain the answer. One that expires without being released shows that its user was turned
+away. Entries are never changed: the latest one with a key renews or releases that ticket. Places and expiry
+use the database's clock, which all API servers share.
 """
 
 from __future__ import annotations
@@ -39,11 +39,13 @@ class Ticket(NamedTuple):
     :param place: When it arrived, by the database's clock.
     :param key: Identifies the user and the content of the answer.
     :param arrived_at: When it arrived, by the API server's clock. This is compared with the deadline.
+    :param question_number: The round or ``ask()`` call that was open then.
     """
 
     place: float
     key: str
     arrived_at: datetime
+    question_number: int
 
 
 def read_tickets(record: RequestRecord) -> list[Ticket]:
@@ -68,7 +70,9 @@ def read_tickets_by_attempt(session: Session, records: Sequence[RequestRecord]) 
         if details.released or details.arrived_at is None or details.expires <= float(now):
             attempt_tickets.pop(details.key, None)
         else:
-            attempt_tickets[details.key] = Ticket(details.place, details.key, details.arrived_at)
+            attempt_tickets[details.key] = Ticket(
+                details.place, details.key, details.arrived_at, details.question_number
+            )
     return {record.ti_id: sorted(tickets_by_attempt[record.ti_id].values()) for record in records}
 
 
@@ -78,11 +82,11 @@ def read_database_time() -> float:
         return float(session.scalar(select(_select_unix_time())))
 
 
-def write_ticket(record: RequestRecord, username: str, ticket: Ticket, expires: float) -> None:
+def write_ticket(
+    record: RequestRecord, username: str, respondent: entries.User, ticket: Ticket, expires: float
+) -> None:
     """Take or renew a ticket."""
-    details = entries.Ticket(
-        place=ticket.place, key=ticket.key, arrived_at=ticket.arrived_at, expires=expires
-    )
+    details = entries.Ticket(**ticket._asdict(), respondent=respondent, expires=expires)
     audit_log.append_entry(details, record, username)
 
 

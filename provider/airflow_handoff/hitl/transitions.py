@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from airflow_handoff.hitl.approvers import map_voters_to_delegators
+from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
-from airflow_handoff.hitl.question import Vote
-from airflow_handoff.hitl.state import RequestState, Undelivered
+from airflow_handoff.hitl.question import Question, Respondent, Vote
+from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, Undelivered
 from airflow_handoff.hitl.verdict import Counted, apply_decision, find_next_timer
 
 #: Retry delays for undelivered notifications.
 NOTIFY_RETRY_DELAYS = tuple(timedelta(minutes=minutes) for minutes in (1, 5, 30, 120, 480))
+#: How long a timeout waits for a delayed answer, whose client may be pausing between two tries.
+POSTPONE_TIMEOUT_BY = timedelta(seconds=15)
 
 
 def schedule_next_timer(state: RequestState, now: datetime, min_delay: timedelta) -> RequestState:
     """Start the timers if necessary, and schedule the next one no sooner than *min_delay* from now."""
-    if state.policy is not None and state.asked_at is None:
+    if state.asked_at is None and (state.policy is not None or is_opening_overdue(state, now)):
         state = state.model_copy(update={"asked_at": now})
     due = find_next_timer(state)
     if state.deadline and state.wakes_at and state.deadline <= now < state.wakes_at:
@@ -27,10 +30,74 @@ def schedule_next_timer(state: RequestState, now: datetime, min_delay: timedelta
     return state.model_copy(update={"wakes_at": due, "channel": None})
 
 
+def is_opening_overdue(state: RequestState, now: datetime) -> bool:
+    """Return whether a request is about to wait for the first time, although its deadline has passed."""
+    return state.wakes_at is None and state.deadline is not None and state.deadline <= now
+
+
+def postpone_timeout(state: RequestState, now: datetime) -> RequestState:
+    """Wait a little longer for an answer that arrived in time. The deadline for new answers stays."""
+    return state.model_copy(update={"wakes_at": now + POSTPONE_TIMEOUT_BY})
+
+
+def restore_threads(state: RequestState, threads: Mapping[str, str]) -> RequestState:
+    """Continue the notification threads of an earlier attempt."""
+    return state.model_copy(update={"threads": dict(threads)})
+
+
+def record_messages(
+    state: RequestState, threads: Mapping[str, str], slack_members: Iterable[tuple[str, str]]
+) -> RequestState:
+    """Record the messages that follow-ups reply to, and who can answer in Slack."""
+    return state.model_copy(update={"threads": dict(threads), "slack_members": tuple(sorted(slack_members))})
+
+
+def replace_delegates(
+    state: RequestState, delegations: tuple[Delegation, ...], reassignments: tuple[Delegation, ...]
+) -> RequestState:
+    """Replace who may answer on behalf of the assignees."""
+    return state.model_copy(update={"delegations": delegations, "reassignments": reassignments})
+
+
+def record_row_assignees(state: RequestState, assignees: tuple[Respondent, ...]) -> RequestState:
+    """Record the assignees of a newly written HITL row, for which nobody has been admitted yet."""
+    return state.model_copy(update={"row_people": assignees, "admitted": ()})
+
+
+def record_resolver_call(state: RequestState, now: datetime) -> RequestState:
+    """Record when the resolver was last called."""
+    return state.model_copy(update={"people_at": now})
+
+
+def clear_progress(state: RequestState) -> RequestState:
+    """Drop a callback's progress updates, once they are logged."""
+    return state.model_copy(update={"progress": ()})
+
+
+def restore_invalid_answers(state: RequestState, invalid_answers: tuple[InvalidAnswer, ...]) -> RequestState:
+    """Restore the invalid answers of a request whose resume kwargs were lost."""
+    return state.model_copy(update={"refused": invalid_answers})
+
+
+def replace_attachments(state: RequestState, attachments: tuple[File, ...]) -> RequestState:
+    """Replace the attachments. The digest changes with the next question."""
+    return state.model_copy(update={"attachments": attachments})
+
+
+def adopt_revised_result(state: RequestState, revised: RequestState, question: Question) -> RequestState:
+    """Show the result and the attachments of *revised* in the round that *state* has just started."""
+    updates = {"result": revised.result, "result_round": state.round, "attachments": revised.attachments}
+    return state.model_copy(update=updates).replace_question(question, held=revised.held)
+
+
+def set_deadline(state: RequestState, deadline: datetime | None) -> RequestState:
+    """Replace the deadline."""
+    return state.model_copy(update={"deadline": deadline})
+
+
 def extend_deadline(state: RequestState, extension: timedelta) -> RequestState:
     """Move the deadline, if there is one."""
-    deadline = state.deadline + extension if state.deadline else None
-    return state.model_copy(update={"deadline": deadline})
+    return set_deadline(state, state.deadline + extension if state.deadline else None)
 
 
 def add_recovered_vote(state: RequestState, counted: Counted, now: datetime) -> RequestState:

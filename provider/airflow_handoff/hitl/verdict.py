@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from datetime import datetime
-from itertools import chain, islice
-from typing import Any, Literal
+from itertools import islice
+from typing import Any
 
 import msgspec
 from pydantic_core import to_jsonable_python
@@ -18,46 +17,16 @@ from airflow_handoff.hitl import CALLBACK_ID, approvers, events
 from airflow_handoff.hitl import votes as counting
 from airflow_handoff.hitl.policy import MAX_REMINDERS, Rules
 from airflow_handoff.hitl.question import (
-    COMMENT,
-    FORBIDDEN_FIELDS,
-    MAX_COMMENT_CHARS,
-    MAX_INPUT_BYTES,
     REJECT,
     Answer,
-    FormField,
     Question,
     Respondent,
     Vote,
     drop_comment,
-    extract_comment,
     find_json_problems,
 )
-from airflow_handoff.hitl.state import PAYLOAD, STATUS, EventName, InvalidAnswer, RequestState, TraceEvent
-from airflow_handoff.hitl.values import describe_input_errors, normalize_value, shorten_text
-
-RefusalCause = Literal["answer", "voted"] | approvers.IneligibilityCause
-#: Validation errors are stored with the request and shown to users, so their number is limited.
-MAX_REASONS = 10
-
-
-class Accepted(msgspec.Struct, frozen=True):
-    """The answer is valid. Defaults are applied, and the comment is separated from the form values."""
-
-    answer: Answer
-
-
-class Refused(msgspec.Struct, frozen=True):
-    """The answer is invalid or denied, and the request stays pending.
-
-    :param reasons: The first ten error messages.
-    :param cause: ``answer`` if it is invalid, ``voted`` for a duplicate vote, or why the user is
-        ineligible.
-    :param answer: The submitted answer, if it should be recorded.
-    """
-
-    reasons: tuple[str, ...]
-    cause: RefusalCause = "answer"
-    answer: Answer | None = None
+from airflow_handoff.hitl.state import EventName, InvalidAnswer, RequestState, TraceEvent
+from airflow_handoff.hitl.validation import Refused, Verdict, validate_answer
 
 
 class Counted(msgspec.Struct, frozen=True):
@@ -117,7 +86,6 @@ class TimedOut(msgspec.Struct, frozen=True):
     """The deadline has passed without a decision."""
 
 
-Verdict = Accepted | Refused
 Timer = Wait | Remind | Escalate | RetryNotifications
 #: These events need no evaluation.
 Instruction = events.RefreshAssignees | events.AssigneesChanged | events.Withdrawn | events.WaitFailed
@@ -394,147 +362,3 @@ def find_next_timer(state: RequestState) -> datetime | None:
         if state.asked_at is not None and state.level < len(rules.levels):
             due_times.append(rules.due(state.asked_at, rules.levels[state.level].after))
     return min(filter(None, due_times), default=None)
-
-
-# -- Answer validation
-
-
-def validate_answer(state: RequestState, answer: Answer) -> Verdict:
-    """Validate *answer* against the options and form in *state*, without checking eligibility.
-
-    :param answer: The submitted answer. The comment may be passed as ``params_input["comment"]``.
-    """
-    question = state.question
-    fields, comment = _split_comment(question, answer)
-    form = {**_build_undeclared_fields(state, answer, fields), **question.form}
-    is_rejection = state.kind == "approval" and answer.chosen_options == (REJECT,)
-    # The endpoint has measured the bytes that were sent, which can be fewer than after re-encoding.
-    is_callback = (
-        state.callback is not None and answer.respondent is not None and answer.respondent.id == CALLBACK_ID
-    )
-    errors = _find_option_errors(question, answer.chosen_options)
-    if comment is not None and COMMENT not in question.form:
-        errors = chain(errors, _find_comment_errors(comment))
-    errors = chain(
-        errors, _find_form_errors(form, fields, check_values=not is_rejection, check_size=not is_callback)
-    )
-    if state.callback is not None and fields.get(STATUS, "success") == "success":
-        errors = chain(errors, state.callback.find_payload_errors(fields.get(PAYLOAD)))
-    reasons = list(islice(errors, MAX_REASONS))
-    if next(errors, None) is not None:
-        reasons.append("further errors were omitted.")
-    if reasons:
-        return Refused(tuple(reasons))
-    values = {name: field.value for name, field in question.form.items()}
-    for name, value in fields.items():
-        # A rejection needs no form data, so its invalid values are dropped.
-        if is_rejection and any(describe_input_errors(form[name], value)):
-            continue
-        values[name] = normalize_value(form[name], value) if name in question.form else value
-    return Accepted(answer.model_copy(update={"params_input": values, "comment": comment or None}))
-
-
-def _split_comment(question: Question, answer: Answer) -> tuple[dict[str, Any], object]:
-    """Return an answer's form values and unvalidated comment. A comment that the form declares is in both."""
-    fields = dict(answer.params_input)
-    if COMMENT in question.form:
-        if answer.comment is not None:
-            fields = {COMMENT: answer.comment} | fields
-        return fields, extract_comment(fields)
-    comment = fields.pop(COMMENT, None)
-    if comment is None:
-        comment = answer.comment
-    return fields, comment
-
-
-def _build_undeclared_fields(
-    state: RequestState, answer: Answer, names: Iterable[str]
-) -> dict[str, FormField]:
-    """Return the fields outside the form that the standard operators accept from Airflow's endpoint.
-
-    They accept any field if there is no form, and otherwise the Dag's params on Airflow 3.1. An answer
-    without a channel is being validated in the task, after the API server has checked its channel.
-    """
-    if state.policy is not None or state.callback is not None or answer.channel not in (None, "airflow"):
-        return {}
-    accepted_names = (name for name in names if not state.question.form or name in state.dag_params)
-    return {name: FormField(name) for name in accepted_names if name not in FORBIDDEN_FIELDS}
-
-
-def validate_defaults(state: RequestState) -> Verdict:
-    """Validate the default options and form values that apply on timeout."""
-    if not state.defaults:
-        return Refused(("no answer was received and there are no defaults.",))
-    return validate_answer(state, Answer(chosen_options=state.defaults))
-
-
-def describe_allowed_answers(question: Question) -> dict[str, Any]:
-    """Describe as JSON what *question* accepts."""
-    fields = {
-        name: {"required": not _has_valid_default(field), "schema": field.schema}
-        for name, field in question.form.items()
-    }
-    return {"options": list(question.options), "multiple": question.multiple, "fields": fields}
-
-
-def _find_option_errors(question: Question, chosen: tuple[str, ...]) -> Iterator[str]:
-    if not chosen:
-        yield f"no option was chosen: choose from {_quote_names(question.options)}."
-    if unknown := [option for option in chosen if option not in question.options]:
-        valid_options = _quote_names(question.options)
-        yield f"{_abbreviate_names(unknown)} is not a valid option: choose from {valid_options}."
-    if len(set(chosen)) < len(chosen):
-        yield "an option was chosen twice: choose each at most once."
-    elif len(chosen) > 1 and not question.multiple:
-        yield f"{len(chosen)} options were chosen: choose exactly one."
-
-
-def _find_comment_errors(comment: object) -> Iterator[str]:
-    if not isinstance(comment, str):
-        yield f'"comment" must be a string, got {type(comment).__name__}.'
-    elif len(comment) > MAX_COMMENT_CHARS:
-        yield f'"comment" has {len(comment)} characters: at most {MAX_COMMENT_CHARS} are allowed.'
-    else:
-        yield from (f'"comment" {problem}.' for problem in find_json_problems(comment))
-
-
-def _find_form_errors(
-    form: Mapping[str, FormField], fields: Mapping[str, Any], *, check_values: bool, check_size: bool
-) -> Iterator[str]:
-    if problems := find_json_problems(fields):
-        yield from (f"the form input {problem}." for problem in problems)
-        return
-    size = len(json.dumps(fields, ensure_ascii=False).encode())
-    if check_size and size > MAX_INPUT_BYTES:
-        yield f"the form input has {size} bytes as JSON: at most {MAX_INPUT_BYTES} are allowed."
-        return
-    if unknown := [name for name in fields if name not in form]:
-        names = f"the fields are {_quote_names(form)}" if form else "this request has no form"
-        yield f"unknown field {_abbreviate_names(unknown)}: {names}."
-    if check_values:
-        for field in form.values():
-            yield from _find_value_errors(field, fields)
-
-
-def _find_value_errors(field: FormField, fields: Mapping[str, Any]) -> Iterator[str]:
-    if field.name in fields:
-        yield from describe_input_errors(field, fields[field.name])
-    elif not _has_valid_default(field):
-        yield f"field {field.name!r} is required."
-
-
-def _has_valid_default(field: FormField) -> bool:
-    """Return whether the field has a valid default. An invalid default only prefills the form."""
-    return field.has_default and next(describe_input_errors(field, field.value), None) is None
-
-
-def _abbreviate_names(names: Sequence[str], max_names: int = 10) -> str:
-    """Format untrusted names, truncated because the message is stored with the request."""
-    text = ", ".join(shorten_text(repr(name), limit=100) for name in names[:max_names])
-    if len(names) > max_names:
-        text += f" and {len(names) - max_names} more"
-    return text
-
-
-def _quote_names(names: Iterable[str]) -> str:
-    return ", ".join(map(repr, names))

@@ -193,6 +193,8 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Descript
             return label, (f"{label}.", *comment_lines)
         case "timed_out" if event.get("chosen"):
             return "Timed out", (f"This request timed out: {summary}.",)
+        case "timed_out" if event.get("explanation"):
+            return "Timed out", ("This request timed out.", event["explanation"])
         case "timed_out":
             return "Timed out", ("This request timed out.",)
         case "cancelled":

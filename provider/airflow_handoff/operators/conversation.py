@@ -27,7 +27,7 @@ from airflow_handoff.compat.taskflow import DecoratedOperator
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
 from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Accepted, Refused
+from airflow_handoff.hitl.validation import Accepted, Refused
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
     Computed,

@@ -10,7 +10,7 @@ from airflow_handoff._request.assignees import parse_users
 from airflow_handoff.hitl.events import extract_answer
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestKind, RequestState
-from airflow_handoff.hitl.verdict import Refused, validate_answer
+from airflow_handoff.hitl.validation import Refused, validate_answer
 
 if TYPE_CHECKING:
     from airflow.sdk import Context

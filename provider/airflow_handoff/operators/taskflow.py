@@ -31,7 +31,7 @@ from airflow_handoff.hitl.presentation.result import ENGLISH, get_correction_fie
 from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Refused
+from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,

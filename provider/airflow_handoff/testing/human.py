@@ -20,7 +20,8 @@ from airflow_handoff.hitl.presentation.result import render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, Respondent
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
-from airflow_handoff.hitl.verdict import Refused, evaluate_event
+from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.hitl.verdict import evaluate_event
 from airflow_handoff.testing.native import is_sdk_program, load_native_dags
 from airflow_handoff.testing.programs import patch_stub_tasks
 from airflow_handoff.testing.script import (

@@ -14,14 +14,8 @@ from airflow_handoff.hitl.policy import Excluded, GroupRule, Level, Rules, rule_
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState
 from airflow_handoff.hitl.tables.authors import describe_corrections as corrections
-from airflow_handoff.hitl.verdict import (
-    Approved,
-    Corrected,
-    Counted,
-    Decision,
-    Refused,
-    evaluate_event,
-)
+from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.hitl.verdict import Approved, Corrected, Counted, Decision, evaluate_event
 from airflow_handoff.hitl.verdict import apply_decision as becomes
 
 T0 = datetime(2026, 3, 2, 10, tzinfo=timezone.utc)

@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from airflow_handoff.hitl.policy import MAX_REMINDERS, Excluded, GroupRule, Level, Rules, rule_problems
 from airflow_handoff.hitl.question import Answer, Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, RequestState
+from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import (
     Approved,
     Counted,
     Escalate,
-    Refused,
     Rejected,
     Remind,
     Revised,

@@ -9,19 +9,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from airflow_handoff.hitl.question import SERIALIZATION_KEYS, Answer, FormField, Question, Respondent
-from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import (
+from airflow_handoff.hitl.question import (
     MAX_COMMENT_CHARS,
     MAX_INPUT_BYTES,
+    SERIALIZATION_KEYS,
+    Answer,
+    FormField,
+    Question,
+    Respondent,
+)
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.validation import (
     Accepted,
-    Decision,
     Refused,
     describe_allowed_answers,
-    evaluate_event,
     validate_answer,
     validate_defaults,
 )
+from airflow_handoff.hitl.verdict import Decision, evaluate_event
 
 COUNT = FormField("count", {"type": "integer", "minimum": 3}, None, True, 5)
 NOTE = FormField("note", {"type": "string"})

@@ -10,7 +10,7 @@ import pytest
 from dev import rows
 
 from airflow_handoff.server.client import run_in_second_loop
-from airflow_handoff.server.services.answers import answer
+from airflow_handoff.server.services.answers import answer, saving
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio]
 WHO = contextvars.ContextVar("who", default="nobody")
@@ -61,17 +61,17 @@ async def test_an_answer_that_sqlite_rolled_back_is_retried(api, dag_id, monkeyp
     """The user gets an error only if the database stays locked."""
     rows.add_task(dag_id, "run", "gate")
     rows.add_task(dag_id, "run", "stuck")
-    monkeypatch.setattr(answer, "ROLLBACK_RETRY_SECONDS", 0.01)
-    real, failing = answer.answers.store_answers, {"gate": 2, "stuck": 99}
+    monkeypatch.setattr(saving, "ROLLBACK_RETRY_SECONDS", 0.01)
+    real, failing = saving.answers.store_answers, {"gate": 2, "stuck": 99}
 
     def locked(valid, triggers):
         task_id = valid[0].record.task_id
         if failing[task_id]:
             failing[task_id] -= 1
-            raise answer.OperationalError("UPDATE", {}, Exception("database is locked"))
+            raise saving.OperationalError("UPDATE", {}, Exception("database is locked"))
         return real(valid, triggers)
 
-    monkeypatch.setattr(answer.answers, "store_answers", locked)
+    monkeypatch.setattr(saving.answers, "store_answers", locked)
     assert (await api.approve(dag_id, "gate")).status_code == 200
     stuck = await api.approve(dag_id, "stuck")
     assert (stuck.status_code, stuck.headers["retry-after"]) == (503, "5")

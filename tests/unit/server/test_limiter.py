@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from airflow_handoff._store.records import TaskKey
+from airflow_handoff.hitl.intake import TaskPhase
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.limits import WriteLimiter
 from airflow_handoff.server.services.answers import answer
@@ -67,9 +68,15 @@ def test_traced_invalid_answers_are_limited(monkeypatch: pytest.MonkeyPatch) -> 
         raise answer.ApiError(409, "No.", code="answered")
 
     def read(_place: Any) -> Any:
-        state = SimpleNamespace(events=("asked",), votes=())
-        idle = dict.fromkeys(("status", "vote_being_counted", "has_defaults_applied", "record"))
-        return SimpleNamespace(state=state, **idle)
+        state = SimpleNamespace(events=("asked",), votes=(), deadline=None)
+        return SimpleNamespace(
+            state=state,
+            record=None,
+            status=None,
+            phase=TaskPhase.CLOSED,
+            accepts_answer=False,
+            is_paused=False,
+        )
 
     monkeypatch.setattr(answer.telemetry, "record_answer_error", note)
     monkeypatch.setattr(StoredRequest, "load", read)

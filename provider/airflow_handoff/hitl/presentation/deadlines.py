@@ -7,7 +7,7 @@ from datetime import datetime
 
 from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Accepted, validate_defaults
+from airflow_handoff.hitl.validation import Accepted, validate_defaults
 
 _ACTIONS = {
     "fail": "the task fails",

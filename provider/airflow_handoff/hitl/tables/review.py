@@ -21,8 +21,8 @@ from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.question import REJECT, Answer, FormField
 from airflow_handoff.hitl.state import ShownTable
 from airflow_handoff.hitl.tables.correction import MASK, Action, Correction
+from airflow_handoff.hitl.validation import MAX_REASONS, Refused
 from airflow_handoff.hitl.values import find_input_errors, shorten_text
-from airflow_handoff.hitl.verdict import MAX_REASONS, Refused
 
 CHANGES, EXCLUDED = PATCH_FIELDS
 MAX_REASON_CHARS = 500

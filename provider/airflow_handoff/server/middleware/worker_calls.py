@@ -18,7 +18,7 @@ from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Call, XCom
-from airflow_handoff._store import audit_log, dags, notes, records, tickets
+from airflow_handoff._store import audit_log, dags, notes, records
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delivery.revocations import decode_users_key
@@ -29,7 +29,7 @@ from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import request_files
 from airflow_handoff.server.services.audit import recording
 from airflow_handoff.server.services.request import is_handled_by_handoff
-from airflow_handoff.server.services.tasks import recovery, superseding
+from airflow_handoff.server.services.tasks import recovery, superseding, timeouts
 from airflow_handoff.server.services.users import identity, respondents
 
 log = logging.getLogger(__name__)
@@ -53,7 +53,7 @@ def _list_requester_contacts(record: RequestRecord) -> list[dict[str, str]]:
 _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.ATTEMPTS: recovery.read_attempts_info,
     Call.CHECKS_STARTS: lambda _: settings.get_boolean("start_check"),
-    Call.DELAYED_ANSWERS: lambda record: {"tickets": len(tickets.read_tickets(record))},
+    Call.DELAYED_ANSWERS: timeouts.describe_unprocessed_answers,
     Call.REASSIGNMENTS: recovery.read_reassignments,
     Call.THREADS: recovery.read_notification_threads,
     Call.REQUESTER: _describe_requester,

@@ -71,7 +71,7 @@ async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredReq
     """Return the request at *task_key*, if *user* may read it."""
     if not await run_in_threadpool(apiserver.may_access, user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
-    return await forms.wait_for_vote_count(await run_in_threadpool(StoredRequest.load, task_key))
+    return await run_in_threadpool(StoredRequest.load, task_key)
 
 
 def _render_request_page(

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
-import time
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl
 
 import itsdangerous
-from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import signing
-from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -46,23 +42,6 @@ async def read_form_data(request: Request) -> FormData:
         return FormData(parse_qsl(text, keep_blank_values=True, max_num_fields=_MAX_FIELDS, errors="strict"))
     except ValueError:
         raise ApiError(400, "The form is not valid UTF-8 or has too many fields.") from None
-
-
-async def wait_for_vote_count(request: StoredRequest, seconds: float = 5.0) -> StoredRequest:
-    """Wait briefly for a running task that may be applying a correction, and reload its request.
-
-    The task clears the vote from the HITL row before it stores its new state, so the form is outdated in
-    between. The wait holds no thread, because the task's calls to the API server need one.
-    """
-    give_up_at = time.monotonic() + seconds
-    state = request.state
-    record = request.record
-    is_rewritten = record.row and record.queued_at and record.row.created_at >= record.queued_at
-    may_change = is_rewritten and state and state.policy and state.question.form
-    while may_change and request.status is RequestStatus.BUSY and time.monotonic() < give_up_at:
-        await asyncio.sleep(0.2)
-        request = await run_in_threadpool(StoredRequest.load, request.task_key)
-    return request
 
 
 def build_notice_query(

@@ -203,6 +203,8 @@ def read_closure_reason(request: StoredRequest) -> str:
         return quorum.read_not_opened_reason(request) or describe_finished_task(request)
     if outcome["outcome"] == "superseded":
         return _SUPERSEDED_MESSAGE
+    if outcome.get("explanation"):
+        return f"This request timed out. {outcome['explanation']}"
     if outcome["outcome"] == "timed_out":
         missing = "enough votes" if outcome.get("voters") else "an answer"
         return f"This request timed out without {missing}."

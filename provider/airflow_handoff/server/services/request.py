@@ -5,27 +5,22 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
+from typing import Any
 
 from pydantic import ValidationError
 
-from airflow_handoff._schema.envelopes import strip_envelopes
+from airflow_handoff._schema.envelopes import strip_envelopes, unwrap_mapping
 from airflow_handoff._store import answers, dags, records
 from airflow_handoff._store.records import SUSPENDED_STATES, RequestRecord, TaskKey
 from airflow_handoff.exceptions import HandoffError, UnknownStateVersion
 from airflow_handoff.hitl import approvers, events
 from airflow_handoff.hitl.fields import Formats
+from airflow_handoff.hitl.intake import ACCEPTING_PHASES, WOKEN_PHASES, TaskPhase
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_full_body
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import (
-    Approved,
-    Counted,
-    Decision,
-    Refused,
-    Rejected,
-    apply_decision,
-    evaluate_event,
-)
+from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.hitl.verdict import Approved, Counted, Decision, Rejected, apply_decision, evaluate_event
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.lists import approval_keys
 
@@ -44,7 +39,7 @@ HEARTBEAT_POLL_SECONDS = 0.5
 
 
 class RequestStatus(Enum):
-    """Whether a request can be answered."""
+    """The status that users see. :attr:`StoredRequest.phase` decides whether an answer can be saved now."""
 
     OPEN = "open"
     BUSY = "busy"
@@ -83,7 +78,7 @@ class StoredRequest:
         :raises UnreadableState: If it is invalid.
         """
         try:
-            return cls(record, RequestState.from_kwargs(record.next_kwargs, plain=record.plain_kwargs))
+            state = RequestState.from_kwargs(record.next_kwargs, plain=record.plain_kwargs)
         except UnknownStateVersion:
             raise
         except ValueError as error:
@@ -91,6 +86,38 @@ class StoredRequest:
                 f"The stored state of {record.task_id} cannot be read ({_describe_invalid_fields(error)}). "
                 "Clear the task to ask again."
             ) from None
+        return cls(record, state)._restore_vote_in_row()
+
+    def _restore_vote_in_row(self) -> StoredRequest:
+        """Keep a vote visible after the task has reopened its row, until it has also stored its new state."""
+        record = self.record
+        if record.state != "running" or record.row is None or record.row.responded_at is not None:
+            return self
+        vote = self._parse_resume_event()
+        if not isinstance(vote, Answer) or vote.respondent is None or vote.responded_at is None:
+            return self
+        row = replace(
+            record.row,
+            responded_at=vote.responded_at,
+            responded_by=vote.respondent.model_dump(),
+            chosen_options=vote.chosen_options,
+            params_input=vote.params_input,
+        )
+        restored = replace(self, record=replace(record, row=row))
+        return self if restored.vote_being_counted is None else restored
+
+    def _read_resume_argument(self, name: str) -> Any:
+        """Return one of the resume kwargs of a Handoff task, or ``None``."""
+        if self.state is None or self.record.next_kwargs is None:
+            return None
+        return strip_envelopes(unwrap_mapping(self.record.next_kwargs).get(name))
+
+    def _parse_resume_event(self) -> events.ResumeEvent | None:
+        """Return the event that has woken the task, if any."""
+        event = self._read_resume_argument("event")
+        if self.state is None or not event:
+            return None
+        return events.parse_event(event, self.state)
 
     @classmethod
     def from_record_ignoring_errors(cls, record: RequestRecord) -> StoredRequest:
@@ -124,6 +151,58 @@ class StoredRequest:
             return RequestStatus.ANSWERED
         return RequestStatus.OPEN if is_suspended else RequestStatus.BUSY
 
+    @property
+    def phase(self) -> TaskPhase:
+        """What the task is doing."""
+        status = self.status
+        if status is RequestStatus.NOT_ASKED:
+            return TaskPhase.NOT_ASKED
+        if status is RequestStatus.OPEN:
+            return TaskPhase.WAITING
+        if status is RequestStatus.BUSY:
+            return self._find_busy_phase()
+        if self.has_defaults_applied:
+            return TaskPhase.TIMING_OUT if self._is_woken_for_deadline() else TaskPhase.WORKING
+        if self.vote_being_counted is not None:
+            return TaskPhase.COUNTING
+        return TaskPhase.CLOSED
+
+    def _find_busy_phase(self) -> TaskPhase:
+        if self.record.state in answers.list_woken_states():
+            match self._parse_resume_event():
+                case events.TimerFired() | events.RefreshAssignees():
+                    return TaskPhase.WOKEN_BY_TIMER
+                case events.AssigneesChanged():
+                    return TaskPhase.WOKEN_TO_NOTIFY
+        return TaskPhase.TIMING_OUT if self._is_woken_for_deadline() else TaskPhase.WORKING
+
+    def _is_woken_for_deadline(self) -> bool:
+        """Return whether the task was resumed to apply its timeout, so that its deadline cannot move."""
+        state = self.state
+        if state is None or not (state.deadline and state.wakes_at) or state.wakes_at < state.deadline:
+            return False
+        return isinstance(self._parse_resume_event(), events.TimerFired | events.DefaultsApplied)
+
+    @property
+    def accepts_answer(self) -> bool:
+        """Whether an answer can be saved without waiting for the task."""
+        return self.phase in ACCEPTING_PHASES
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the task has been woken, and cannot start until its Dag is unpaused."""
+        record = self.record
+        # `airflow dags test` also runs the tasks of a paused Dag.
+        return record.dag_paused and record.state == "scheduled" and record.triggered_by != "test"
+
+    @property
+    def question_number(self) -> int:
+        """The number of the round or of the ``ask()`` call, starting at 1."""
+        if self.state is None:
+            return 1
+        earlier_calls = self._read_resume_argument("answered")
+        return self.state.round + (len(earlier_calls) if isinstance(earlier_calls, list) else 0)
+
     def compute_resume_wait(self, now: datetime, resume_delay: timedelta) -> float:
         """Return the seconds to wait before checking again, or 0 if it is safe to answer.
 
@@ -131,6 +210,8 @@ class StoredRequest:
         process exit. The process exits within *resume_delay* of suspending, and a scheduler loop must then
         run. EdgeExecutor needs the exit on every version, and records it.
         """
+        if self.phase in WOKEN_PHASES:  # Replacing the event does not queue the task again.
+            return 0.0
         suspended_at = self.record.updated_at
         if suspended_at and self.record.edge_job_unfinished and now - suspended_at < _EDGE_REPORT_TIMEOUT:
             return HEARTBEAT_POLL_SECONDS
@@ -169,17 +250,6 @@ class StoredRequest:
         """Whether Airflow has answered with the defaults, which the task discards for a delayed answer."""
         row = self.record.row
         return bool(self.state and self.status is RequestStatus.ANSWERED and row and not row.responded_by)
-
-    @property
-    def is_timing_out(self) -> bool:
-        """Whether the task was resumed to apply its timeout, so that its deadline cannot move any more."""
-        state = self.state
-        if state is None or not (state.deadline and state.wakes_at) or state.wakes_at < state.deadline:
-            return False
-        event = strip_envelopes(self.record.next_kwargs).get("event")
-        if not event:
-            return False
-        return isinstance(events.parse_event(event, state), events.TimerFired | events.DefaultsApplied)
 
     @property
     def vote_being_counted(self) -> Decision | None:

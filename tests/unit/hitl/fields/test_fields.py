@@ -15,8 +15,8 @@ from airflow_handoff.hitl.fields import Formats, InvalidInput, command_line, dis
 from airflow_handoff.hitl.presentation import markdown
 from airflow_handoff.hitl.question import Answer, FormField, Question
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.validation import Accepted, validate_answer
 from airflow_handoff.hitl.values import find_input_errors
-from airflow_handoff.hitl.verdict import Accepted, validate_answer
 
 DECIMAL = {"type": ["string", "number"], "format": "decimal"}
 INSTANT = {"type": "string", "format": "date-time"}

@@ -30,7 +30,8 @@ from airflow_handoff.hitl.question import COMMENT, REJECT
 from airflow_handoff.server.client import AirflowClient
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.pages import forms
-from airflow_handoff.server.services.answers.answer import AcceptedAnswer, AnswerService, NotSavedYet
+from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
+from airflow_handoff.server.services.answers.saving import AcceptedAnswer
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest
 

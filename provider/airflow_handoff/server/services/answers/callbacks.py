@@ -269,7 +269,7 @@ async def _wait_for_request(
             return None
         if place is not None:
             await place.refresh_position(request)
-        if request.status is not RequestStatus.BUSY:
+        if request.status is not RequestStatus.BUSY or request.accepts_answer:
             return request
         if place is not None:
             require_in_time(request, place.submission)
@@ -298,7 +298,7 @@ def _store_progress(request: StoredRequest, incoming: IncomingCallback) -> bool:
     state = request.state
     record = request.record
     post = incoming.post
-    if request.status is not RequestStatus.OPEN or state is None or state.callback is None:
+    if not request.accepts_answer or state is None or state.callback is None:
         raise ApiError(409, "The task is no longer waiting for this callback.", code="closed")
     received_at = incoming.received_at
     deadline = None
@@ -330,7 +330,7 @@ async def _queue_early_callback(
 
 
 def _awaits_callback(request: StoredRequest | None) -> bool:
-    return bool(request and request.status is RequestStatus.OPEN and request.state and request.state.callback)
+    return bool(request and request.accepts_answer and request.state and request.state.callback)
 
 
 def _write_early_callback(incoming: IncomingCallback) -> None:

@@ -144,7 +144,7 @@ def _find_marker(detail: Any, requests: Mapping[TaskKey, StoredRequest]) -> str 
     request = requests.get(task_key) if task_key else None
     if request is None or detail.get("response_received"):
         return None
-    if request.status not in (RequestStatus.OPEN, RequestStatus.BUSY):
+    if request.status not in (RequestStatus.OPEN, RequestStatus.BUSY) and request.vote_being_counted is None:
         return None
     task = detail["task_instance"]
     record = request.record

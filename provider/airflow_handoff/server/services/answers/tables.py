@@ -5,7 +5,7 @@ from __future__ import annotations
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl.question import REJECT, Answer
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.verdict import Refused
+from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services import request_files
 

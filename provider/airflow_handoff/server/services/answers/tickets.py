@@ -14,24 +14,30 @@ from typing import Any
 from airflow.configuration import conf
 from starlette.concurrency import run_in_threadpool
 
+from airflow_handoff._schema import entries
 from airflow_handoff._store import tickets
-from airflow_handoff._store.records import RequestRecord
 from airflow_handoff._store.tickets import Ticket
+from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.hitl.verdict import evaluate_event
 from airflow_handoff.server.errors import ApiError
+from airflow_handoff.server.services.answers import tables
 from airflow_handoff.server.services.answers.validation import Submission, is_late
 from airflow_handoff.server.services.request import StoredRequest, is_handled_by_handoff
-from airflow_handoff.server.services.users.access import Viewer
+from airflow_handoff.server.services.users.access import Access, Viewer
 
 log = logging.getLogger(__name__)
 
 #: Seconds for which a ticket outlasts the longest wait, so that a retry finds it.
 RETRY_WINDOW_SECONDS = 15.0
+#: The errors that turn away an answer through no fault of its user.
+_TURNED_AWAY_CODES = ("paused", "dag_gone", "asked_again")
 
 
 class QueuePlace:
     """The place of one answer in the queue of its request, during one HTTP request.
 
-    As a context manager, it releases the ticket unless the client is told to retry.
+    As a context manager, it keeps the ticket if the client is told to retry, lets it expire if the user is
+    turned away, and otherwise releases it.
 
     :param max_wait: Seconds after which the answer gets 425.
     :param write_limiter: Limits concurrent writes.
@@ -51,7 +57,8 @@ class QueuePlace:
         self.ticket: Ticket | None = None
         self.max_wait = max_wait
         self._write_limiter = write_limiter
-        self._record: RequestRecord | None = None
+        #: The request as it was when its tickets were last read.
+        self._request: StoredRequest | None = None
         self._is_renewed = False
 
     async def __aenter__(self) -> QueuePlace:
@@ -61,13 +68,31 @@ class QueuePlace:
         will_retry = isinstance(error, ApiError) and error.status == 425
         # The client of a server that is shutting down gets no response, and may retry on another one.
         is_cancelled = not isinstance(error, Exception | None)
-        if self.ticket is None or self._record is None or will_retry or is_cancelled:
+        if self._request is None or will_retry or is_cancelled:
             return
         try:
-            async with self._write_limiter:
-                await run_in_threadpool(tickets.release_ticket, self._record, self._username, self.ticket.key)
+            if error is not None and await run_in_threadpool(self._is_turned_away, self._request, error):
+                async with self._write_limiter:
+                    await run_in_threadpool(self._write_ticket, self._request, lifetime=0)
+            elif self.ticket is not None:
+                async with self._write_limiter:
+                    await run_in_threadpool(
+                        tickets.release_ticket, self._request.record, self._username, self.ticket.key
+                    )
         except Exception:
-            log.exception("Could not release a ticket for %s. It will expire.", self._record.task_key)
+            log.exception("Could not end the ticket of an answer to %s", self._request.task_key)
+
+    def _is_turned_away(self, request: StoredRequest, error: BaseException) -> bool:
+        """Return whether *error* ends an answer that could have counted."""
+        if isinstance(error, ApiError) and error.code not in _TURNED_AWAY_CODES:
+            return False
+        if self.ticket is not None:
+            return True
+        is_outdated = isinstance(error, ApiError) and error.code == "asked_again"
+        # Without a correction, the answer was meant for an earlier attempt, round or ask() call.
+        if is_outdated and not _was_corrected(request):
+            return False
+        return self._may_take_ticket(request)
 
     async def refresh_position(self, request: StoredRequest) -> None:
         """Call :meth:`read_position` in a thread."""
@@ -76,35 +101,38 @@ class QueuePlace:
     def read_position(self, request: StoredRequest) -> None:
         """Read the request's tickets, including one that an earlier try of this answer has taken."""
         queued_tickets = tickets.read_tickets(request.record)
-        self._record = request.record
+        self._request = request
         self.ticket = next((ticket for ticket in queued_tickets if ticket.key == self._ticket_key), None)
         self.is_first = not queued_tickets or queued_tickets[0] == self.ticket
         if self.ticket is not None:
             self.submission = replace(self.submission, arrived_at=self.ticket.arrived_at)
 
     async def hold_ticket(self, request: StoredRequest) -> None:
-        """Take or renew a ticket before waiting, unless the answer is late or its user may not answer."""
+        """Take or renew a ticket before waiting, unless the answer could not count."""
         if self.ticket is not None and self._is_renewed:
             return
         if self.ticket is not None or await run_in_threadpool(self._may_take_ticket, request):
             async with self._write_limiter:
-                await run_in_threadpool(self._write_ticket, request.record)
+                await run_in_threadpool(self._write_ticket, request, self.max_wait + RETRY_WINDOW_SECONDS)
 
     def _may_take_ticket(self, request: StoredRequest) -> bool:
         if is_late(request, self.submission) or not is_handled_by_handoff(request.record):
             return False
-        return Viewer(self.submission.user).check_access(request).denial is None
+        access = Viewer(self.submission.user).check_access(request.copy_with_vote_counted())
+        return access.denial is None and not _repeats_vote(access, self.submission)
 
-    def _write_ticket(self, record: RequestRecord) -> None:
+    def _write_ticket(self, request: StoredRequest, lifetime: float) -> None:
         now = tickets.read_database_time()
         arrived_at = self.submission.arrived_at
         waited_seconds = (datetime.now(timezone.utc) - arrived_at).total_seconds()
-        ticket = self.ticket or Ticket(now - waited_seconds, self._ticket_key, arrived_at)
-        tickets.write_ticket(
-            record, self._username, ticket, expires=now + self.max_wait + RETRY_WINDOW_SECONDS
+        ticket = self.ticket or Ticket(
+            now - waited_seconds, self._ticket_key, arrived_at, request.question_number
         )
+        user = self.submission.identify_respondent(request)
+        respondent = entries.User(id=user.id, name=user.name)
+        tickets.write_ticket(request.record, self._username, respondent, ticket, expires=now + lifetime)
         self.ticket = ticket
-        self._record = record
+        self._request = request
         self._is_renewed = True
 
     @property
@@ -118,6 +146,26 @@ class QueuePlace:
             [str(self.submission.user.get_id()), self.submission.values], sort_keys=True, default=str
         )
         return hmac.new(_read_shared_secret(), content.encode(), "sha256").hexdigest()[:32]
+
+
+def _repeats_vote(access: Access, submission: Submission) -> bool:
+    """Return whether the user has already cast this vote, as after a double click."""
+    state = access.request.state
+    if state is None or not access.has_voted:
+        return False
+    answer = tables.validate_corrections(
+        access.request.record, state, submission.build_answer(access.request)
+    )
+    if isinstance(answer, Refused):
+        return False
+    decision = evaluate_event(state, answer, datetime.now(timezone.utc), admitted=True)
+    return isinstance(decision, Refused) and decision.cause == "voted"
+
+
+def _was_corrected(request: StoredRequest) -> bool:
+    """Return whether a current vote has corrected the question."""
+    state = request.copy_with_vote_counted().state
+    return state is not None and any(vote.changed for vote in state.votes)
 
 
 @functools.cache

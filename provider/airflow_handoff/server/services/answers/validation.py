@@ -14,19 +14,18 @@ from airflow_handoff._store import audit_log
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
+from airflow_handoff.hitl.intake import Intake, decide_intake
 from airflow_handoff.hitl.question import Answer, FormField, Respondent
 from airflow_handoff.hitl.state import RequestState
-from airflow_handoff.hitl.values import describe_schema_errors
-from airflow_handoff.hitl.verdict import (
+from airflow_handoff.hitl.validation import (
     MAX_REASONS,
     Accepted,
-    Counted,
-    Decision,
     Refused,
     describe_allowed_answers,
-    evaluate_event,
     validate_answer,
 )
+from airflow_handoff.hitl.values import describe_schema_errors
+from airflow_handoff.hitl.verdict import Counted, Decision, evaluate_event
 from airflow_handoff.hitl.votes import describe_vote_to_voter
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers import shown_question, tables
@@ -72,6 +71,15 @@ class Submission:
         """Return the user as a respondent of *request*."""
         return to_respondent(self.user, list_assignees_and_delegates(request.state) if request.state else ())
 
+    def build_answer(self, request: StoredRequest) -> Answer:
+        """Return the answer that the rules of *request* evaluate."""
+        return Answer(
+            chosen_options=self.chosen_options,
+            params_input=dict(self.params_input),
+            respondent=self.identify_respondent(request),
+            channel=self.channel,
+        )
+
     @property
     def values(self) -> dict[str, Any]:
         """The request body for Airflow's answer endpoint."""
@@ -92,7 +100,7 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
     if _has_timed_out(request):
         raise ApiError(409, _TIMED_OUT_MESSAGE, code="late")
     require_pending(request)
-    if request.record.dag_gone and request.status is RequestStatus.OPEN:
+    if request.record.dag_gone and request.accepts_answer:
         raise ApiError(
             409,
             f"Dag {request.record.dag_id} was not found, so the task cannot resume. The request stays "
@@ -109,13 +117,7 @@ def evaluate_answer(access: Access, submission: Submission) -> Decision | None:
         return None
     state = request.state
     now = datetime.now(timezone.utc)
-    answer = Answer(
-        chosen_options=submission.chosen_options,
-        params_input=dict(submission.params_input),
-        respondent=submission.identify_respondent(request),
-        channel=submission.channel,
-    )
-    checked_answer = tables.validate_corrections(request.record, state, answer)
+    checked_answer = tables.validate_corrections(request.record, state, submission.build_answer(request))
     if isinstance(checked_answer, Refused):
         raise _convert_refusal(checked_answer, state)
     decision = evaluate_event(state, checked_answer, now, admitted=True)
@@ -159,7 +161,7 @@ def is_late(request: StoredRequest, submission: Submission) -> bool:
 
 def require_in_time(request: StoredRequest, submission: Submission) -> None:
     """Raise if an answer arrived after a deadline that cannot move any more."""
-    if is_late(request, submission) and (request.status is RequestStatus.OPEN or request.is_timing_out):
+    if decide_intake(request.phase, is_late=is_late(request, submission)) is Intake.REFUSE_LATE:
         raise ApiError(409, f"{_TIMED_OUT_MESSAGE} The answer arrived after the deadline.", code="late")
 
 

@@ -20,7 +20,8 @@ from airflow_handoff.hitl.approvers import Eligible, evaluate_eligibility
 from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.question import COMMENT, REJECT, Question, Respondent, drop_comment, extract_comment
 from airflow_handoff.hitl.state import RequestState, ShownResult
-from airflow_handoff.hitl.verdict import Accepted, Counted, Decision
+from airflow_handoff.hitl.validation import Accepted
+from airflow_handoff.hitl.verdict import Counted, Decision
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import corrected_cells, effects, masking, reading, snapshots
 from airflow_handoff.server.services.request import StoredRequest

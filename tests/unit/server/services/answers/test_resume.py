@@ -7,7 +7,7 @@ from dev import rows
 
 from airflow_handoff._store import answers, records, tickets
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
-from airflow_handoff.server.services.answers.answer import RESUMABLE_TRIGGERS
+from airflow_handoff.server.services.answers.saving import RESUMABLE_TRIGGERS
 
 pytestmark = [
     pytest.mark.compat,
@@ -43,5 +43,5 @@ def test_answer_resumes_a_deferred_task_only_if_that_is_safe(
     monkeypatch.setattr(settings.engine.dialect, "name", dialect)
     results = [answers.store_answers([answer], RESUMABLE_TRIGGERS)[0] for _ in range(2)]
     monkeypatch.undo()
-    assert [isinstance(result, str) for result in results] == [False, True]
+    assert [isinstance(result, answers.Conflict) for result in results] == [False, True]
     assert rows.stored(dag_id, "run", "gate")[0] == state

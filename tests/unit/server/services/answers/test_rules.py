@@ -12,7 +12,7 @@ from tests.rules import play
 
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.delegation import DelegationGrant, serialize_delegations
-from airflow_handoff.hitl.verdict import Refused
+from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import _HTTP_STATUS_BY_CAUSE, Submission

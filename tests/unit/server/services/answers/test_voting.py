@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import json
-import time
 from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
-import anyio
 import httpx
 import jwt
 import pytest
@@ -24,6 +22,7 @@ from sqlalchemy import delete
 from starlette.applications import Starlette
 from starlette.routing import Mount
 
+from airflow_handoff._schema import entries
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import audit_log, records, tickets
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
@@ -32,7 +31,6 @@ from airflow_handoff.hitl.question import Question, Respondent, Vote
 from airflow_handoff.hitl.state import REFRESH_ASSIGNEES_KEY, RequestState
 from airflow_handoff.operators.hitl import HITLOperator
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
-from airflow_handoff.server.pages import forms
 from airflow_handoff.server.services.answers import answer
 from airflow_handoff.server.services.tasks import recovery
 
@@ -209,14 +207,15 @@ async def test_vote_is_not_stored_if_an_earlier_one_took_a_ticket_after_its_vali
     ask(dag_id, required_approvals=2)
     write = answer.AnswerService._write_answer
 
-    async def before_a_ticket(service, request, *arguments):
+    async def before_a_ticket(service, validated, *arguments):
         tickets.write_ticket(
-            request.record,
+            validated.request.record,
             "alice",
-            tickets.Ticket(0, "veto", rows.utcnow()),
+            entries.User(id="alice", name="alice"),
+            tickets.Ticket(0, "veto", rows.utcnow(), question_number=1),
             tickets.read_database_time() + 600,
         )
-        return await write(service, request, *arguments)
+        return await write(service, validated, *arguments)
 
     monkeypatch.setattr(answer.AnswerService, "_write_answer", before_a_ticket)
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 425
@@ -269,27 +268,6 @@ async def test_repeated_vote_is_told_that_the_first_was_saved(api, dag_id, monke
     for user, is_own in (("alice", True), ("bob", False)):
         response = await api.approve(dag_id, "gate", user=user)
         assert (response.status_code, "earlier vote was saved" in response.text) == (425, is_own)
-
-
-@pytest.mark.parametrize("resumed_by", ["vote", "timer", "stored vote"])
-async def test_page_waits_only_while_a_vote_is_being_stored(api, dag_id, resumed_by, monkeypatch):
-    """A task can take a minute to start. Waiting must not hold a thread, which the task's calls need."""
-    ask(dag_id, required_approvals=2)
-    if resumed_by == "vote":
-        assert (await api.approve(dag_id, "gate", user="alice")).status_code == 200
-    queued = {} if resumed_by == "stored vote" else {"queued_dttm": rows.utcnow()}
-    rows.change_task(dag_id, "run", "gate", state="running", **queued)
-    address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
-    waits = []
-
-    async def sleep(_):
-        waits.append(anyio.to_thread.current_default_thread_limiter().borrowed_tokens)
-        rows.change_task(dag_id, "run", "gate", state=rows.SUSPENDED)
-
-    monkeypatch.setattr(forms, "asyncio", SimpleNamespace(sleep=sleep), raising=False)
-    monkeypatch.setattr(forms, "time", SimpleNamespace(monotonic=time.monotonic))
-    assert (await api.call("GET", address, user="bob", cookie=True)).status_code == 200
-    assert waits == ([0] if resumed_by == "stored vote" else [])
 
 
 async def test_excluded_user_sees_reason(api, dag_id):
