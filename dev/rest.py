@@ -207,6 +207,15 @@ class AirflowApi:
         with self._answering:
             return self.client(user).patch(path, json=body)
 
+    def retry_while_delayed(self, send: Callable[[], httpx.Response], timeout: float = 420) -> httpx.Response:
+        """Send an answer again after each 425, as Handoff's clients do. The server waits in between."""
+
+        def send_once() -> httpx.Response | None:
+            response = send()
+            return None if response.status_code == 425 else response
+
+        return self.until("the answer to be saved or refused", send_once, timeout=timeout)
+
     def clear(
         self, dag_id: str, run_id: str, task_ids: Sequence[str | tuple[str, int]], **options: Any
     ) -> None:

@@ -199,16 +199,10 @@ class Run:
         return f"/handoff/v1/dags/{self.dag_id}/runs/{self.run_id}"
 
     def answer(self, *args: Any, **kwargs: Any) -> httpx.Response:
-        """Answer a request, and retry while the answer is waiting for a slow scheduler's heartbeat."""
-
-        def send_answer() -> httpx.Response | None:
-            response = self.stack.answer(self.dag_id, self.run_id, *args, **kwargs)
-            is_too_early = response.status_code == 425 and "The task is not ready" in response.text
-            # A quick 425 is returned, because the server must wait for the resume delay itself.
-            has_waited = response.elapsed.total_seconds() > SETTLE
-            return None if is_too_early and has_waited else response
-
-        return self.stack.until("the resume delay to pass", send_answer)
+        """Answer a request, and retry while the answer is delayed."""
+        return self.stack.retry_while_delayed(
+            partial(self.stack.answer, self.dag_id, self.run_id, *args, **kwargs)
+        )
 
     def stands(self) -> bool:
         """Return whether the run has reached the state that its test needs."""

@@ -43,11 +43,10 @@ def pod_of(run: Run, task_id: str, number: int = 0) -> Pod:
 
 
 def vote_at_once(run: Run) -> list[int]:
-    """Send three approvals together, retrying after 425 as clients do. Return the statuses."""
+    """Send three approvals together, and return the statuses."""
 
     def vote(user: str) -> int:
-        statuses = (run.answer("ask", "Approve", user=user).status_code for _ in range(6))
-        return next((status for status in statuses if status != 425), 425)
+        return run.answer("ask", "Approve", user=user).status_code
 
     with ThreadPoolExecutor() as pool:
         return list(pool.map(vote, ("alice", "bob", "carol")))

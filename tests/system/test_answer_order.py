@@ -32,8 +32,8 @@ def servers(airflow_version):
 def vote(run, user, approved, server=0):
     """Vote as a client does, which retries after 425."""
     url = f"{(run.stack.url, run.stack.second_url)[server]}{run.route}/approve/ask"
-    responses = (run.stack.client(user).post(url, json={"approved": approved}) for _ in range(10))
-    return next(response.status_code for response in responses if response.status_code != 425)
+    client = run.stack.client(user)
+    return run.stack.retry_while_delayed(lambda: client.post(url, json={"approved": approved})).status_code
 
 
 def start_counting(run):

@@ -53,8 +53,10 @@ def vote(managed, dag_id, run_id, task_id, user):
     """Approve, and repeat the answer if the server asks for that, or a stopping worker did not read it."""
 
     def send():
-        response = managed.answer(dag_id, run_id, task_id, "Approve", user=user)
-        return None if response.status_code in (425, 502) else response
+        response = managed.retry_while_delayed(
+            lambda: managed.answer(dag_id, run_id, task_id, "Approve", user=user)
+        )
+        return None if response.status_code == 502 else response
 
     response = managed.until(f"the vote of {user}", send, timeout=420)
     assert response.status_code == 200, response.text

@@ -29,12 +29,7 @@ PROXY_TIMEOUT = 45
 def say(run: Any, key: str, user: str, query: str = "", **body: Any) -> Any:
     """Approve, retrying while another vote is being counted."""
     client, path = run.stack.client(user), f"{run.route}/approve/{key}{query}"
-
-    def answer() -> Any:
-        found = client.post(path, json={"approved": True, **body})
-        return None if found.status_code == 425 else found
-
-    return run.stack.until(f"an answer to {user}", answer, every=1)
+    return run.stack.retry_while_delayed(lambda: client.post(path, json={"approved": True, **body}))
 
 
 def taken(run: Any, key: str, user: str, **body: Any) -> dict[str, Any]:
@@ -210,7 +205,7 @@ def test_votes_while_the_task_is_slow_to_resume(run: Any) -> None:
     ):
         try:
             by_client = pool.submit(client.answer, f"{run.dag_id}/{run.run_id}/ask", "Approve")
-            by_api = pool.submit(run.answer, "ask", "Approve", user="bob")
+            by_api = pool.submit(stack.answer, run.dag_id, run.run_id, "ask", "Approve", user="bob")
             urls = page_of(run, "ask"), link_of(run, "ask")
             pages = list(pool.map(by_page, urls, (urls[0], "/handoff/link")))
             for response in (by_api.result(), *pages):
@@ -238,7 +233,7 @@ def test_forty_simultaneous_votes(airflow_version: str) -> None:
 
     def send(run: Run, task_id: str, user: str) -> Any:
         if voters.index(user) % 2:
-            return run.answer(task_id, "Approve", user=user)
+            return run.stack.answer(run.dag_id, run.run_id, task_id, "Approve", user=user)
         return run.stack.client(user).post(f"{run.route}/approve/{task_id}", json={"approved": True})
 
     def is_accepted(run: Run, task_id: str, user: str) -> bool:

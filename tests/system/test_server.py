@@ -88,7 +88,7 @@ def test_immediate_answer_is_not_lost(run: Any) -> None:
 
         def taken() -> bool:
             found.append(run.answer("choose", "a", map_index=index).status_code)
-            return found[-1] not in (404, 425)
+            return found[-1] != 404
 
         run.stack.until("the answer to be taken", taken, every=0.6)
         return found[-1]

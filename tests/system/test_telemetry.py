@@ -64,7 +64,7 @@ def answer(run: Any, user: str, form: dict[str, str] | None = None, task_id: str
 
     def final() -> int | None:
         status = run.answer(task_id, "Approve", form, user=user).status_code
-        return None if status in (409, 425) else status
+        return None if status == 409 else status
 
     found: int = run.stack.until(f"an answer to {user}", final)
     return found
