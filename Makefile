@@ -254,6 +254,6 @@ $(BENCHMARKS): bench-%: $(VERSION_ENVS)
 
 bench-answers: $(VERSION_ENVS) ## Benchmark answers; see benchmarks/README.md for all bench-* targets
 	@failed=0; for part in resume settle "settle --executor CeleryExecutor --versions $(NEWEST)" \
-		standalone policy batch votes; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
+		standalone policy batch votes woken; do $(BIN)/python benchmarks/answers.py $$part || failed=1; done; exit $$failed
 
 .PHONY: docs release check-tag features evidence $(BENCHMARKS) bench-answers

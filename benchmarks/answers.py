@@ -9,6 +9,7 @@
     python benchmarks/answers.py policy            # Answer to task completion, with and without a policy
     python benchmarks/answers.py batch             # Bulk answers to 28 and 100 requests in the inbox
     python benchmarks/answers.py votes             # Time until eight simultaneous votes are counted
+    python benchmarks/answers.py woken             # An answer to a task that waits for a slot
 
 Exits with 1 if Handoff loses an answer, a task resumes twice, a component dies or a target is missed.
 """
@@ -33,6 +34,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from dev import woken  # noqa: E402
 from dev.stack import NEWEST, Stack  # noqa: E402
 from dev.standalone import Standalone  # noqa: E402
 
@@ -45,6 +47,8 @@ KINDS = {"handoff": "server_many", "standard": "server_stock_many"}
 TARGET = 1.5
 #: Seconds from a batch of answers to the page with its results.
 BATCH_TARGET = 1.0
+#: The maximum latency of an answer to a task that waits for a slot, relative to an ordinary answer.
+WOKEN_TARGET = 2.0
 #: The latest Airflow version on which Handoff must delay answers to avoid losing them.
 NEWEST_WITH_DELAY = "3.3"
 
@@ -297,8 +301,9 @@ def vote_at_once(stack: Stack, voters: list[str]) -> tuple[float, bool]:
     time.sleep(10)  # Exclude the resume delay of the first vote.
 
     def vote(user: str) -> int:
-        statuses = (stack.answer("eight", run_id, "ask", "Approve", user=user).status_code for _ in range(20))
-        return next(status for status in statuses if status != 425)
+        return stack.retry_while_delayed(
+            lambda: stack.answer("eight", run_id, "ask", "Approve", user=user)
+        ).status_code
 
     began = datetime.now(timezone.utc)
     with ThreadPoolExecutor(len(voters)) as pool:
@@ -329,12 +334,48 @@ def measure_votes(version: str, count: int) -> dict[str, Any]:
     }
 
 
+def time_rejection(stack: Stack, dag_id: str, run_id: str, task_id: str, index: int) -> float:
+    """Return the seconds until a rejection is saved."""
+    response = stack.answer(dag_id, run_id, task_id, "Reject", map_index=index)
+    response.raise_for_status()
+    return response.elapsed.total_seconds()
+
+
+def measure_woken(version: str, count: int) -> dict[str, Any]:
+    """Alternate between answers to suspended tasks and to tasks that a reminder has woken in a full pool."""
+    with Stack(version, woken.DAGS, database="postgresql", verbose=log) as stack:
+        suspended_run = woken.open_requests(stack, "not_reminded", count)
+        woken.wait_for_approvals(stack, "not_reminded", suspended_run, [stack.suspended_state])
+        woken_run = woken.open_requests(stack, "reminded", count)
+        woken.resize_pool(stack, 0)
+        woken.wait_for_approvals(stack, "reminded", woken_run, ["scheduled"])
+        ordinary_seconds = []
+        woken_seconds = []
+        for index in range(count):
+            ordinary_seconds.append(time_rejection(stack, "not_reminded", suspended_run, "ask", index))
+            woken_seconds.append(time_rejection(stack, "reminded", woken_run, "item.ask", index))
+    ordinary_median = statistics.median(ordinary_seconds)
+    woken_median = statistics.median(woken_seconds)
+    log(f"{version}: {woken_median:.3f} s for a woken task, and {ordinary_median:.3f} s for a suspended one")
+    return {
+        "part": "woken",
+        "airflow": version,
+        "executor": "LocalExecutor",
+        "count": count,
+        "median_s": round(woken_median, 3),
+        "ordinary_median_s": round(ordinary_median, 3),
+        "good": woken_median <= WOKEN_TARGET * ordinary_median,
+    }
+
+
 def main() -> int:
     """Run the selected benchmark."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("part", choices=["resume", "settle", "standalone", "policy", "batch", "votes"])
+    parser.add_argument(
+        "part", choices=["resume", "settle", "standalone", "policy", "batch", "votes", "woken"]
+    )
     parser.add_argument("--versions", nargs="+", default=None)
     parser.add_argument("--executor", default="LocalExecutor")
     parser.add_argument("--count", type=int, default=None)
@@ -347,6 +388,8 @@ def main() -> int:
         results = [measure_batch(v, asked.count or 28) for v in asked.versions or [NEWEST]]
     elif asked.part == "votes":
         results = [measure_votes(v, asked.count or 5) for v in asked.versions or [NEWEST]]
+    elif asked.part == "woken":
+        results = [measure_woken(v, asked.count or 15) for v in asked.versions or [NEWEST]]
     elif asked.part == "standalone":
         results = [measure_standalone(v, asked.count or 40) for v in asked.versions or [NEWEST_WITH_DELAY]]
     else:

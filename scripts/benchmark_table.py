@@ -71,6 +71,11 @@ def answers(results: Any) -> Iterator[str]:
                 name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
                 peer = (STANDARD, count - standard["resumed"])
                 yield row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
+            case "woken":
+                peer = ("a suspended task", result["ordinary_median_s"])
+                yield row(
+                    "Answer to a task that waits for a slot", airflow, "s", result["median_s"], peer, "<= 2"
+                )
             case "votes":
                 yield row("Eight simultaneous votes until all are counted", airflow, "s", result["median_s"])
 
