@@ -22,9 +22,10 @@ except ImportError:  # Airflow 3.1
     "digits", ["1250.50", "1.25", "12", "12.00", "0.10", "-0.50", "1E+3", "9" * 19, "369204491489872.44"]
 )
 def test_a_decimal_in_the_result_of_a_run_is_a_number(digits):
-    """That release stored what Airflow's serializer writes. Python tasks now get every digit too."""
-    stored, before = serialize(decimals.preserve_digits(Decimal(digits))), serialize(Decimal(digits))
-    assert repr(strip_envelopes(stored)) == repr(before["__data__"])
+    """That release stored a number, as Airflow before 3.4.1 does. Python tasks now get every digit too."""
+    stored = serialize(decimals.preserve_digits(Decimal(digits)))
+    number = float(digits) if "." in digits else int(Decimal(digits))
+    assert repr(strip_envelopes(stored)) == repr(number)
     assert f"{deserialize(stored):f}" == f"{Decimal(digits):f}"
 
 
