@@ -390,8 +390,10 @@ class RequestRunner:
                     self.notifications.note = decision.note
                 notifiers = self.notifications.get_escalation_notifiers(range(state.level))
         # The user who caused the lookup is waiting for the row to list them.
-        has_new_assignees = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
-        self.open_and_suspend(state, notifiers=notifiers, write=has_new_assignees and self._can_rewrite_row())
+        write = isinstance(decision, events.RefreshAssignees) and state.policy != previous_rules
+        if write and plugin_calls.fetch_unprocessed_answers(self.context["ti"]).get("is_in_row"):
+            write = False
+        self.open_and_suspend(state, notifiers=notifiers, write=write)
 
     def _time_out(
         self, state: RequestState, event: Mapping[str, Any], *, has_defaults_in_row: bool
