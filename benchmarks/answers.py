@@ -344,9 +344,9 @@ def time_rejection(stack: Stack, dag_id: str, run_id: str, task_id: str, index: 
 def measure_woken(version: str, count: int) -> dict[str, Any]:
     """Alternate between answers to suspended tasks and to tasks that a reminder has woken in a full pool."""
     with Stack(version, woken.DAGS, database="postgresql", verbose=log) as stack:
-        suspended_run = woken.open_requests(stack, "not_reminded", count)
+        suspended_run = woken.open_requests(stack, "not_reminded", count, remind_every=120)
         woken.wait_for_approvals(stack, "not_reminded", suspended_run, [stack.suspended_state])
-        woken_run = woken.open_requests(stack, "reminded", count)
+        woken_run = woken.open_requests(stack, "reminded", count, remind_every=120)
         woken.resize_pool(stack, 0)
         woken.wait_for_approvals(stack, "reminded", woken_run, ["scheduled"])
         ordinary_seconds = []

@@ -31,9 +31,12 @@ def wait_for_approvals(stack: Stack, dag_id: str, run_id: str, states: Collectio
     stack.until(f"the approvals to be {' or '.join(states)}", has_states, timeout=600)
 
 
-def open_requests(stack: Stack, dag_id: str, count: int) -> str:
-    """Trigger a run, and return its ID once all its requests exist."""
+def open_requests(stack: Stack, dag_id: str, count: int, remind_every: int) -> str:
+    """Trigger a run, and return its ID once all its requests exist.
+
+    :param remind_every: In seconds. If reminders begin earlier, they keep the other requests from opening.
+    """
     resize_pool(stack, count)
-    run_id = stack.trigger(dag_id, conf={"count": count})
+    run_id = stack.trigger(dag_id, conf={"count": count, "remind_every": remind_every})
     stack.until("the requests", lambda: len(stack.hitl(dag_id, run_id)) == count, timeout=600)
     return run_id

@@ -41,21 +41,22 @@ def assert_nothing_is_paid(run, count):
 
 
 def race_with_workers(stack):
-    """Reject each request as soon as the scheduler has queued its task."""
-    run = Run(stack, "reminded", open_requests(stack, "reminded", RACES))
-    resize_pool(stack, 0)
-    wait_for_approvals(stack, run.dag_id, run.run_id, ["scheduled"])
+    """Reject each request as soon as the scheduler has queued its task for a reminder."""
     resize_pool(stack, 2)
+    run = Run(stack, "reminded", stack.trigger("reminded", conf={"count": RACES, "remind_every": 1}))
     responses = {}
+    opened = set()
 
-    def reject_queued_requests():
+    def reject_starting_tasks():
         for index, state in read_approval_states(stack, run.dag_id, run.run_id).items():
-            if state != "scheduled" and index not in responses:
+            if state == stack.suspended_state:
+                opened.add(index)
+            elif state in ("queued", "running") and index in opened and index not in responses:
                 responses[index] = pool.submit(run.answer, "item.ask", "Reject", map_index=index)
         return len(responses) == RACES
 
     with ThreadPoolExecutor(RACES) as pool:
-        stack.until("every task to start", reject_queued_requests, timeout=900, every=0.05)
+        stack.until("every task to be reminded", reject_starting_tasks, timeout=1800, every=0.3)
     assert [response.result().status_code for response in responses.values()] == [200] * RACES
     assert_nothing_is_paid(run, RACES)
 
@@ -63,7 +64,7 @@ def race_with_workers(stack):
 @pytest.mark.parametrize("obstacle", ["pause", "full pool"])
 def test_rejection_counts_while_the_task_cannot_start(local_stack, obstacle):
     """A reminder has woken the task."""
-    run = Run(local_stack, "reminded", open_requests(local_stack, "reminded", 1))
+    run = Run(local_stack, "reminded", open_requests(local_stack, "reminded", 1, remind_every=10))
     if obstacle == "pause":
         set_paused(local_stack, True)
     else:

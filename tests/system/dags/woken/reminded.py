@@ -21,7 +21,7 @@ def list_items(dag_run=None):
 
 @task_group
 def item(number):
-    ApprovalOperator(task_id="ask", remind_every=timedelta(seconds=20), **RULES) >> pay()
+    ApprovalOperator(task_id="ask", remind_every="{{ dag_run.conf.remind_every }}", **RULES) >> pay()
 
 
 with DAG("reminded"):
