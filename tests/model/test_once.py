@@ -9,7 +9,6 @@ from airflow.sdk import DAG, task
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
-from airflow_handoff._airflow.plugin_calls import compute_last_cleared_try
 from airflow_handoff._store import attempts, records
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT as HAS_STATE_STORE
 from airflow_handoff.decorators import ask, once
@@ -67,7 +66,39 @@ def test_definitions_of_the_last_clear_agree(airflow, history, tries, calls):
         run.advance(kill_after=1 if action == "retry" else None)
     ti = airflow.task_instance(run.dag_id, "ask")
     on_server = len(attempts.read_attempts(records.read_attempt(str(ti.id))).current)
-    assert (on_server, ti.try_number - compute_last_cleared_try(ti, 1), len(charges)) == (tries, tries, calls)
+    on_worker = ti.try_number - (ti.max_tries - airflow.dags[run.dag_id].get_task("ask").retries)
+    assert (on_server, on_worker, len(charges)) == (tries, tries, calls)
+
+
+@pytest.fixture
+def raise_max_tries(monkeypatch):
+    """A function that installs a ``task_instance_mutation_hook``, which computes ``max_tries`` with it."""
+
+    def install(compute_max_tries):
+        def hook(task_instance, dag_run=None):
+            task_instance.max_tries = compute_max_tries(task_instance)
+
+        for module in ("settings", "models.taskinstance"):
+            monkeypatch.setattr(f"airflow.{module}.task_instance_mutation_hook", hook)
+
+    return install
+
+
+@pytest.mark.parametrize(
+    "compute_max_tries",
+    [lambda ti: 7, pytest.param(lambda ti: 7 + (ti.try_number or 0), marks=pytest.mark.full)],
+    ids=["fixed", "growing"],
+)
+def test_retry_keeps_the_answer_if_a_hook_raises_max_tries(airflow, raise_max_tries, compute_max_tries):
+    raise_max_tries(compute_max_tries)
+    run, charges = charging_run(airflow)
+    assert airflow.task_instance(run.dag_id, "ask").max_tries >= 7
+    run.answer("ada")
+    assert run.advance(kill_after=1)
+    assert (run.state(), len(charges)) == ("success", 1)
+    run.clear()
+    run.advance()
+    assert (run.state(), len(charges)) == ("pending", 2)
 
 
 @pytest.mark.parametrize("rule", [{"approve_if": True}, {"policy": ApprovalPolicy(on_timeout="default")}])

@@ -24,6 +24,8 @@ class AttemptsInfo(TypedDict):
     """The attempts of a task instance since its last clear."""
 
     ids: list[str]
+    #: The last try before them, if a hook may have changed ``max_tries``. Releases before 0.6 do not send it.
+    last_cleared_try: int | None
     #: Whether the audit log reaches back to the first of them.
     log_complete: bool
     #: The content digest of each early callback that they may use, by idempotency key. Old ones have none.
@@ -155,15 +157,25 @@ def add_run_note(ti: Any, text: str) -> None:
     comms.push_to_database(ti, XCom.RUN_NOTE, text)
 
 
-def compute_last_cleared_try(ti: Any, retries: int | None) -> int:
+def find_last_cleared_try(ti: Any, retries: int | None) -> int:
     """Return the last try number before a clear, assuming that ``retries`` has not changed since."""
+    if ti.try_number <= 1:
+        return 0
+    if (try_number := fetch_mutated_cleared_try(ti)) is not None:
+        return try_number
     max_tries = int(getattr(ti, "max_tries", 0) or 0)
     return max(max_tries - (retries or 0), 0)
 
 
+def fetch_mutated_cleared_try(ti: Any) -> int | None:
+    """Return the last try before a clear if a hook may have changed ``max_tries``, or else ``None``."""
+    attempts = fetch_attempts(ti)
+    return attempts.get("last_cleared_try") if attempts else None
+
+
 def _fetch_since_clear(context: Mapping[str, Any], prefix: str, retries: int | None) -> list[Any]:
     ti = context["ti"]
-    cleared_try_number = compute_last_cleared_try(ti, retries)
+    cleared_try_number = find_last_cleared_try(ti, retries)
     if ti.try_number <= cleared_try_number + 1 and not context.get("task_reschedule_count"):
         return []
     return _fetch_list(ti, f"{prefix}{cleared_try_number}")

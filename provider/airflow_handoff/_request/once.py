@@ -53,8 +53,8 @@ def _call_once_with_state_store(
     scope = f"{context['dag_run'].run_after.timestamp():.0f}/{ti.max_tries}"
     stored_entry = store.get(key)
     formats.ONCE_RESULT.check_version(stored_entry)
-    if stored_entry is not None and stored_entry["scope"] == scope:
-        if stored_entry["try_number"] <= plugin_calls.compute_last_cleared_try(ti, retries) < ti.try_number:
+    if stored_entry is not None and _is_since_clear(ti, stored_entry, scope):
+        if stored_entry["try_number"] <= plugin_calls.find_last_cleared_try(ti, retries) < ti.try_number:
             raise OnceUncertain(name, "retries was lowered, so a clear is indistinguishable from a retry")
         if "json" in stored_entry:
             return json.loads(stored_entry["json"])
@@ -73,12 +73,22 @@ def _call_once_with_state_store(
     return value
 
 
+def _is_since_clear(ti: Any, stored_entry: Mapping[str, Any], scope: str) -> bool:
+    if stored_entry["scope"] == scope:
+        return True
+    if stored_entry["scope"].partition("/")[0] != scope.partition("/")[0]:
+        return False
+    # A task_instance_mutation_hook can also change max_tries.
+    cleared_try = plugin_calls.fetch_mutated_cleared_try(ti)
+    return cleared_try is not None and cleared_try < stored_entry["try_number"] < ti.try_number
+
+
 def _call_once_with_audit_log(
     context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]
 ) -> Any:
     ti = context["ti"]
     attempts = plugin_calls.fetch_attempts(ti)
-    tries_since_clear = ti.try_number - plugin_calls.compute_last_cleared_try(ti, retries)
+    tries_since_clear = ti.try_number - plugin_calls.find_last_cleared_try(ti, retries)
     if attempts is None:
         if ti.try_number > 1 and tries_since_clear != 1:
             raise OnceUncertain(name, "the execution API does not load the Handoff plugin")

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
+from airflow import settings
 from airflow.models.taskinstance import TaskInstance as TI
 from sqlalchemy import JSON, select, type_coerce
 
@@ -52,10 +53,14 @@ class Attempt:
 
 @dataclass(frozen=True)
 class Attempts:
-    """All attempts of a task instance, oldest first, split at its last clear."""
+    """All attempts of a task instance, oldest first, split at its last clear.
+
+    :param is_mutated: Whether a cluster policy may have changed ``max_tries``.
+    """
 
     cleared: tuple[Attempt, ...]
     current: tuple[Attempt, ...]
+    is_mutated: bool = False
 
     @property
     def all(self) -> tuple[Attempt, ...]:
@@ -68,9 +73,24 @@ def read_attempts(record: RequestRecord) -> Attempts:
     attempts = _read_unsorted_attempts(record)
     attempts.sort(key=lambda attempt: (attempt.try_number, attempt.id == record.ti_id))
     first_current = max(len(attempts) - 1, 0)
-    while first_current > 0 and _is_retry(record, attempts[first_current - 1], attempts[first_current]):
+    is_mutated = first_current > 0 and _may_have_mutated_tries(record, attempts[0])
+    is_retry = _is_mutated_retry if is_mutated else _is_retry
+    while first_current > 0 and is_retry(record, attempts[first_current - 1], attempts[first_current]):
         first_current -= 1
-    return Attempts(cleared=tuple(attempts[:first_current]), current=tuple(attempts[first_current:]))
+    return Attempts(tuple(attempts[:first_current]), tuple(attempts[first_current:]), is_mutated)
+
+
+def _may_have_mutated_tries(record: RequestRecord, first: Attempt) -> bool:
+    """Return whether a ``task_instance_mutation_hook`` is installed, or has left its trace."""
+    if not getattr(settings.task_instance_mutation_hook, "is_noop", False):
+        return True
+    if first.try_number != 1 or first.dag_version_id is None:
+        return False
+    return first.max_tries > _read_retries(record, first)
+
+
+def _read_retries(record: RequestRecord, attempt: Attempt) -> int:
+    return dags.read_retries(record.dag_id, str(attempt.dag_version_id), record.task_id)
 
 
 def _read_unsorted_attempts(record: RequestRecord) -> list[Attempt]:
@@ -113,8 +133,18 @@ def _is_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> boo
     if attempt.dag_version_id in (None, previous.dag_version_id):
         return True
     # A clear sets max_tries to try_number + retries, which is the old value if retries was lowered to match.
-    retries = dags.read_retries(record.dag_id, str(attempt.dag_version_id), record.task_id)
-    return previous.try_number + retries != attempt.max_tries
+    return previous.try_number + _read_retries(record, attempt) != attempt.max_tries
+
+
+def _is_mutated_retry(record: RequestRecord, previous: Attempt, attempt: Attempt) -> bool:
+    """Like :func:`_is_retry`, if a hook may raise ``max_tries``. A clear overwrites what the hook has set."""
+    if attempt.dag_version_id is None or attempt.dag_version_id != previous.dag_version_id:
+        return _is_retry(record, previous, attempt)
+    if not previous.try_number <= previous.max_tries <= attempt.max_tries:
+        return False
+    if previous.try_number + _read_retries(record, attempt) == attempt.max_tries:
+        return False
+    return _is_retry(record, previous, replace(attempt, max_tries=previous.max_tries))
 
 
 def read_run_creation_time(dag_id: str, run_id: str) -> datetime:

@@ -48,10 +48,12 @@ def read_attempt_entries(
 
 def read_attempts_info(record: RequestRecord) -> AttemptsInfo:
     """Describe the attempts since the last clear."""
-    ids = [attempt.id for attempt in attempts.read_attempts(record).current]
+    all_attempts = attempts.read_attempts(record)
+    ids = [attempt.id for attempt in all_attempts.current]
     queued_entries = read_early_callbacks(record.task_key, record)
     return AttemptsInfo(
         ids=ids,
+        last_cleared_try=all_attempts.current[0].try_number - 1 if all_attempts.is_mutated else None,
         log_complete=audit_log.is_complete_since(keys.decode_earliest_creation_time(ids) + _CLOCK_SLACK),
         callbacks={entry.details.idempotency or "": entry.details.content_sha256 for entry in queued_entries},
     )
