@@ -86,6 +86,9 @@ Requested by {{ handoff.started_by }}
 {% if handoff.logical_date %}
 Logical date: {{ handoff.logical_date }}
 {% endif %}
+{% if handoff.partition_key %}
+Partition: {{ handoff.partition_key }}
+{% endif %}
 {% if handoff.run_page %}
 Run: {{ handoff.run_page }}
 Task and log: {{ handoff.task_page }}
@@ -245,8 +248,9 @@ class RequestNotifier(BaseNotifier):
         if notification.mark:
             # Email clients ignore a bracketed prefix for threading, unless it has nested brackets.
             subject = f"[{notification.mark.translate(_TO_ROUND_BRACKETS)}] {subject}"
-        if notification.logical_date and self.subject == SUBJECT:
-            subject += f" ({notification.logical_date})"
+        run_label = " ".join((notification.partition_key or notification.logical_date).split())
+        if run_label and self.subject == SUBJECT:
+            subject += f" ({run_label})"
         return subject
 
     def _build_notifications(self, context: Context) -> list[Notification]:

@@ -76,6 +76,7 @@ class Notification:
     :param form: The form's current or submitted values in Markdown, with secrets masked. Empty for shared
         channels. Also available as ``form_text`` and ``form_html``.
     :param logical_date: The formatted logical date of a scheduled or backfill run.
+    :param partition_key: The partition of the Dag run, if it has one.
     :param omission: A sentence that says so if *body* and *form* do not show the whole result.
     :param tables: The long tables in Markdown, if the default email has moved them below its buttons.
     :param earlier: In an email, the run's earlier requests and their answers, if the recipient may read them.
@@ -107,6 +108,7 @@ class Notification:
     thread: str = ""
     form: str = ""
     logical_date: str = ""
+    partition_key: str = ""
     omission: str = ""
     at_deadline: str = ""
     tables: str = ""
@@ -476,6 +478,7 @@ class _NotificationBuilder:
             conf=self._conf if person else "",
             form=self._form if person else "",
             logical_date=self._logical_date,
+            partition_key=getattr(self._dag_run, "partition_key", None) or "",
             omission=omission,
         )
 

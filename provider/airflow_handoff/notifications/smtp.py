@@ -88,6 +88,9 @@ a { color: #3c5c89; }
 {% if handoff.logical_date %}
 Logical date: <strong>{{ handoff.logical_date }}</strong><br>
 {% endif %}
+{% if handoff.partition_key %}
+Partition: <strong>{{ handoff.partition_key }}</strong><br>
+{% endif %}
 {{ handoff.facts.dag_id }} &rsaquo; {{ handoff.facts.task_id }} &middot;
 <a href="{{ handoff.run_page }}">run</a> &middot; <a href="{{ handoff.task_page }}">task and log</a></p>
 {% set decided = handoff.form and not handoff.is_open %}

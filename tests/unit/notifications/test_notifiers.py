@@ -663,6 +663,20 @@ def test_webhook_extras_become_headers(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "timeout" not in message["headers"]
 
 
+def test_email_names_the_partition(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Runs of different partitions have no logical date that tells them apart."""
+    from airflow_handoff.notifications import smtp
+
+    sent: list[Any] = []
+    monkeypatch.setattr(smtp.mail, "send_email", lambda conn_id, message, sender: sent.append(message))
+    asked = context(ADA)
+    asked["dag_run"] = SimpleNamespace(partition_key="portugal\n<b>", start_date=NOW)
+    smtp.RequestMail()(asked)
+    assert sent[0]["Subject"].endswith("(portugal <b>)")
+    assert "Partition: portugal" in sent[0].get_body(("plain",)).get_content()
+    assert "&lt;b&gt;</strong>" in sent[0].get_body(("html",)).get_content()
+
+
 def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.MonkeyPatch) -> None:
     """Secrets are masked, and a shared address gets no form values."""
     from airflow_handoff.notifications import smtp
