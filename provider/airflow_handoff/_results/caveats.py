@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Iterable, Iterator
 from datetime import date, datetime
 from decimal import Decimal
+from enum import Enum
 from typing import Any
 
 from airflow_handoff._results import keys
@@ -20,6 +21,10 @@ _NAIVE_TIME_WARNING = (
 _NESTED_DATACLASS_WARNING = (
     "The result has a dataclass inside a dataclass{}, which Airflow passes downstream as a dictionary. Use "
     "Pydantic models to keep the class."
+)
+_ENUM_KEYS_WARNING = (
+    "The result has a dictionary with enum keys{}. Airflow passes each key downstream as text such as "
+    '"Region.NORTH", while approvers see its value. Use key.value as the key.'
 )
 _UNEVEN_KEYS_WARNING = (
     "The result has dictionaries with different keys{}. In a DataFrame, Airflow adds the missing keys with "
@@ -39,6 +44,7 @@ def _find_changes(value: object, path: Path, *, is_in_dataclass: bool) -> Iterat
     children: Iterable[tuple[Any, Any]] = ()
     if isinstance(value, dict):
         children = value.items()
+        yield from _find_changed_keys(value, path)
     elif isinstance(value, list | tuple | set | frozenset):
         children = enumerate(value)
     elif isinstance(value, datetime) and value.tzinfo is None:
@@ -54,6 +60,11 @@ def _find_changes(value: object, path: Path, *, is_in_dataclass: bool) -> Iterat
     for step, child in children:
         if type(child) not in _UNCHANGED_TYPES:
             yield from _find_changes(child, (*path, step), is_in_dataclass=is_in_dataclass)
+
+
+def _find_changed_keys(mapping: Iterable[object], path: Path) -> Iterator[tuple[str, Path]]:
+    if any(isinstance(key, Enum) and str(key) != str(key.value) for key in mapping):
+        yield _ENUM_KEYS_WARNING, path
 
 
 def _list_uneven_columns(frame: Any) -> list[str]:

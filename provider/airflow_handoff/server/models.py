@@ -271,7 +271,9 @@ class RunStatus(BaseModel):
     interrupt: Interrupt | None = Field(description="The first item of interrupts.")
     interrupts: list[Interrupt]
     outcome: str | None = Field(description="The outcome of the last decided request, such as approved.")
-    error: RunError | None
+    error: RunError | None = Field(
+        description="Why the run failed. If it is completed, a request that failed undecided."
+    )
     result: dict[str, Any] | None = Field(
         description="The return values of the leaf tasks, by task ID. Requires permission to read XComs."
     )

@@ -46,11 +46,12 @@ def test_stub_limits() -> None:
         template.override(task_id="mapped_kwargs").expand_kwargs([{"day": 1}])
         use(parts(use(everything()))["sum"])
         use(whole(use(1)))
+    dag.get_task("everything").retry_policy = object()  # As a cluster policy can.
 
     serializer: Any = getattr(serialized_objects, "DagSerialization", serialized_objects)
     stored = serializer.from_dict(serializer.to_dict(dag))
     options = {one.task_id: list_ignored_options(one) for one in stored.tasks if "use" not in one.task_id}
-    assert set(options.pop("everything")) == set(given)
+    assert set(options.pop("everything")) == {*given, "retry_policy"}
     assert options.pop("mapped") == options.pop("mapped_kwargs") == ["mapped arguments"]
     (lost,) = options.pop("template")
     assert "arguments" in lost

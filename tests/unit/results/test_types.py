@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import enum
 import hashlib
 import importlib.util
 import io
@@ -142,6 +143,8 @@ def test_what_airflow_changes_for_any_task_is_logged(driver, logged):
     assert "dataclass inside a dataclass in field 'children', row 1" in logged.pop()
     assert Approval(driver, [{"at": datetime(2027, 1, 4)}] * 2).is_open
     assert "without a time zone in row 1, column 'at'" in logged.pop()
+    assert Approval(driver, {"totals": {enum.Enum("Region", {"NORTH": "n1"}, type=str).NORTH: 3}}).is_open
+    assert "enum keys in field 'totals'" in logged.pop()
     assert Approval(driver, build_frame([{"a": "x"}, {"b": "y"}])).approve().released.x[0] == {
         "a": "x",
         "b": None,

@@ -29,6 +29,7 @@ _PYTHON_ONLY_OPTIONS = (
     "has_on_failure_callback",
     "has_on_retry_callback",
     "has_on_skipped_callback",
+    "has_retry_policy",
     "email",
     "run_as_user",
     "map_index_template",

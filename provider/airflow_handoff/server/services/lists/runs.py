@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
@@ -174,6 +174,7 @@ def read_run_status(user: BaseUser, run_path: RunPath) -> RunStatus:
     if run.state == "success":
         run_status = "Completed"
         result_fields = _read_result_fields(user, run)
+        error = _find_interrupted_request(run_requests)
     elif run.state == "failed":
         run_status = "Failed"
         error = _build_run_error(run_requests)
@@ -218,14 +219,24 @@ def _build_interrupt(run_request: RunRequest) -> Interrupt:
     )
 
 
-def _build_run_error(run_requests: Iterable[RunRequest]) -> RunError:
+def _build_run_error(run_requests: Sequence[RunRequest]) -> RunError:
     for request, _, outcome in run_requests:
         if isinstance(outcome.get("code"), str):
-            task_fields = {
-                name: getattr(request.record, name) for name in ("task_id", "map_index", "iteration")
-            }
-            return RunError(code=outcome["code"], approval_key=outcome.get("approval_key"), **task_fields)
+            return _build_request_error(request, outcome["code"], outcome.get("approval_key"))
     return RunError(code="TaskFailed")
+
+
+def _find_interrupted_request(run_requests: Sequence[RunRequest]) -> RunError | None:
+    """Name a request that failed without a decision. A run with a teardown succeeds after Mark Failed."""
+    for request, approval_key, outcome in run_requests:
+        if request.record.state == "failed" and not outcome:
+            return _build_request_error(request, "TaskFailed", approval_key)
+    return None
+
+
+def _build_request_error(request: StoredRequest, code: str, approval_key: str | None) -> RunError:
+    task_fields = {name: getattr(request.record, name) for name in ("task_id", "map_index", "iteration")}
+    return RunError(code=code, approval_key=approval_key, **task_fields)
 
 
 def _read_result_fields(user: BaseUser, run: records.RunRecord) -> dict[str, Any]:
