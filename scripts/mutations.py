@@ -216,7 +216,11 @@ TESTS = {
     "reject-in-row-ignored": ('state == "success" and REJECT in records.chosen', "False", _TABLES),
     "last-vote-is-the-outcome": ("records.chosen and not has_quorum", "records.chosen", _TABLES),
     "marked-skip-not-recorded": ('if ti.state == "skipped":', "if False:", (*_STARTS, "skipping_a_pending")),
-    "subclass-leaves-no-record": ("and not self._has_outcome", "and False", (*_STARTS, "decides_by_itself")),
+    "subclass-leaves-no-record": (
+        "and not self._execution.has_outcome",
+        "and False",
+        (*_STARTS, "decides_by_itself"),
+    ),
     # Clears and failures
     "failed-input-needs-more": ("if rerun.state not in _STATES_WITHOUT_RESULT:", "if True:", _TABLES),
     "marked-input-needs-nothing": ("ended_at <= started_at <= marked_at", "False", _TABLES),

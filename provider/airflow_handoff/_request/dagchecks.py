@@ -6,9 +6,11 @@ import warnings
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from airflow.sdk import XComArg
+
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff._request.expansion import find_unmatched_tasks, find_unprotected_tasks
-from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import BRANCH
 
@@ -76,6 +78,37 @@ def warn_about_rejections(task: Operator, operator_args: Mapping[str, Any]) -> N
             f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too. "
             "Move them to a downstream task.",
         )
+
+
+def warn_about_superseding(task: Operator, supersede: object) -> None:
+    """Warn if a newer run cannot start while this request waits, and so can never supersede it."""
+    dag = task.get_dag()
+    if supersede is True and dag is not None and dag.max_active_runs == 1:
+        _warn_in_dag_file(
+            task,
+            f"{task.task_id!r} has supersede=True, but with max_active_runs=1 no newer run can start "
+            "while it waits. Raise max_active_runs.",
+        )
+
+
+def list_result_readers(task: Operator) -> list[str]:
+    """Return the tasks that take the return value of *task* as an argument."""
+    return sorted(
+        child.task_id
+        for child in task.downstream_list
+        if any(
+            source.task_id == task.task_id and key == "return_value"
+            for source, key in _list_xcom_inputs(child)
+        )
+    )
+
+
+def _list_xcom_inputs(task: Any) -> list[tuple[Any, str]]:
+    if isinstance(task, MappedOperator):
+        values = [task.partial_kwargs, *list_expand_inputs(task)]
+    else:
+        values = [getattr(task, name, None) for name in task.template_fields]
+    return list(XComArg.iter_xcom_references(values))
 
 
 def build_rejected_items_warning(task: Operator) -> str | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import functools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
@@ -95,8 +94,8 @@ class UnresolvedPolicy(msgspec.Struct, frozen=True):
             return [str(error)]
 
 
-def merge_policy(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> UnresolvedPolicy | None:
-    """Merge a policy with the policy fields passed as arguments. Return ``None`` if none is set.
+def merge_policy(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge a policy with the policy fields passed as arguments, except ``comment``.
 
     :raises InvalidQuestion: If a field is set in both places.
     """
@@ -107,7 +106,16 @@ def merge_policy(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) ->
     if duplicates := sorted((set(argument_fields) & set(policy_fields)) - {"comment"}):
         raise InvalidQuestion(f"{duplicates!r} must be set either in the policy or as arguments, not both.")
     fields = {**policy_fields, **argument_fields}
-    comment = validate_comment_mode(fields.pop("comment", None))
+    validate_comment_mode(fields.pop("comment", None))
+    return fields
+
+
+def split_policy(written: Mapping[str, Any]) -> UnresolvedPolicy:
+    """Separate the fields that Airflow renders from those that are called.
+
+    :raises InvalidQuestion: If a field has the wrong type.
+    """
+    fields = dict(written)
     hours = _validate_business_hours(fields.pop("business_hours", None))
     callables = _pop_callables(fields)
     steps: tuple[EscalationStep, ...] = ()
@@ -123,10 +131,23 @@ def merge_policy(policy: ApprovalPolicy | None, arguments: Mapping[str, Any]) ->
     for name in callables.keys() - {"revise", "approve_if", "resolver"}:
         callables[name] = parse_notifiers(callables[name], name)
     callables |= _subscribe_event_notifiers(callables)
-    requires_comment = comment not in (None, True, False, "optional")
-    if not (fields or callables or hours or requires_comment):
-        return None
     return UnresolvedPolicy(fields, callables, tuple(map(_parse_step_notifiers, steps)), hours)
+
+
+def build_policy(
+    written: Mapping[str, Any], comment: object, rendered: Mapping[str, Any] | None = None
+) -> UnresolvedPolicy | None:
+    """Return the policy with these fields, or ``None`` if the first answer decides.
+
+    :param rendered: The templated fields, if they have been rendered or changed.
+    """
+    policy = split_policy(written)
+    if rendered is not None:
+        policy = msgspec.structs.replace(policy, fields=dict(rendered))
+    requires_comment = comment in ("required", "required_on_reject")
+    if not (policy.fields or policy.callables or policy.business_hours or requires_comment):
+        return None
+    return policy
 
 
 def _parse_step_notifiers(step: EscalationStep) -> tuple[Notifier, ...] | None:
@@ -149,7 +170,7 @@ def _parse_groups(groups: Any) -> list[dict[str, Any]]:
         # In the short form {"finance": 2}, the resolver provides the members.
         groups = [Group(name=name, users=f"group:{name}", required=count) for name, count in groups.items()]
     error_message = '"groups" must be a list of Group or a mapping of names to counts'
-    return [dataclasses.asdict(group) for group in _parse_one_or_many(groups, Group, error_message)]
+    return [dict(vars(group)) for group in _parse_one_or_many(groups, Group, error_message)]
 
 
 def _subscribe_event_notifiers(callables: Mapping[str, Any]) -> dict[str, tuple[Notifier, ...]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from airflow.sdk.definitions._internal.abstractoperator import DEFAULT_TASK_EXECUTION_TIMEOUT
 from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorPartial
 from airflow.sdk.definitions.param import ParamsDict
 
@@ -20,6 +21,8 @@ __all__ = [
     "RuntimeTaskInstanceProtocol",
     "add_mapped_task_check",
     "add_partial_validation",
+    "is_being_configured",
+    "is_default_execution_timeout",
     "list_expand_inputs",
 ]
 
@@ -75,6 +78,16 @@ def _check_when_dag_is_complete(
     return task
 
 
+def is_being_configured(task: Any) -> bool:
+    """Return whether an operator's constructor has finished, and the task has not started."""
+    return bool(getattr(task, "_BaseOperator__instantiated", False)) and not task._lock_for_execution
+
+
+def is_default_execution_timeout(timeout: object) -> bool:
+    """Return whether a timeout is Airflow's configured default itself, and not merely equal to it."""
+    return timeout is DEFAULT_TASK_EXECUTION_TIMEOUT
+
+
 def list_expand_inputs(node: Any) -> list[Any]:
     """Return the lists and ``XComArg`` objects that a mapped task or task group expands over, in order."""
     if isinstance(node, MappedOperator):
@@ -86,12 +99,17 @@ def list_expand_inputs(node: Any) -> list[Any]:
     return [value]
 
 
-def add_mapped_task_check(decorator: Any, check: Callable[[MappedOperator], None]) -> Any:
-    """Call *check* with each task that a decorator maps, when its Dag is complete."""
+def add_mapped_task_check(
+    decorator: Any, prepare: Callable[[MappedOperator, Mapping[str, Any]], Callable[[MappedOperator], None]]
+) -> Any:
+    """Check each task that a decorator maps, when its Dag is complete.
+
+    :param prepare: Receives the new task and the decorator's arguments, and returns the check.
+    """
 
     def _expand(self: Any, *args: Any, **kwargs: Any) -> Any:
         result = base._expand(self, *args, **kwargs)
-        _check_when_dag_is_complete(result.operator, check)
+        _check_when_dag_is_complete(result.operator, prepare(result.operator, self.kwargs))
         return result
 
     # A subclass survives partial() and override(), which copy the decorator.

@@ -7,6 +7,7 @@ is resolved into :class:`Rules`, which are stored with the request.
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -34,8 +35,30 @@ ON_TIMEOUT: tuple[str, ...] = get_args(OnTimeout)
 COMMENT_MODES: tuple[str, ...] = get_args(CommentMode)
 
 
-@dataclass(frozen=True, kw_only=True)
-class EscalationStep:
+class _StableRepr:
+    """Gives a dataclass the same ``repr`` in every process.
+
+    Airflow serializes it as text, and stores a new Dag version whenever that text changes.
+    """
+
+    def __repr__(self) -> str:
+        fields = ", ".join(f"{name}={_format_stably(value)}" for name, value in vars(self).items())
+        return f"{type(self).__name__}({fields})"
+
+
+def _format_stably(value: object) -> str:
+    """Format a value without memory addresses, and with sets in order."""
+    if isinstance(value, set | frozenset):
+        return f"{{{', '.join(sorted(map(_format_stably, value)))}}}"
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(map(_format_stably, value))}]"
+    if isinstance(value, dict):
+        return f"{{{', '.join(f'{key!r}: {_format_stably(item)}' for key, item in value.items())}}}"
+    return re.sub(r" at 0x[0-9a-fA-F]+", "", repr(value))
+
+
+@dataclass(frozen=True, kw_only=True, repr=False)
+class EscalationStep(_StableRepr):
     """Escalates a request that is still pending after a given time.
 
     :param after: The time since the request was created. (templated)
@@ -51,8 +74,8 @@ class EscalationStep:
     exclusive: bool = False
 
 
-@dataclass(frozen=True, kw_only=True)
-class Group:
+@dataclass(frozen=True, kw_only=True, repr=False)
+class Group(_StableRepr):
     """A group of users with its own quorum.
 
     :param name: The name shown on pages and in notifications.
@@ -65,8 +88,8 @@ class Group:
     required: types.Count = 1
 
 
-@dataclass(frozen=True, kw_only=True)
-class ApprovalPolicy:
+@dataclass(frozen=True, kw_only=True, repr=False)
+class ApprovalPolicy(_StableRepr):
     """A reusable approval policy. Each field can also be passed directly to the operator.
 
     :param required_approvals: The number of distinct users who must approve, or ``"all"`` for all initial

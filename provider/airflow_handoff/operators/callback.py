@@ -110,19 +110,31 @@ class ExternalCallbackOperator(HITLOperator):
         unsupported_names = {"options", "params", "defaults", "multiple", "signed_links"}
         if unsupported := sorted(unsupported_names & self._list_passed_arguments(kwargs)):
             raise InvalidQuestion(f"ExternalCallbackOperator does not accept {', '.join(unsupported)}.")
-        if on_fatal not in _ON_FATAL:
-            raise InvalidQuestion(f'"on_fatal" must be one of {list(_ON_FATAL)!r}, got {on_fatal!r}.')
-        if escalate_to is not None and on_fatal != "hitl_escalate":
-            raise InvalidQuestion('"escalate_to" needs on_fatal="hitl_escalate".')
+        _check_on_fatal(on_fatal, escalate_to)
         if kwargs.get("assigned_users") and not manual:
             raise InvalidQuestion('"assigned_users" requires manual=True on a callback.')
-        kwargs.setdefault("approval_key", callback_key)
-        super().__init__(subject=subject, options=[callback.RECEIVED], **kwargs)
+        if callback_key is not None:
+            kwargs.setdefault("approval_key", callback_key)
         self.payload_schema = _parse_payload_schema(payload_schema)
         self.on_fatal = on_fatal
         self.escalate_to = escalate_to
         self.manual = manual
+        super().__init__(subject=subject, options=[callback.RECEIVED], **kwargs)
         self.form = callback.build_form()
+
+    @property
+    def callback_key(self) -> str | None:
+        """Another name for ``approval_key``."""
+        return self.approval_key
+
+    @callback_key.setter
+    def callback_key(self, value: str | None) -> None:
+        self.approval_key = value
+
+    def _check_attributes(self) -> None:
+        super()._check_attributes()
+        _check_on_fatal(self.on_fatal, escalate_to=None)
+        self.payload_schema = _parse_payload_schema(self.payload_schema)
 
     # -- Callback URL and secret
 
@@ -154,7 +166,7 @@ class ExternalCallbackOperator(HITLOperator):
         for name in ("on_success_callback", "on_failure_callback", "on_skipped_callback"):
             setattr(self, name, [*getattr(self, name), self._get_early_callbacks(context).discard])
         request_args = self._build_request_arguments(context)
-        runner = _CallbackRunner(request_args, self, context, self._resumed_state, extra_kwargs)
+        runner = _CallbackRunner(request_args, self, context, self._execution.resumed_state, extra_kwargs)
         runner.consume_early_callbacks = partial(self.early, context)
         return runner
 
@@ -325,6 +337,13 @@ class _EarlyCallbackFound(Exception):
     def __init__(self, answer: Answer) -> None:
         super().__init__()
         self.answer = answer
+
+
+def _check_on_fatal(on_fatal: object, escalate_to: object) -> None:
+    if on_fatal not in _ON_FATAL:
+        raise InvalidQuestion(f'"on_fatal" must be one of {list(_ON_FATAL)!r}, got {on_fatal!r}.')
+    if escalate_to is not None and on_fatal != "hitl_escalate":
+        raise InvalidQuestion('"escalate_to" needs on_fatal="hitl_escalate".')
 
 
 def _create_masked_secret(address: Address) -> str:

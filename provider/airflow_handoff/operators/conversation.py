@@ -36,6 +36,7 @@ from airflow_handoff.operators.taskflow import (
     apply_overrides,
     call_decorated_function,
     derive_subject,
+    set_fallback_argument,
 )
 
 if TYPE_CHECKING:
@@ -302,7 +303,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         for name in ("options", "form", "params", "multiple", "defaults", "body"):
             if name in passed_names:
                 raise InvalidQuestion(f'"{name}" is an argument of ask(), not of @task.asking.')
-        kwargs.setdefault("subject", derive_subject(python_callable))
+        set_fallback_argument(kwargs, "subject", derive_subject(python_callable))
         policy = kwargs.get("policy")
         policy_fields = policy.written() if isinstance(policy, ApprovalPolicy) else {}
         settings = {**policy_fields, **kwargs}

@@ -7,8 +7,9 @@ result keys. All additional arguments are optional.
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Collection, Mapping, Sequence
-from pathlib import Path
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from airflow_handoff.compat.versions import require_airflow
@@ -16,7 +17,6 @@ from airflow_handoff.compat.versions import require_airflow
 require_airflow("airflow_handoff.operators.hitl")
 
 from airflow.sdk import BaseOperator, BaseOperatorLink, Param
-from msgspec.structs import replace
 
 from airflow_handoff._request import (
     arguments,
@@ -43,6 +43,7 @@ from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import (
+    COMMENT_MODES,
     CONTINUE,
     FIELDS,
     ApprovalPolicy,
@@ -51,10 +52,12 @@ from airflow_handoff.hitl.policy import (
     Group,
     OnTimeout,
 )
-from airflow_handoff.hitl.question import COMMENT, Answer, Question
+from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question
 from airflow_handoff.hitl.values import describe_schema_errors
-from airflow_handoff.operators import overrides
-from airflow_handoff.operators.mapping import UNKNOWN, iter_instance_arguments
+from airflow_handoff.operators import attributes, mapping, overrides, rendering
+from airflow_handoff.operators.attributes import PolicyArguments, PolicyAttribute
+from airflow_handoff.operators.execution import Execution
+from airflow_handoff.operators.mapping import UNKNOWN, get_argument, iter_instance_arguments
 from airflow_handoff.operators.pagelink import AnswerPageLink, configured_base_url
 from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
@@ -66,7 +69,6 @@ if TYPE_CHECKING:
     from airflow_handoff._request.runner import RequestRunner
     from airflow_handoff.compat.structure import MappedOperator, Operator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
-    from airflow_handoff.hitl.question import FormField
     from airflow_handoff.hitl.state import RequestKind, RequestState
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
 
@@ -87,26 +89,10 @@ __all__ = [
     "RequestLost",
     "SkipImpossible",
     "TooManyRefused",
+    "get_argument",
 ]
 
 Notifier = Callable[[Any], Any]
-#: The mapped arguments that affect parse-time validation.
-_CHECKED_MAPPED_ARGUMENTS = (
-    *arguments.CHECKED_ARGUMENTS,
-    "params",
-    "options_mapping",
-    "policy",
-    "fail_on_reject",
-    *FIELDS,
-)
-#: The arguments of the standard operators that only Handoff renders.
-_EXTRA_TEMPLATE_FIELDS = ("options", "defaults", "assigned_users")
-#: The attributes that the runner receives as they are.
-_RUNNER_ATTRIBUTES = (
-    *("task_id", "kind", "approval_key", "subject", "body", "options", "defaults", "multiple", "form"),
-    *("assigned_users", "response_timeout", "comment_mode", "signed_links", "note_on_run", "retries"),
-    "do_xcom_push",
-)
 
 
 def request_input(*args: Any, **kwargs: Any) -> Any:
@@ -162,16 +148,32 @@ class HITLOperator(BaseOperator):
     )
     operator_extra_links: Collection[BaseOperatorLink] = (AnswerPageLink(),)
     kind: ClassVar[RequestKind] = "hitl"
-    #: The state restored from the resume kwargs.
-    _resumed_state: RequestState | None = None
-    #: Whether a request has been decided in this process.
-    _has_outcome = False
-    #: The arguments of the runner that has recovered an answer in this process.
-    _replay_arguments: RequestArguments | None = None
-    #: Whether ``execute_complete`` of the approval or branch class is running. A subclass can bypass it.
-    _is_routing = False
-    #: Whether a subclass has bypassed it, so that the answer skips nothing.
-    _is_routing_bypassed = False
+    _execution = Execution()
+    _policy_arguments = PolicyArguments()
+    #: The templated fields of the policy. Assigning an ``ApprovalPolicy`` sets each field that it has.
+    policy = attributes.TemplatedPolicyAttribute()
+    required_approvals = PolicyAttribute()
+    required_rejections = PolicyAttribute()
+    groups = PolicyAttribute()
+    allow_self_approval = PolicyAttribute()
+    distinct_from = PolicyAttribute()
+    resolver = PolicyAttribute()
+    approve_if = PolicyAttribute()
+    remind_after = PolicyAttribute()
+    remind_every = PolicyAttribute()
+    escalation = PolicyAttribute()
+    business_hours = PolicyAttribute()
+    supersede = PolicyAttribute()
+    on_timeout = PolicyAttribute()
+    on_reject = PolicyAttribute()
+    revise = PolicyAttribute()
+    max_rounds = PolicyAttribute()
+    reminder_notifiers = PolicyAttribute()
+    answered_notifiers = PolicyAttribute()
+    escalated_notifiers = PolicyAttribute()
+    timeout_notifiers = PolicyAttribute()
+    cancelled_notifiers = PolicyAttribute()
+    event_notifiers = PolicyAttribute()
     # Templates and the results of upstream tasks are rendered before Dag code reads these.
     subject: str
     body: str | None
@@ -182,8 +184,8 @@ class HITLOperator(BaseOperator):
     response_timeout: Any
     form: dict[str, FormField]
     params: ParamsDict
-    attachments: Any = None
-    #: Whether the argument was passed. A subclass may use an attribute of this name for something else.
+    attachments = attributes.AttachmentsAttribute()
+    #: Whether ``attachments`` is the argument. A subclass may use this name for something else.
     _has_attachments = False
     #: The current request, for use by notifiers.
     current_request: RequestState | None = None
@@ -264,13 +266,15 @@ class HITLOperator(BaseOperator):
         self.defaults = cast("Sequence[str] | None", defaults)
         self.approval_key = cast("str | None", approval_key)
         self.multiple = multiple
-        self._set_attachments(attachments, kwargs.get("default_args") or {})
+        attributes.pass_attachments(self, attachments, kwargs.get("default_args") or {})
         self.assigned_users = [assigned_users] if isinstance(assigned_users, Mapping) else assigned_users
-        self._has_assignees = assigned_users is not None
         self.response_timeout = response_timeout
-        if self.execution_timeout is not None and response_timeout is None:
+        if response_timeout is None:
             self._move_execution_timeout()
-        self._set_policy(policy, policy_arguments, comment)
+        self._policy_arguments = PolicyArguments(policies.merge_policy(policy, policy_arguments))
+        for name in self._policy_arguments.written.keys() & vars(self).keys():
+            setattr(self, name, vars(self)[name])  # A subclass may have kept the argument that it passes on.
+        self._set_comment(policy.comment if comment is None and policy is not None else comment)
         self.signed_links = signed_links
         self.note_on_run = note_on_run
         if not isinstance(signed_links, bool):
@@ -279,42 +283,34 @@ class HITLOperator(BaseOperator):
         self._set_form(params, self._given_params)  # type: ignore[attr-defined]
         self._withhold_templated_params(self._given_params)  # type: ignore[attr-defined]
         self.hitl_summary_extra: dict[str, Any] = {}
+        if (mapped_task := mapping.find_mapped_task(self)) is not None:
+            attributes.apply_assigned_arguments(self, mapping.read_assigned_arguments(mapped_task))
         self.validate_options()
         self.validate_params()
         self.validate_defaults()
         # A subclass may have replaced the checks of the options and defaults.
         other_args = {name: value for name, value in vars(self).items() if name != "options"}
-        arguments.check_literals(self.kind, other_args, self.form, self._policy)
+        arguments.check_literals(self.kind, other_args, self.form, self._build_policy())
 
-    def _set_attachments(
-        self, attachments: types.Attachments | None, default_args: Mapping[str, Any]
-    ) -> None:
-        default_attachments = default_args.get("attachments")
-        # A list in default_args is meant for another operator, such as Slack's.
-        is_for_another = isinstance(default_attachments, list) and default_attachments == cast(
-            "Any", attachments
-        )
-        if attachments is not None and not is_for_another:
-            self.attachments = attachments
-            self._has_attachments = True
-
-    def _set_policy(
-        self,
-        policy: ApprovalPolicy | None,
-        policy_arguments: Mapping[str, Any],
-        comment: bool | CommentMode | None,
-    ) -> None:
-        #: The unresolved policy. If ``None``, the first answer decides.
-        self._policy = policies.merge_policy(policy, policy_arguments)
-        #: The templated fields of the policy.
-        self.policy = self._policy.fields if self._policy else {}
-        mode = comment
-        if mode is None and policy is not None:
-            mode = policy.comment
-        #: Whether the Airflow UI shows a comment field.
+    def _set_comment(self, mode: bool | CommentMode | None) -> None:
+        #: Whether the Airflow UI shows a comment field. A cluster policy can also assign a mode.
         self.comment = bool(mode)
         #: When a comment is required.
         self.comment_mode = mode if isinstance(mode, str) else None
+
+    def _get_rule(self, name: str) -> Any:
+        """Return a field of the policy. A subclass may have its own attribute of that name."""
+        return self._policy_arguments.get_field(name)
+
+    def _get_comment_mode(self) -> str | None:
+        assigned_mode: object = self.comment
+        if isinstance(assigned_mode, str) and assigned_mode in COMMENT_MODES:
+            return assigned_mode
+        return None if self.comment is False else self.comment_mode
+
+    def _build_policy(self) -> policies.UnresolvedPolicy | None:
+        """Return the policy as it is now, or ``None`` if the first answer decides."""
+        return self._policy_arguments.build_policy(self._get_comment_mode())
 
     def _withhold_templated_params(self, task_param_names: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
@@ -338,16 +334,19 @@ class HITLOperator(BaseOperator):
     @classmethod
     def partial(cls, **kwargs: Any) -> Any:
         """Start dynamic task mapping. Literal arguments are validated immediately."""
-        cls._check_arguments(kwargs)
         if isinstance(kwargs.get("params"), Mapping):
             kwargs["params"] = arguments.mark_templates(kwargs["params"])
+        # The policy is incomplete, because expand() and default_args can add to it.
+        cls._check_arguments({**kwargs, "policy": UNKNOWN})
         partial_operator = super().partial(**kwargs)
+        mapping.keep_default_args(cls, partial_operator.kwargs, kwargs.get("default_args"))
+        known_args = mapping.add_prerequisites(cls.kind, kwargs, partial_operator.kwargs)
 
         def check_instances(mapped: Any, final: bool) -> Callable[[MappedOperator], None]:
             instances = [
                 cls._add_default_arguments(instance)
                 for instance in iter_instance_arguments(
-                    kwargs, mapped, _CHECKED_MAPPED_ARGUMENTS, final=final
+                    known_args, mapped, mapping.CHECKED_ARGUMENTS, final=final
                 )
             ]
             for operator_args in instances:
@@ -359,13 +358,7 @@ class HITLOperator(BaseOperator):
     @classmethod
     def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
         """Validate the literal arguments of a mapped task that are known so far."""
-        params = operator_args.get("params")
-        form = arguments.build_form_fields(params) if isinstance(params, Mapping) else {}
-        policy = operator_args.get("policy")
-        policy_arguments = {name: operator_args[name] for name in FIELDS if name in operator_args}
-        is_policy_unknown = policy is UNKNOWN or UNKNOWN in policy_arguments.values()
-        merged_policy = None if is_policy_unknown else policies.merge_policy(policy, policy_arguments)
-        arguments.check_literals(cls.kind, operator_args, form, merged_policy, final=not is_policy_unknown)
+        mapping.check_known_arguments(cls.kind, operator_args)
 
     @classmethod
     def _add_default_arguments(cls, operator_args: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -378,6 +371,7 @@ class HITLOperator(BaseOperator):
 
         :param instances: The known arguments of each instance.
         """
+        mapping.finish_mapped_task(task)
         for operator_args in instances:
             if operator_args.get("approval_key") is not None:
                 dagchecks.check_key_is_unique(task, HITLOperator, operator_args["approval_key"])
@@ -385,33 +379,37 @@ class HITLOperator(BaseOperator):
             dagchecks.warn_about_rejections(task, task.partial_kwargs)
 
     def _move_execution_timeout(self) -> None:
+        timeout = mapping.get_passed_execution_timeout(self)
+        if timeout is None:
+            return
         warnings.warn(
             "Using execution_timeout as the response timeout is deprecated: use response_timeout. The "
             "value was moved there, so that the task is not terminated while it is waiting.",
             AirflowProviderDeprecationWarning,
             stacklevel=4,
         )
-        self.response_timeout = self.execution_timeout
-        self.execution_timeout = None
+        self.response_timeout = timeout
+        if self.execution_timeout is timeout:
+            self.execution_timeout = None
 
     def resolve_template_files(self) -> None:
         """Run the checks that need other tasks. Airflow calls this once the Dag is complete."""
         fields = self.template_fields
-        self.template_fields = [
-            name for name in fields if name not in _EXTRA_TEMPLATE_FIELDS
-        ]  # Never file names.
+        # Options and assignees are never file names.
+        self.template_fields = [name for name in fields if name not in rendering.EXTRA_TEMPLATE_FIELDS]
         try:
             super().resolve_template_files()
         finally:
             self.template_fields = fields
         if self.approval_key is not None:
             dagchecks.check_key_is_unique(self, HITLOperator, self.approval_key)
-        if "on_reject" in self.policy:
-            dagchecks.resolve_reject_branch(self, self.policy["on_reject"])
-        if "distinct_from" in self.policy and arguments.is_literal(self.policy["distinct_from"]):
+        on_reject = self._get_rule("on_reject")
+        dagchecks.resolve_reject_branch(self, on_reject)
+        dagchecks.warn_about_superseding(self, self._get_rule("supersede"))
+        if arguments.is_literal(self._get_rule("distinct_from")):
             self._resolve_distinct_from()
         if self.kind in ("approval", "branch"):
-            dagchecks.warn_about_rejections(self, {**vars(self), **self.policy})
+            dagchecks.warn_about_rejections(self, {**vars(self), "on_reject": on_reject})
 
     def render_template_fields(self, context: Context, jinja_env: Any = None) -> None:
         """Render the templates, and let notifiers and callbacks find this task in the context."""
@@ -419,63 +417,90 @@ class HITLOperator(BaseOperator):
         super().render_template_fields(context, jinja_env)
 
     def render_template(self, content: Any, context: Context, *args: Any, **kwargs: Any) -> Any:
-        """Keep literal options and assignees as they are. Native rendering would make ``"None"`` a null."""
-        # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
-        if type(content) is type(Path()) and self._is_attachment_source(content):
+        """Keep literal text as it is. Native rendering would make ``"None"`` a null."""
+        if rendering.is_kept_as_written(self, content):
             return content
-        is_extra_field = any(content is getattr(self, name, None) for name in _EXTRA_TEMPLATE_FIELDS)
-        if is_extra_field and arguments.is_literal(content):
-            environment = self.get_template_env()
-            marks = (environment.variable_start_string, environment.block_start_string)
-            texts = [str(text) for text in arguments.to_string_list(content)]
-            if not any(mark in text for mark in marks for text in texts):
-                return content
-        return super().render_template(content, context, *args, **kwargs)
-
-    def _is_attachment_source(self, value: object) -> bool:
-        if not isinstance(self.attachments, Mapping):
-            return False
-        return any(value is source for source in self.attachments.values())
+        rendered = super().render_template(content, context, *args, **kwargs)
+        names = rendering.find_argument_names(self, content)
+        if names:
+            rendered = rendering.restore_literals(content, rendered, self.get_template_env())
+        if names and rendering.is_nothing(rendered):
+            self._update_execution(empty_arguments=self._execution.empty_arguments | names)
+        return rendered
 
     # -- Execution, delegated to the request runner
+
+    def _update_execution(self, **changes: Any) -> None:
+        self._execution = replace(self._execution, **changes)
+
+    @contextmanager
+    def _allow_skipping(self, skips_tasks: bool = True) -> Iterator[None]:
+        previous = self._execution.skips_tasks
+        self._update_execution(skips_tasks=skips_tasks)
+        try:
+            yield
+        finally:
+            self._update_execution(skips_tasks=previous)
 
     def _create_runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
-        return RequestRunner(
-            self._build_request_arguments(context), self, context, self._resumed_state, extra_kwargs
-        )
+        request_args = self._build_request_arguments(context)
+        return RequestRunner(request_args, self, context, self._execution.resumed_state, extra_kwargs)
 
     def _build_request_arguments(self, context: Context) -> RequestArguments:
         """Copy the rendered arguments, before :meth:`_expose_question` overwrites them."""
         from airflow_handoff._request.definition import RequestArguments
 
-        if self._replay_arguments is not None:
-            return self._replay_arguments
-        if self._resumed_state is None:
+        if self._execution.replayed_arguments is not None:
+            return self._execution.replayed_arguments
+        if self._execution.resumed_state is None:
+            rendering.check_restrictions(self, self._execution.empty_arguments, self._policy_arguments)
+            self._check_attributes()
             self._complete_form(context)
-        if self.assigned_users is None and self._has_assignees and self._resumed_state is None:
-            raise InvalidQuestion(
-                '"assigned_users" rendered as None. Use an empty list to let any user answer.'
-            )
-        groups = build_task_mapping(self).groups if "distinct_from" in self.policy else ()
+        self.hitl_summary_extra.update(self._describe_routing())
+        groups = build_task_mapping(self).groups if self._get_rule("distinct_from") else ()
         earlier_tasks = {name: self.dag.get_task(name) for name in self._resolve_distinct_from()}
-        rendered_policy = None
-        notifiers = tuple(self.notifiers)
-        if self._policy is not None:
-            rendered_policy = replace(self._policy, fields=dict(self.policy))
-            notifiers = policies.add_event_notifiers(notifiers, self._policy.callables)
+        policy = self._build_policy()
+        notifiers = policies.parse_notifiers(self.notifiers or ())
+        if policy is not None:
+            notifiers = policies.add_event_notifiers(notifiers, policy.callables)
         return RequestArguments(
-            **{name: getattr(self, name) for name in _RUNNER_ATTRIBUTES},
-            policy=rendered_policy,
+            task_id=self.task_id,
+            kind=self.kind,
+            approval_key=self.approval_key,
+            subject=self.subject,
+            body=self.body,
+            options=self.options,
+            defaults=self.defaults,
+            multiple=self.multiple,
+            form=self.form,
+            assigned_users=self.assigned_users,
+            response_timeout=self.response_timeout,
+            policy=policy,
             distinct_from={
                 name: bool(groups) and build_task_mapping(task).groups == groups
                 for name, task in earlier_tasks.items()
             },
-            attachments=self.attachments if self._has_attachments else None,
+            comment_mode=self._get_comment_mode(),
             fail_on_reject=getattr(self, "fail_on_reject", False),
             notifiers=notifiers,
+            signed_links=self.signed_links,
+            note_on_run=self.note_on_run,
+            retries=self.retries,
+            do_xcom_push=self.do_xcom_push,
+            attachments=self.attachments if self._has_attachments else None,
         )
+
+    def _check_attributes(self) -> None:
+        """Validate what a cluster policy may have set after the last check at parse time."""
+        is_mapping = isinstance(self.form, Mapping)
+        if not is_mapping or not all(isinstance(field, FormField) for field in self.form.values()):
+            raise InvalidQuestion('"form" cannot be set as an attribute. Set "params" to its fields instead.')
+
+    def _describe_routing(self) -> dict[str, Any]:
+        """Return the arguments that :attr:`hitl_summary` has for this kind of request."""
+        return {}
 
     def _complete_form(self, context: Context) -> None:
         """Render the defaults, and apply what a subclass has changed."""
@@ -489,7 +514,7 @@ class HITLOperator(BaseOperator):
         return getattr(type(self), name) is not getattr(base, name)
 
     def _resolve_distinct_from(self) -> list[str]:
-        names = arguments.to_string_list(self.policy.get("distinct_from") or ())
+        names = arguments.to_string_list(self._get_rule("distinct_from") or ())
         return [dagchecks.resolve_upstream_id(self, name) for name in names]
 
     def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
@@ -506,13 +531,13 @@ class HITLOperator(BaseOperator):
         return self._build_row_params()
 
     def _finish_request(self, context: Context, state: RequestState, answer: Answer, value: Any) -> None:
-        self._has_outcome = True
+        self._update_execution(has_outcome=True)
         self._route_downstream(context, state, answer, value)
 
     def _replay_answer(self, runner: RequestRunner, state: RequestState, event: dict[str, Any]) -> Any:
-        self._resumed_state = state
-        self._replay_arguments = runner.arguments
-        return self.execute_complete(runner.context, event, **runner.extra_kwargs)
+        self._update_execution(resumed_state=state, replayed_arguments=runner.arguments)
+        with self._allow_skipping(False):  # As after a resume, execute_complete decides.
+            return self.execute_complete(runner.context, event, **runner.extra_kwargs)
 
     def _set_form(
         self, params: Mapping[str, Any] | None, task_param_names: Collection[str] | None = None
@@ -522,15 +547,15 @@ class HITLOperator(BaseOperator):
 
     def execute(self, context: Context) -> Any:
         """Send notifications, open the request and suspend the task."""
-        self._replay_arguments = None
-        self._is_routing_bypassed = False
-        return self._create_runner(context).begin()
+        self._update_execution(replayed_arguments=None)
+        with self._allow_skipping():
+            return self._create_runner(context).begin()
 
     def resume_execution(self, next_method: str, next_kwargs: dict[str, Any] | None, context: Context) -> Any:
         """Resume the task. If Airflow could not deliver the answer, reopen the request."""
         from airflow_handoff.hitl.state import HANDOFF_KEY, RequestState
 
-        self._replay_arguments = None
+        self._update_execution(replayed_arguments=None)
         reason = find_delivery_error(next_method, next_kwargs)
         if reason is not None:
             self._create_runner(context).resume_without_kwargs(reason)
@@ -539,7 +564,7 @@ class HITLOperator(BaseOperator):
             # The task was removed from its Dag while it waited. Airflow restores it with its resume method.
             return self.execute(context)
         # Stored on the task so that subclasses can override execute_complete with the standard signature.
-        self._resumed_state = RequestState.from_kwargs(next_kwargs)
+        self._update_execution(resumed_state=RequestState.from_kwargs(next_kwargs))
         return super().resume_execution(next_method, kwargs, context)
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
@@ -550,9 +575,6 @@ class HITLOperator(BaseOperator):
         :raises HumanTimeout: If the request timed out and there are no defaults.
         :raises ValueError: If called outside a running task with an invalid answer.
         """
-        # A subclass that calls HITLOperator.execute_complete directly skips no tasks.
-        self._is_routing_bypassed = not self._is_routing
-        self._is_routing = False
         if not comms.is_task_running(context):
             from airflow_handoff.operators import direct
 
@@ -569,7 +591,8 @@ class HITLOperator(BaseOperator):
 
     def post_execute(self, context: Any, result: Any = None) -> None:
         """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
-        if self.kind in ("approval", "branch") and not self._has_outcome and comms.is_task_running(context):
+        lacks_routing = self.kind in ("approval", "branch") and not self._execution.has_outcome
+        if lacks_routing and comms.is_task_running(context):
             skipping.record_tasks_with_same_indexes(context)
             comms.push_to_database(context["ti"], keys.XCom.ROUTING, Routing(frozenset()).serialize())
 
@@ -704,7 +727,7 @@ class HITLOperator(BaseOperator):
             for name, field in self.form.items()
         }
         if self.comment:
-            row.setdefault(COMMENT, arguments.build_comment_field(self.comment_mode))
+            row.setdefault(COMMENT, arguments.build_comment_field(self._get_comment_mode()))
         return row
 
     @property
@@ -812,8 +835,18 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         self.fail_on_reject = fail_on_reject
         self.reject_policy = reject_policy
         super().__init__(options=[self.APPROVE, self.REJECT], multiple=False, **kwargs)
-        self.hitl_summary_extra["ignore_downstream_trigger_rules"] = ignore_downstream_trigger_rules
-        self.hitl_summary_extra["fail_on_reject"] = fail_on_reject
+        self.hitl_summary_extra.update(self._describe_routing())
+
+    def _describe_routing(self) -> dict[str, Any]:
+        return {
+            "ignore_downstream_trigger_rules": self.ignore_downstream_trigger_rules,
+            "fail_on_reject": self.fail_on_reject,
+        }
+
+    def _check_attributes(self) -> None:
+        super()._check_attributes()
+        self._check_approval_arguments({"reject_policy": self.reject_policy})
+        dagchecks.resolve_reject_branch(self, self._get_rule("on_reject"))
 
     @classmethod
     def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
@@ -826,13 +859,13 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
             if name in operator_args:
                 raise ValueError(f"Passing {name} to ApprovalOperator is not allowed.")
         policy = operator_args.get("reject_policy", "any")
-        if policy not in ("any", "majority", "all"):
+        if policy not in ("any", "majority", "all", UNKNOWN):
             raise InvalidQuestion(f'"reject_policy" must be "any", "majority" or "all", got {policy!r}.')
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Like :meth:`HITLOperator.execute_complete`, but also skip or fail on rejection."""
-        self._is_routing = True
-        return super().execute_complete(context=context, event=event, **kept)
+        with self._allow_skipping():
+            return super().execute_complete(context=context, event=event, **kept)
 
     def _drop_summarized_tasks(self, targets: Sequence[Operator]) -> list[Operator]:
         """Exclude approval summaries and their downstream tasks, which the summary decides on."""
@@ -845,13 +878,13 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     @property
     def _fails_on_reject(self) -> bool:
         return not self._continues_on_reject and (
-            self.fail_on_reject or self.policy.get("on_reject") == "fail"
+            self.fail_on_reject or self._get_rule("on_reject") == "fail"
         )
 
     @property
     def _continues_on_reject(self) -> bool:
         """Whether downstream tasks run after either answer."""
-        return self._is_routing_bypassed or self.policy.get("on_reject") == CONTINUE
+        return not self._execution.skips_tasks or self._get_rule("on_reject") == CONTINUE
 
     def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if self.APPROVE in answer.chosen_options:
@@ -866,7 +899,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         if self._continues_on_reject:
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             return
-        branch = dagchecks.resolve_reject_branch(self, self.policy.get("on_reject"))
+        branch = dagchecks.resolve_reject_branch(self, self._get_rule("on_reject"))
         if approved:
             if branch:
                 reject_tasks = skipping.select_direct_downstream(self, branch)
@@ -903,10 +936,18 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
     def __init__(
         self, *, options_mapping: dict[str, str] | None = None, **kwargs: Unpack[ChoiceArguments]
     ) -> None:
-        super().__init__(**kwargs)
         self.options_mapping = options_mapping or {}
+        super().__init__(**kwargs)
         self.validate_options_mapping()
-        self.hitl_summary_extra["options_mapping"] = self.options_mapping
+        self.hitl_summary_extra.update(self._describe_routing())
+
+    def _describe_routing(self) -> dict[str, Any]:
+        return {"options_mapping": self.options_mapping}
+
+    def _check_attributes(self) -> None:
+        super()._check_attributes()
+        # Its keys are not checked, because templated options need not include all of them.
+        _check_options_mapping(None, self.options_mapping)
 
     def validate_options_mapping(self) -> None:
         """Validate ``options_mapping``.
@@ -942,8 +983,8 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
 
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Like :meth:`HITLOperator.execute_complete`, but also skip the other branches."""
-        self._is_routing = True
-        return super().execute_complete(context=context, event=event, **kept)
+        with self._allow_skipping():
+            return super().execute_complete(context=context, event=event, **kept)
 
     def _resolve_branch_targets(self, options: Sequence[str]) -> dict[str, list[str]]:
         return dagchecks.resolve_branch_targets(
@@ -961,9 +1002,9 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
         has_own_branching = any(
             self._is_overridden(name, HITLBranchOperator) for name in ("do_branch", "skip_all_except")
         )
-        if self._is_routing_bypassed or has_own_branching:
+        if not self._execution.skips_tasks or has_own_branching:
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
-            if not self._is_routing_bypassed:
+            if self._execution.skips_tasks:
                 self.do_branch(
                     context, [self.options_mapping.get(option, option) for option in answer.chosen_options]
                 )
@@ -995,9 +1036,14 @@ class HITLEntryOperator(HITLOperator):
     OK = "OK"
 
     def __init__(self, **kwargs: Unpack[ChoiceArguments]) -> None:
-        if "options" not in kwargs:
+        default_args = kwargs.get("default_args") or {}
+        # Other operators have mappings of this name.
+        has_default_options = not isinstance(default_args.get("options", {}), Mapping)
+        if "options" not in kwargs and not has_default_options:
             kwargs["options"] = [self.OK]
-            kwargs.setdefault("defaults", [self.OK])
+            # Other defaults in default_args are meant for requests with other options.
+            if default_args.get("defaults", True):
+                kwargs.setdefault("defaults", [self.OK])
         super().__init__(**kwargs)
 
     @classmethod

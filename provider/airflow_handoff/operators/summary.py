@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow.sdk import BaseOperator
 
-from airflow_handoff._request import dagchecks, skipping
+from airflow_handoff._request import arguments, dagchecks, skipping
 from airflow_handoff._request.outcomes import HumanRejected
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.question import APPROVED_OUTCOMES
+from airflow_handoff.operators import mapping
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -56,22 +57,38 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
     ) -> None:
         kwargs.setdefault("trigger_rule", "all_done")
         super().__init__(**kwargs)
+        self.of = [of] if isinstance(of, str) else list(of or ())
+        self.require = require
+        self.on_reject = on_reject
+        if (mapped_task := mapping.find_mapped_task(self)) is not None:
+            vars(self).update(mapping.read_assigned_arguments(mapped_task))
+        self._check_attributes()
+
+    @classmethod
+    def partial(cls, **kwargs: Any) -> Any:
+        """Start dynamic task mapping."""
+        partial_operator = super().partial(**kwargs)
+        mapping.keep_default_args(cls, partial_operator.kwargs, kwargs.get("default_args"))
+        return partial_operator
+
+    def _check_attributes(self) -> None:
+        require = self.require
         is_count = isinstance(require, int) and not isinstance(require, bool) and require > 0
         if not is_count and require not in ("any", "all", "majority"):
             raise InvalidQuestion(
                 f'"require" must be "any", "all", "majority" or a number above 0, got {require!r}.'
             )
-        if on_reject not in ("skip", "fail"):
-            raise InvalidQuestion(f'"on_reject" must be "skip" or "fail", got {on_reject!r}.')
-        self.of = [of] if isinstance(of, str) else list(of or ())
-        self.require = require
-        self.on_reject = on_reject
+        if self.on_reject not in ("skip", "fail"):
+            raise InvalidQuestion(f'"on_reject" must be "skip" or "fail", got {self.on_reject!r}.')
 
     def execute(self, context: Context) -> dict[str, Any]:
         """Count the approvals, and skip the downstream tasks if there are too few.
 
         :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
+        # A cluster policy may have changed the attributes.
+        self._check_attributes()
+        self.of = arguments.to_string_list(self.of or ())
         ti = context["ti"]
         skipping.record_tasks_with_same_indexes(context)
         task_ids = [dagchecks.resolve_upstream_id(self, name) for name in self.of] or sorted(

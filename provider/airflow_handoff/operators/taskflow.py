@@ -32,6 +32,7 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
+from airflow_handoff.operators import mapping
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -155,9 +156,9 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             object.__setattr__(self, "_given_params", frozenset(kwargs["params"]))
         self.form_model = form if modelform.is_model(form) else None
         self._register_models(python_callable, {**vars(self), "form": form})
-        kwargs.setdefault("subject", derive_subject(python_callable))
+        set_fallback_argument(kwargs, "subject", derive_subject(python_callable))
         if self.needs_options:
-            kwargs.setdefault("options", Computed())
+            set_fallback_argument(kwargs, "options", Computed())
         super().__init__(python_callable=python_callable, **kwargs)
 
     @classmethod
@@ -316,8 +317,10 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         self.sum_columns = sum_columns
         self.sum_by = sum_by
         self._build_result_options(python_callable)  # Report invalid arguments when the Dag is parsed.
+        # This overrides default_args. The result is stored in an XCom anyway, while it waits for approval.
+        kwargs.setdefault("do_xcom_push", True)
         super().__init__(python_callable=python_callable, **kwargs)
-        _check_on_reject(self.policy.get("on_reject"))
+        _check_on_reject(self._get_rule("on_reject"))
         hint = resolve_return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
 
@@ -327,6 +330,15 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         if modelform.is_model(hint := resolve_return_annotation(function)):
             modelform.register_model(hint)
         modelform.register_row_classes(hint)
+
+    def _check_attributes(self) -> None:
+        super()._check_attributes()
+        _check_on_reject(self._get_rule("on_reject"))  # It may also be a template.
+        if not self.do_xcom_push and (names := dagchecks.list_result_readers(self)):
+            raise InvalidQuestion(
+                f"{', '.join(names)} would receive None instead of the approved result. Set "
+                f"do_xcom_push=True on {self.task_id!r}."
+            )
 
     @property
     def _continues_on_reject(self) -> bool:
@@ -351,7 +363,6 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         return runner.held_result
 
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
-        _check_on_reject(self.policy.get("on_reject"))  # It may be a template.
         value = call_decorated_function(self, runner.context)
         if isinstance(value, (Question, AskedQuestion)):
             question_fields = self._convert_to_question(runner, value).said()
@@ -530,20 +541,26 @@ def create_decorator(
     task_decorator: Any = task_decorator_factory(
         python_callable=function, decorated_operator_class=operator_class, **arguments
     )
-    if not issubclass(operator_class, FunctionOperator):
-        return task_decorator
     # A mapped task creates no operator at parse time.
     if issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
         _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
     if function is None:
         return lambda decorated_function: add_mapped_task_check(
-            task_decorator(decorated_function), _check_mapped_task
+            task_decorator(decorated_function), _prepare_mapped_task
         )
-    return add_mapped_task_check(task_decorator, _check_mapped_task)
+    return add_mapped_task_check(task_decorator, _prepare_mapped_task)
+
+
+def _prepare_mapped_task(task: MappedOperator, decorator_args: Mapping[str, Any]) -> Callable[[Any], None]:
+    mapping.keep_default_args(task.operator_class, task.partial_kwargs, decorator_args.get("default_args"))
+    return _check_mapped_task
 
 
 def _check_mapped_task(task: Any) -> None:
-    task.operator_class._register_models(task.python_callable, task.partial_kwargs)
+    mapping.finish_mapped_task(task)
+    if issubclass(task.operator_class, FunctionOperator):
+        operator_args = mapping.merge_default_args(task.dag, task.task_group, task.partial_kwargs)
+        task.operator_class._register_models(task.python_callable, operator_args)
     if issubclass(task.operator_class, (ApprovalOperator, HITLBranchOperator)):
         dagchecks.warn_about_rejections(task, task.partial_kwargs)
     if issubclass(task.operator_class, ApprovalFunctionOperator):
@@ -601,6 +618,13 @@ def apply_overrides(
     for name, value in values.items():
         setattr(operator, name, value)
     return replace(request_args, **values)
+
+
+def set_fallback_argument(operator_args: dict[str, Any], name: str, fallback: object) -> None:
+    """Set an argument unless it is passed or in ``default_args``, where a mapping is another operator's."""
+    default_value = (operator_args.get("default_args") or {}).get(name)
+    if default_value is None or isinstance(default_value, Mapping):
+        operator_args.setdefault(name, fallback)
 
 
 def derive_subject(function: Callable[..., Any]) -> str:

@@ -36,9 +36,9 @@ class DyingOnce(ApprovalOperator):
     def validate_chosen_options(self, chosen_options):
         """Die, in the first attempt."""
         if (
-            self._resumed_state is not None
-            and self._resumed_state.votes
-            and self._resumed_state.try_number == 1
+            self._execution.resumed_state is not None
+            and self._execution.resumed_state.votes
+            and self._execution.resumed_state.try_number == 1
         ):
             os.kill(os.getpid(), signal.SIGKILL)
 

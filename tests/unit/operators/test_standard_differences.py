@@ -106,6 +106,8 @@ TESTS = {
     "A text field is left empty": "tests/model/test_reason.py::test_an_empty_text_is_accepted_unless",
     "An answer arrives after `": "tests/model/test_answer_order.py::test_a_late_vote_is_refused",
     "A request with `defaults=[]`": "test_empty_defaults_are_no_defaults",
+    "Only `[core] default_task": "tests/unit/operators/test_site_settings.py::test_default_execution_timeout",
+    "`default_args` has `options`": "tests/unit/operators/test_site_settings.py::test_every_way_has_the",
     "A request is created": "test_notifiers_run_before_the_request_is_stored",
     "A rejection or branch sets": "test_a_rejection_or_branch_returns_the_answer",
     "A task reads `responded_by_user": "tests/model/test_identity.py::test_the_result_has_the_username",

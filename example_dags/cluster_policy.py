@@ -1,0 +1,21 @@
+"""A cluster policy for ``airflow_local_settings.py``. This file has no Dag."""
+
+
+# [START cluster_policy]
+def task_policy(task):
+    # Airflow is still starting when it loads this file, so import inside the function.
+    from airflow.exceptions import AirflowClusterPolicyViolation
+
+    from airflow_handoff.operators.hitl import ApprovalOperator, get_argument
+
+    operator_class = getattr(task, "operator_class", type(task))
+    if "payments" not in task.dag.tags or not issubclass(operator_class, ApprovalOperator):
+        return
+    required = get_argument(task, "required_approvals") or 1
+    if not isinstance(required, int):
+        raise AirflowClusterPolicyViolation(f"{task.task_id}: required_approvals must be a number.")
+    task.required_approvals = max(required, 2)
+    task.allow_self_approval = False
+
+
+# [END cluster_policy]

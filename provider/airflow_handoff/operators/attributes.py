@@ -1,0 +1,156 @@
+"""Make the arguments of a HITL operator ordinary attributes, which a cluster policy can read and set."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from airflow.sdk import XComArg
+
+from airflow_handoff._request import policy as policies
+from airflow_handoff.compat.structure import is_being_configured
+from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy
+
+#: The fields that the template field ``policy`` has as plain mappings instead of Handoff's classes.
+_CONVERTED_FIELDS = ("groups", "escalation")
+_MISSING = object()
+
+
+@dataclass(frozen=True)
+class PolicyArguments:
+    """A task's policy. It is replaced instead of changed, because Airflow runs a shallow copy of the task.
+
+    :param written: The fields as they were passed or set.
+    :param templated: The template field ``policy``, which Airflow renders and Dag code may change in place.
+    :param source: The values that *templated* last took from *written*.
+    """
+
+    written: Mapping[str, Any] = field(default_factory=dict)
+    templated: dict[str, Any] = field(default_factory=dict)
+    source: Mapping[str, Any] = field(default_factory=dict)
+
+    def get_field(self, name: str) -> Any:
+        """Return a field, which is rendered once the task runs, or ``None`` if it is not set."""
+        if name in _CONVERTED_FIELDS or (name not in self.templated and name not in self.source):
+            return self.written.get(name)
+        return self.templated.get(name)
+
+    def set_field(self, name: str, value: Any) -> PolicyArguments:
+        """Return a copy with another value of a field. ``None`` removes it."""
+        written = _omit_key(self.written, name)
+        if value is not None:
+            written[name] = value
+        return PolicyArguments(written, _omit_key(self.templated, name), _omit_key(self.source, name))
+
+    def update_templated(self) -> PolicyArguments:
+        """Return a copy whose *templated* has the latest changes to *written*, even those made in place."""
+        fields = policies.split_policy(self.written).fields
+        if fields == self.source:
+            return self
+        changes = {name: value for name, value in fields.items() if self.source.get(name, _MISSING) != value}
+        return replace(self, templated=self.templated | changes, source=fields)
+
+    def build_policy(self, comment: object) -> policies.UnresolvedPolicy | None:
+        """Return the policy, or ``None`` if the first answer decides."""
+        templated = self.update_templated().templated
+        rendered = {name: value for name, value in templated.items() if name in FIELDS}
+        return policies.build_policy(self.written, comment, rendered)
+
+
+def _omit_key(mapping: Mapping[str, Any], omitted: str) -> dict[str, Any]:
+    return {key: value for key, value in mapping.items() if key != omitted}
+
+
+def _is_own_attribute(task: Any) -> bool:
+    """Return whether an assignment is to a subclass's own attribute, which only has the name of an argument.
+
+    It is if it happens while a subclass is being created or is running. A cluster policy runs in between.
+    """
+    return not type(task).__module__.startswith("airflow_handoff.") and not is_being_configured(task)
+
+
+class PolicyAttribute:
+    """An attribute of an operator for one field of its policy."""
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._owner = owner
+        self._name = name
+
+    def __get__(self, task: Any, owner: type | None = None) -> Any:
+        if task is None:
+            return self
+        if self._name in vars(task):
+            return vars(task)[self._name]
+        inherited = getattr(super(self._owner, task), self._name, _MISSING)  # From a subclass's mixin.
+        if inherited is not _MISSING:
+            return inherited
+        return task._policy_arguments.get_field(self._name)
+
+    def __set__(self, task: Any, value: Any) -> None:
+        if self._name not in vars(task) and not _is_own_attribute(task):
+            task._policy_arguments = task._policy_arguments.set_field(self._name, value)
+            if is_being_configured(task):  # As Airflow does for template fields.
+                XComArg.apply_upstream_relationship(task, task._policy_arguments.update_templated().templated)
+        elif value is task._policy_arguments.written.get(self._name):
+            vars(task).pop(self._name, None)  # The subclass keeps an argument that it has passed on.
+        else:
+            vars(task)[self._name] = value
+
+
+class TemplatedPolicyAttribute:
+    """The attribute ``policy``."""
+
+    def __get__(self, task: Any, owner: type | None = None) -> Any:
+        if task is None:
+            return self
+        if "policy" in vars(task):
+            return vars(task)["policy"]
+        task._policy_arguments = task._policy_arguments.update_templated()
+        return task._policy_arguments.templated
+
+    def __set__(self, task: Any, value: Any) -> None:
+        if isinstance(value, Mapping):  # Airflow assigns the rendered fields.
+            task._policy_arguments = replace(task._policy_arguments.update_templated(), templated=dict(value))
+        elif not isinstance(value, ApprovalPolicy) and _is_own_attribute(task):
+            vars(task)["policy"] = value
+        elif value is not None:
+            for name, field_value in policies.merge_policy(value, {}).items():
+                task._policy_arguments = task._policy_arguments.set_field(name, field_value)
+            if value.comment is not None:
+                task._set_comment(value.comment)
+            if is_being_configured(task):
+                XComArg.apply_upstream_relationship(task, task.policy)
+
+
+class AttachmentsAttribute:
+    """The attribute ``attachments``. A list is meant for another operator, such as Slack's."""
+
+    def __get__(self, task: Any, owner: type | None = None) -> Any:
+        return None if task is None else vars(task).get("attachments")
+
+    def __set__(self, task: Any, value: Any) -> None:
+        is_unused = vars(task).get("attachments") is None
+        if is_unused and not _is_own_attribute(task) and not isinstance(value, list):
+            task._has_attachments = True
+        vars(task)["attachments"] = value
+
+
+def pass_attachments(task: Any, attachments: object, default_args: Mapping[str, Any]) -> None:
+    """Store the argument ``attachments``, unless it is a list from ``default_args``."""
+    default_value = default_args.get("attachments")
+    is_for_another_operator = isinstance(default_value, list) and default_value == attachments
+    if attachments is not None and not is_for_another_operator:
+        task.attachments = attachments
+        task._has_attachments = True
+
+
+def apply_assigned_arguments(task: Any, assigned: Mapping[str, Any]) -> None:
+    """Apply the attributes of a mapped task, which Airflow does not pass to the operator of an instance."""
+    for name, value in assigned.items():
+        if name in FIELDS and name != "comment":
+            task._policy_arguments = task._policy_arguments.set_field(name, value)
+        elif name == "attachments":
+            pass_attachments(task, value, assigned)
+        else:
+            setattr(task, name, value)

@@ -1,0 +1,29 @@
+"""What an operator knows about its request within one task process."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from airflow_handoff._request.definition import RequestArguments
+    from airflow_handoff.hitl.state import RequestState
+
+
+@dataclass(frozen=True, kw_only=True)
+class Execution:
+    """The state that cannot be passed as arguments, because subclasses override the standard signatures.
+
+    :param empty_arguments: The restrictions that have rendered as ``None`` or are undefined.
+    :param resumed_state: The state from the resume kwargs, or that of a recovered answer.
+    :param replayed_arguments: The arguments of the runner that has recovered that answer.
+    :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
+        ``execute_complete`` of the approval or branch class, as with the standard operators.
+    :param has_outcome: Whether a request has been decided.
+    """
+
+    empty_arguments: frozenset[str] = frozenset()
+    resumed_state: RequestState | None = None
+    replayed_arguments: RequestArguments | None = None
+    skips_tasks: bool = False
+    has_outcome: bool = False
