@@ -27,7 +27,7 @@ def schedule_next_timer(state: RequestState, now: datetime, min_delay: timedelta
         due = state.wakes_at  # The timeout was postponed for a delayed answer.
     if due is not None:
         due = max(due, now + min_delay)
-    return state.model_copy(update={"wakes_at": due, "channel": None})
+    return state.model_copy(update={"wakes_at": due})
 
 
 def is_opening_overdue(state: RequestState, now: datetime) -> bool:
@@ -60,8 +60,8 @@ def replace_delegates(
 
 
 def record_row_assignees(state: RequestState, assignees: tuple[Respondent, ...]) -> RequestState:
-    """Record the assignees of a newly written HITL row, for which nobody has been admitted yet."""
-    return state.model_copy(update={"row_people": assignees, "admitted": ()})
+    """Record the assignees of a newly written HITL row, which has no answer yet."""
+    return state.model_copy(update={"row_people": assignees, "admitted": (), "channel": None})
 
 
 def record_resolver_call(state: RequestState, now: datetime) -> RequestState:
