@@ -370,13 +370,13 @@ type Nothing struct{{}}
 OPTIONS = {
     "rust": {
         "text": ("impl Into<String>", "value.into()"),
-        "texts": ("impl IntoIterator<Item = impl Into<String>>", "texts(value)"),
-        "moment": ("&str", "moment(value)"), "duration": ("Duration", "value.as_secs_f64()"),
+        "texts": ("impl IntoIterator<Item = impl Into<String>>", "collect_strings(value)"),
+        "moment": ("&str", "parse_timestamp(value)"), "duration": ("Duration", "value.as_secs_f64()"),
         "flag": ("bool", "value"), "count": ("u32", "value"), "number": ("f64", "value"),
     },
     "go": {
         "text": ("string", "value"), "texts": ("...string", "value"),
-        "moment": ("time.Time", "seconds(value)"), "duration": ("time.Duration", "value.Seconds()"),
+        "moment": ("time.Time", "toUnixSeconds(value)"), "duration": ("time.Duration", "value.Seconds()"),
         "flag": ("bool", "value"), "count": ("int", "value"), "number": ("float64", "value"),
     },
 }  # fmt: skip
@@ -384,7 +384,7 @@ OPTIONS = {
 
 def dag_options() -> dict[str, dict[str, dict[str, str]]]:
     """Return the Dag and task options by name."""
-    return {kind: options for kind, options in native_dags().items() if kind != "stored"}
+    return {kind: options for kind, options in native_dags().items() if kind != "fragments"}
 
 
 def native_dags() -> dict[str, Any]:
@@ -396,7 +396,7 @@ def native_dags() -> dict[str, Any]:
 def rust_options() -> str:
     """Return the setters of Dags and of tasks."""
     lines = [f"//! Dag and task options. {FROM_OPTIONS}", "use std::time::Duration;", ""]
-    lines += ["use crate::dag::{moment, texts, Dag, DagTask};", ""]
+    lines += ["use crate::dag::{collect_strings, parse_timestamp, Dag, DagTask};", ""]
     for owner, kind in (("Dag", "dag"), ("DagTask<'_>", "task")):
         lines.append(f"impl {owner} {{")
         for name, option in dag_options()[kind].items():
@@ -444,7 +444,7 @@ PARTS = {
     ),
     "go": (
         "object{", "[]any{", {"null": "nil"}, "// {}\n\npackage airflowhandoff\n",
-        "{} any", "\nfunc stored{}({}) {} {{\n\treturn {}\n}}\n",
+        "{} any", "\nfunc {}({}) {} {{\n\treturn {}\n}}\n",
     ),
     "python": (
         "{", "[", {"null": "None", "true": "True", "false": "False"},
@@ -472,15 +472,18 @@ def literal(value: Any, language: str) -> str:
     return words.get(text, text)
 
 
-def stored_parts(language: str) -> str:
-    """Return the module with a function for each part of a Dag, as Airflow stores it."""
+def render_fragments(language: str) -> str:
+    """Return the module with a function for each fragment of a serialized Dag."""
     head, argument, function = PARTS[language][3:]
     text = head.format(f"Fragments of a serialized Dag. {FROM_OPTIONS}")
-    for name, part in native_dags()["stored"].items():
-        differs = dict.fromkeys(re.findall(r"\$(\w+)", json.dumps(part)))
-        takes = ", ".join(map(argument.format, differs))
-        shown, kind = name.title() if language == "go" else name, KINDS[language][isinstance(part, list)]
-        text += function.format(shown, takes, kind, literal(part, language))
+    for name, fragment in native_dags()["fragments"].items():
+        variables = dict.fromkeys(re.findall(r"\$(\w+)", json.dumps(fragment)))
+        parameters = ", ".join(map(argument.format, variables))
+        function_name = name
+        if language == "go":
+            function_name = re.sub(r"_(\w)", lambda match: match[1].upper(), f"{name}_fragment")
+        result_type = KINDS[language][isinstance(fragment, list)]
+        text += function.format(function_name, parameters, result_type, literal(fragment, language))
     return text
 
 
@@ -741,12 +744,12 @@ def outputs() -> dict[Path, str]:
         python / "requests.py": python_requests(),
         python / "replies.py": python_replies(),
         python / "options.py": python_options(),
-        python / "stored.py": stored_parts("python"),
+        python / "fragments.py": render_fragments("python"),
         SDKS / "rust" / "src" / "messages.rs": rust_messages(),
         SDKS / "rust" / "src" / "options.rs": rust_options(),
-        SDKS / "rust" / "src" / "stored.rs": stored_parts("rust"),
+        SDKS / "rust" / "src" / "fragments.rs": render_fragments("rust"),
         SDKS / "go" / "options.go": go_options(),
-        SDKS / "go" / "stored.go": stored_parts("go"),
+        SDKS / "go" / "fragments.go": render_fragments("go"),
         SDKS / "go" / "messages" / "messages.go": go_messages(),
     }
 

@@ -35,22 +35,22 @@ task:
   max_active_tis_per_dag: {type: count, says: "The maximum number of concurrent instances across all runs."}
   max_active_tis_per_dagrun: {type: count, says: "The maximum number of concurrent instances in one run."}
 # Fragments of a serialized Dag. Each becomes a function in every SDK, and `$word` becomes a parameter.
-stored:
+fragments:
   # Airflow accepts any string for these, and then never runs the task or the Dag.
-  rules: [all_success, all_failed, all_done, all_done_min_one_success, all_done_setup_success, one_success, one_failed, one_done, none_failed, none_skipped, always, none_failed_min_one_success, all_skipped]
-  presets: ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"]
+  trigger_rules: [all_success, all_failed, all_done, all_done_min_one_success, all_done_setup_success, one_success, one_failed, one_done, none_failed, none_skipped, always, none_failed_min_one_success, all_skipped]
+  schedule_presets: ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"]
   param: {__class: airflow.sdk.definitions.param.Param, default: $value, description: $description, schema: $schema, source: null}
   # Any task can call `follow`. The scheduler reads its decision after a clear only with `_can_skip_downstream`.
   task: {task_id: $id, task_type: $kind, _task_module: airflow_handoff_sdk, ui_color: "#fff", ui_fgcolor: "#000", template_fields: [], is_stub: true, _can_skip_downstream: true, downstream_task_ids: $downstream}
-  mapped: {_is_mapped: true, _disallow_kwargs_override: false, _expand_input_attr: op_kwargs_expand_input, op_kwargs_expand_input: {type: dict-of-lists, value: $lists}, partial_kwargs: $options}
-  result: {__type: xcomref, __var: {task_id: $id, key: return_value}}
-  group: {_group_id: $id, group_display_name: "", prefix_group_id: true, tooltip: "", ui_color: CornflowerBlue, ui_fgcolor: "#000", children: $children, upstream_group_ids: [], downstream_group_ids: [], upstream_task_ids: [], downstream_task_ids: []}
+  mapped_task: {_is_mapped: true, _disallow_kwargs_override: false, _expand_input_attr: op_kwargs_expand_input, op_kwargs_expand_input: {type: dict-of-lists, value: $lists}, partial_kwargs: $options}
+  xcom_reference: {__type: xcomref, __var: {task_id: $id, key: return_value}}
+  task_group: {_group_id: $id, group_display_name: "", prefix_group_id: true, tooltip: "", ui_color: CornflowerBlue, ui_fgcolor: "#000", children: $children, upstream_group_ids: [], downstream_group_ids: [], upstream_task_ids: [], downstream_task_ids: []}
   asset: {__type: asset, __var: {name: $name, uri: $name, group: asset, extra: {}}}
   dependency: {source: $source, target: $target, label: $name, dependency_type: asset, dependency_id: $key}
-  never: {__type: airflow.timetables.simple.NullTimetable, __var: {}}
-  once: {__type: airflow.timetables.simple.OnceTimetable, __var: {}}
-  continuous: {__type: airflow.timetables.simple.ContinuousTimetable, __var: {}}
-  cron: {__type: airflow.timetables.trigger.CronTriggerTimetable, __var: {expression: $expression, timezone: $timezone, interval: 0.0, run_immediately: false}}
-  every: {__type: airflow.timetables.trigger.DeltaTriggerTimetable, __var: {delta: $seconds, interval: 0.0}}
-  updated: {__type: airflow.timetables.simple.AssetTriggeredTimetable, __var: {asset_condition: {__type: asset_all, objects: $assets}, batch_asset_events: true}}
-  awaited: {__type: asset, name: $name, uri: $name, group: asset, extra: {}}
+  null_timetable: {__type: airflow.timetables.simple.NullTimetable, __var: {}}
+  once_timetable: {__type: airflow.timetables.simple.OnceTimetable, __var: {}}
+  continuous_timetable: {__type: airflow.timetables.simple.ContinuousTimetable, __var: {}}
+  cron_timetable: {__type: airflow.timetables.trigger.CronTriggerTimetable, __var: {expression: $expression, timezone: $timezone, interval: 0.0, run_immediately: false}}
+  delta_timetable: {__type: airflow.timetables.trigger.DeltaTriggerTimetable, __var: {delta: $seconds, interval: 0.0}}
+  asset_timetable: {__type: airflow.timetables.simple.AssetTriggeredTimetable, __var: {asset_condition: {__type: asset_all, objects: $assets}, batch_asset_events: true}}
+  asset_condition: {__type: asset, name: $name, uri: $name, group: asset, extra: {}}

@@ -40,7 +40,7 @@ type EscalationStep struct {
 func (d *Dag) ApprovalWith(id string, policy ApprovalPolicy) *DagTask {
 	arguments, err := policy.arguments()
 	if err != nil {
-		d.problem("invalid approval policy for " + id + ": " + err.Error())
+		d.addProblem("invalid approval policy for " + id + ": " + err.Error())
 	}
 	d.approvals[id] = arguments
 	return d.Task(id, func(*Context) (any, error) {
@@ -51,7 +51,7 @@ func (d *Dag) ApprovalWith(id string, policy ApprovalPolicy) *DagTask {
 // ApproveValue adds an approval that shows the result of a task, and returns exactly that value once it is
 // approved. Pass the approval as an argument to the tasks that use the value.
 func (d *Dag) ApproveValue(id string, value *DagTask, policy ApprovalPolicy) *DagTask {
-	policy.Options = merged(policy.Options, object{"value_of": value.id})
+	policy.Options = merge(policy.Options, object{"value_of": value.id})
 	return d.ApprovalWith(id, policy).After(value)
 }
 
@@ -65,7 +65,7 @@ func (p ApprovalPolicy) arguments() (arguments object, err error) {
 	if p.DenySelfApproval {
 		arguments["allow_self_approval"] = false
 	}
-	for name, value := range merged(object{"response_timeout": p.ResponseTimeout, "remind_after": p.RemindAfter,
+	for name, value := range merge(object{"response_timeout": p.ResponseTimeout, "remind_after": p.RemindAfter,
 		"remind_every": p.RemindEvery}, p.Options) {
 		if duration, ok := value.(time.Duration); !ok {
 			arguments[name] = value
@@ -78,8 +78,8 @@ func (p ApprovalPolicy) arguments() (arguments object, err error) {
 		Seconds float64 `json:"after"`
 	}
 	var steps []step
-	for _, each := range p.Escalation {
-		steps = append(steps, step{each, each.After.Seconds()})
+	for _, escalation := range p.Escalation {
+		steps = append(steps, step{escalation, escalation.After.Seconds()})
 		arguments["escalation"] = steps
 	}
 	return arguments, convert(arguments, &arguments, codec.Verbatim)

@@ -15,13 +15,13 @@ import (
 // underscores. A missing argument fails the task, unless the field is a pointer or is tagged omitempty.
 func Typed[A, R any](function func(*Context, A) (R, error)) Function {
 	var zero A
-	return binding(function, zero, bindRequired(codec.Exact))
+	return adaptFunction(function, zero, bindRequired(codec.Exact))
 }
 
 // TypedWithDefaults is like Typed, but every missing argument takes its value from defaults, including zero values
 // such as false. An argument that is None fails the task, unless its field can hold nil.
 func TypedWithDefaults[A, R any](function func(*Context, A) (R, error), defaults A) Function {
-	return binding(function, defaults, bindWithDefault)
+	return adaptFunction(function, defaults, bindWithDefault)
 }
 
 // Returning adapts a function without arguments and with a typed result to a Function.
@@ -29,7 +29,7 @@ func Returning[R any](function func(*Context) (R, error)) Function {
 	return func(ctx *Context) (any, error) { return function(ctx) }
 }
 
-func binding[A, R any](function func(*Context, A) (R, error), defaults A, set binder) Function {
+func adaptFunction[A, R any](function func(*Context, A) (R, error), defaults A, set binder) Function {
 	return func(ctx *Context) (any, error) {
 		arguments := defaults
 		into := reflect.ValueOf(&arguments).Elem()
@@ -112,12 +112,12 @@ func (c *Context) arguments() (_ object, err error) {
 		return c.resumed.Kwargs, nil
 	}
 	arguments := object{}
-	for _, each := range c.server.ArgBindings {
-		binding, _ := each.(object)
+	for _, entry := range c.tiContext.ArgBindings {
+		binding, _ := entry.(object)
 		name, _ := binding["name"].(string)
 		arguments[name] = binding["value"]
 		if task, _ := binding["task_id"].(string); binding["kind"] == "xcom" {
-			if arguments[name], err = c.resultOf(task); err != nil {
+			if arguments[name], err = c.pullResult(task); err != nil {
 				return nil, err
 			}
 		}
@@ -127,31 +127,32 @@ func (c *Context) arguments() (_ object, err error) {
 
 // addMappedArguments adds the items that belong to this instance of a mapped task in a native Dag.
 func (c *Context) addMappedArguments(arguments object) (err error) {
-	task := c.dag.find(c.TaskID)
+	task := c.dag.findTask(c.TaskID)
 	if task == nil {
 		return nil
 	}
-	index, expanded := int(c.MapIndex), slices.Clone(task.expanded)
+	index := int(c.MapIndex)
+	expanded := slices.Clone(task.expanded)
 	slices.Reverse(expanded) // as in Airflow, the last list varies fastest
-	for _, each := range expanded {
-		source := each.items
+	for _, argument := range expanded {
+		source := argument.items
 		if other, isTask := source.(*DagTask); isTask {
-			if source, err = c.resultOf(other.id); err != nil {
+			if source, err = c.pullResult(other.id); err != nil {
 				return err
 			}
 		}
-		items, _ := mappedItems(source)
+		items, _ := listMappedItems(source)
 		if len(items) == 0 {
-			return fmt.Errorf("%s: expected a list to expand over", each.name)
+			return fmt.Errorf("%s: expected a list to expand over", argument.name)
 		}
-		arguments[each.name] = items[index%len(items)]
+		arguments[argument.name] = items[index%len(items)]
 		index /= len(items)
 	}
 	return nil
 }
 
-// mappedItems returns the items of a list, or the [key, value] pairs of a map, sorted by key.
-func mappedItems(source any) (items []codec.Raw, valid bool) {
+// listMappedItems returns the items of a list, or the [key, value] pairs of a map, sorted by key.
+func listMappedItems(source any) (items []codec.Raw, valid bool) {
 	var entries map[string]codec.Raw
 	if convert(source, &items, codec.Exact) == nil || convert(source, &entries, codec.Exact) != nil {
 		return items, items != nil
@@ -161,5 +162,5 @@ func mappedItems(source any) (items []codec.Raw, valid bool) {
 		pairs = append(pairs, [2]any{key, value})
 	}
 	slices.SortFunc(pairs, func(a, b [2]any) int { return strings.Compare(a[0].(string), b[0].(string)) })
-	return mappedItems(pairs)
+	return listMappedItems(pairs)
 }

@@ -36,22 +36,22 @@ func Send[R any](ctx *Context, request messages.Request[R]) (R, error) {
 // send sends a struct of the messages package and returns the undecoded reply.
 func (c *Context) send(request any) (fields, error) {
 	message := reflect.Indirect(reflect.ValueOf(request))
-	body := fieldsOf(message)
+	body := collectFields(message)
 	if c.label != "" && message.FieldByName("RenderedMapIndex").IsValid() {
 		body["rendered_map_index"] = c.label // Airflow resets the label if the terminal message omits it
 	}
 	return c.client.request(message.Type().Name(), body)
 }
 
-func nameOf(field reflect.StructField) (name string, optional bool) {
+func parseFieldTag(field reflect.StructField) (name string, optional bool) {
 	return strings.CutSuffix(field.Tag.Get("json"), ",omitempty")
 }
 
-// fieldsOf returns the fields of a message, without the optional ones that are not set.
-func fieldsOf(message reflect.Value) map[string]any {
+// collectFields returns the fields of a message, without the optional ones that are not set.
+func collectFields(message reflect.Value) map[string]any {
 	fields := map[string]any{}
 	for n := range message.NumField() {
-		name, optional := nameOf(message.Type().Field(n))
+		name, optional := parseFieldTag(message.Type().Field(n))
 		value := message.Field(n)
 		if optional && value.IsZero() {
 			continue
@@ -70,8 +70,8 @@ func fill(into reflect.Value, value any) {
 	if value == nil {
 		return
 	}
-	if found := reflect.ValueOf(value); found.Type().AssignableTo(into.Type()) {
-		into.Set(found)
+	if source := reflect.ValueOf(value); source.Type().AssignableTo(into.Type()) {
+		into.Set(source)
 		return
 	}
 	switch into.Kind() {
@@ -87,7 +87,7 @@ func fill(into reflect.Value, value any) {
 	case reflect.Struct:
 		fields, _ := value.(map[string]any)
 		for n := range into.NumField() {
-			name, _ := nameOf(into.Type().Field(n))
+			name, _ := parseFieldTag(into.Type().Field(n))
 			fill(into.Field(n), fields[name])
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // AssetRef identifies an asset by its name or, if the name is empty, by its URI as Airflow normalizes it.
 type AssetRef struct{ Name, URI string }
 
-func (a AssetRef) selector() (messageSuffix string, fields object) {
+func (a AssetRef) buildSelector() (messageSuffix string, fields object) {
 	if a.Name != "" {
 		return "ByName", object{"name": a.Name}
 	}
@@ -34,13 +34,13 @@ func (c *Context) Emit(asset AssetRef, event AssetEvent) error {
 	if err := convert(event.Extra, &extra, codec.Exact); err != nil {
 		return fmt.Errorf("the extra of an asset event must be a JSON object: %w", err)
 	}
-	suffix, selector := asset.selector()
-	found, err := c.Request("GetAsset"+suffix, selector)
+	suffix, selector := asset.buildSelector()
+	reply, err := c.Request("GetAsset"+suffix, selector)
 	if err != nil {
 		return err
 	}
-	name, _ := found["name"].(string)
-	uri, _ := found["uri"].(string)
+	name, _ := reply["name"].(string)
+	uri, _ := reply["uri"].(string)
 	outlet := messages.AssetProfile{Type: "Asset", Name: name, URI: uri}
 	body := object{"dest_asset_key": object{"name": name, "uri": uri}, "extra": extra}
 	if event.PartitionKey != "" {
@@ -48,7 +48,8 @@ func (c *Context) Emit(asset AssetRef, event AssetEvent) error {
 	}
 	if event.Alias != "" {
 		outlet = messages.AssetProfile{Type: "AssetAlias", Name: event.Alias}
-		body["source_alias_name"], body["dest_asset_extra"] = event.Alias, object{}
+		body["source_alias_name"] = event.Alias
+		body["dest_asset_extra"] = object{}
 	}
 	c.effects.Lock()
 	defer c.effects.Unlock()

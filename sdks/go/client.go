@@ -158,12 +158,12 @@ func (c *channel) exchange(request object) (fields, error) {
 			return nil, err
 		}
 		if reply.id == c.lastID { // duplicate and unsolicited replies are ignored
-			return reply.result(kind)
+			return reply.checkReply(kind)
 		}
 	}
 }
 
-func (f frame) result(kind string) (fields, error) {
+func (f frame) checkReply(kind string) (fields, error) {
 	body := f.body
 	if !f.failure.IsNil() {
 		body, _, _ = codec.Split(f.failure)

@@ -3,7 +3,6 @@ package airflowhandoff
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"net/netip"
@@ -26,7 +25,7 @@ type Context struct {
 	ShouldRetry          bool           // whether the task is retried if this try fails
 	RescheduleCount      int64          // how many times this try has been rescheduled
 	Startup              map[string]any // the complete StartupDetails message
-	server               messages.TIRunContext
+	tiContext            messages.TIRunContext
 	id, label            string
 	bound                bool // whether the function has read its arguments
 	client               *client
@@ -34,7 +33,7 @@ type Context struct {
 	resumed              *resumption
 	effects              *effects
 	answers              []any // the answers that this try has received
-	answered             int   // how many of them have been replayed
+	replayedCount        int   // how many of them have been replayed
 }
 
 // effects accumulates what the task has emitted and skipped.
@@ -48,10 +47,11 @@ type effects struct {
 func newContext(parent context.Context, client *client, startup map[string]any) *Context {
 	var start messages.StartupDetails
 	fill(reflect.ValueOf(&start).Elem(), startup)
-	ti, server := start.TI, start.TIContext
+	ti := start.TI
+	tiContext := start.TIContext
 	c := &Context{Context: parent, DagID: ti.DagID, TaskID: ti.TaskID, RunID: ti.RunID, TryNumber: ti.TryNumber,
-		MapIndex: -1, ShouldRetry: server.ShouldRetry, RescheduleCount: server.TaskRescheduleCount, Startup: startup,
-		server: server, id: ti.ID, client: client, answers: replayed(server), resumed: resumptionOf(server),
+		MapIndex: -1, ShouldRetry: tiContext.ShouldRetry, RescheduleCount: tiContext.TaskRescheduleCount, Startup: startup,
+		tiContext: tiContext, id: ti.ID, client: client, answers: readAnswers(tiContext), resumed: readResumption(tiContext),
 		effects: &effects{}}
 	if ti.MapIndex != nil {
 		c.MapIndex = *ti.MapIndex
@@ -61,7 +61,7 @@ func newContext(parent context.Context, client *client, startup map[string]any) 
 
 // Request sends a message that the messages package does not define, and returns the body of the reply. See also Send.
 func (c *Context) Request(kind string, fields map[string]any) (map[string]any, error) {
-	reply, err := c.client.request(kind, merged(nil, fields))
+	reply, err := c.client.request(kind, merge(nil, fields))
 	if err != nil {
 		return nil, err
 	}
@@ -78,12 +78,14 @@ func (c *Context) Variable(key string) (string, error) {
 }
 
 // VariableJSON decodes a variable that contains JSON. Use IsNotFound to detect a missing one.
+//
+// In a value of type any, a number is a float64, unless that would round an integer, which is then an int64 or uint64.
 func (c *Context) VariableJSON(key string, into any) error {
 	text, err := c.Variable(key)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal([]byte(text), into); err != nil {
+	if err := unmarshalJSON(text, into); err != nil {
 		return fmt.Errorf("cannot read the variable %q: %w", key, err)
 	}
 	return nil
@@ -154,11 +156,12 @@ func (c *Connection) URL() *url.URL {
 }
 
 // ExtraInto decodes the JSON in the extra field. It leaves the variable unchanged if the field is empty.
+// Numbers are decoded as by [Context.VariableJSON].
 func (c *Connection) ExtraInto(into any) error {
 	if c.Extra == nil || *c.Extra == "" {
 		return nil
 	}
-	if err := json.Unmarshal([]byte(*c.Extra), into); err != nil {
+	if err := unmarshalJSON(*c.Extra, into); err != nil {
 		return fmt.Errorf("cannot read the extra of connection %q: %w", c.ID, err)
 	}
 	return nil
@@ -166,10 +169,10 @@ func (c *Connection) ExtraInto(into any) error {
 
 // Connection returns a connection. Use IsNotFound to detect a missing one.
 func (c *Context) Connection(id string) (*Connection, error) {
-	found, err := Send(c, messages.GetConnection{ConnID: id})
+	reply, err := Send(c, messages.GetConnection{ConnID: id})
 	if err != nil {
 		return nil, err
 	}
-	return &Connection{ID: id, Type: found.ConnType, Host: found.Host, Login: found.Login, Password: found.Password,
-		Schema: found.Schema, Extra: found.Extra, Port: found.Port}, nil
+	return &Connection{ID: id, Type: reply.ConnType, Host: reply.Host, Login: reply.Login, Password: reply.Password,
+		Schema: reply.Schema, Extra: reply.Extra, Port: reply.Port}, nil
 }

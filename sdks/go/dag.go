@@ -64,8 +64,8 @@ type Asset string
 
 // NewDag creates a Dag with no tasks and no schedule.
 func NewDag(id string) *Dag {
-	dag := &Dag{id: id, options: object{}, schedule: storedNever(), defaults: object{}, timezone: "UTC", params: []any{},
-		location: callerLocation(), approvals: object{}}
+	dag := &Dag{id: id, options: object{}, schedule: nullTimetableFragment(), defaults: object{}, timezone: "UTC", params: []any{},
+		location: findCallerLocation(), approvals: object{}}
 	dag.checkID(id)
 	return dag
 }
@@ -74,21 +74,21 @@ func NewDag(id string) *Dag {
 func (d *Dag) Schedule(cron string) *Dag {
 	switch cron {
 	case "@once":
-		d.schedule = storedOnce()
+		d.schedule = onceTimetableFragment()
 	case "@continuous":
-		d.schedule = storedContinuous()
+		d.schedule = continuousTimetableFragment()
 	default:
 		if fields := len(strings.Fields(cron)); fields < 5 || fields > 7 {
-			d.oneOf(storedPresets(), cron, "schedule", "a cron expression or one of")
+			d.checkChoice(schedulePresetsFragment(), cron, "schedule", "a cron expression or one of")
 		}
-		d.schedule = storedCron(cron, d.timezone)
+		d.schedule = cronTimetableFragment(cron, d.timezone)
 	}
 	return d
 }
 
 // ScheduleEvery schedules the Dag at a fixed interval.
 func (d *Dag) ScheduleEvery(pause time.Duration) *Dag {
-	d.schedule = storedEvery(pause.Seconds())
+	d.schedule = deltaTimetableFragment(pause.Seconds())
 	return d
 }
 
@@ -97,9 +97,9 @@ func (d *Dag) ScheduleAssets(assets ...Asset) *Dag {
 	objects := []any{}
 	for _, asset := range assets {
 		d.assets = append(d.assets, string(asset))
-		objects = append(objects, storedAwaited(string(asset)))
+		objects = append(objects, assetConditionFragment(string(asset)))
 	}
-	d.schedule = storedUpdated(objects)
+	d.schedule = assetTimetableFragment(objects)
 	return d
 }
 
@@ -121,22 +121,22 @@ func (d *Dag) Param(name string, value any) *Dag {
 func (d *Dag) ParamWith(name string, value any, schema map[string]any) *Dag {
 	plain, err := codec.Normalize(object{"default": value, "schema": schema})
 	if err != nil {
-		d.problem("invalid param " + name + ": " + err.Error())
+		d.addProblem("invalid param " + name + ": " + err.Error())
 		return d
 	}
 	param := plain.(object)
 	delete(param["schema"].(object), "description") // Airflow cannot load a param that has it twice
 	d.defaults[name] = param["default"]
 	d.params = append(d.params,
-		[]any{name, storedParam(encoded(param["default"]), schema["description"], encoded(param["schema"]))})
+		[]any{name, paramFragment(encodeDagValue(param["default"]), schema["description"], encodeDagValue(param["schema"]))})
 	return d
 }
 
 // Task adds a task.
 func (d *Dag) Task(id string, function Function) *DagTask {
 	d.checkID(id)
-	if d.find(id) != nil {
-		d.problem("duplicate task ID " + id)
+	if d.findTask(id) != nil {
+		d.addProblem("duplicate task ID " + id)
 	}
 	task := &DagTask{dag: d, id: id, options: object{}, function: function, resumes: map[string]Function{}}
 	d.tasks = append(d.tasks, task)
@@ -146,12 +146,12 @@ func (d *Dag) Task(id string, function Function) *DagTask {
 // Branch adds a branching task. The function returns the ID of the direct downstream task to run, a slice of IDs,
 // or nil to skip them all.
 func (d *Dag) Branch(id string, function Function) *DagTask {
-	task := d.Task(id, branching(function))
+	task := d.Task(id, wrapBranch(function))
 	task.branches = true
 	return task
 }
 
-func branching(function Function) Function {
+func wrapBranch(function Function) Function {
 	return func(ctx *Context) (any, error) {
 		chosen, err := function(ctx)
 		if err != nil {
@@ -171,16 +171,16 @@ func branching(function Function) Function {
 // it also runs under Airflow's coordinator.
 func (d *Dag) Approval(id string, question func(*Context) (Question, error)) *DagTask {
 	task := d.Task(id, func(ctx *Context) (any, error) {
-		asked, err := question(ctx)
+		request, err := question(ctx)
 		if err != nil {
 			return nil, err
 		}
-		asked.Options = []string{"Approve", "Reject"}
-		if ctx.answered < len(ctx.answers) { // a new build may have reworded the pending question
-			stored, _ := ctx.answers[ctx.answered].(object)
-			asked.Subject, _ = stored["subject"].(string)
+		request.Options = []string{"Approve", "Reject"}
+		if ctx.replayedCount < len(ctx.answers) { // a new build may have reworded the pending question
+			stored, _ := ctx.answers[ctx.replayedCount].(object)
+			request.Subject, _ = stored["subject"].(string)
 		}
-		answer, err := ctx.AskHuman(asked)
+		answer, err := ctx.AskHuman(request)
 		if err == nil && answer.Choice() != "Approve" {
 			err = ctx.Follow()
 		}
@@ -216,7 +216,7 @@ func (d *DagTask) Arg(name string, value any) *DagTask {
 	}
 	plain, err := codec.Normalize(value)
 	if err != nil {
-		d.dag.problem("invalid argument " + name + ": " + err.Error())
+		d.dag.addProblem("invalid argument " + name + ": " + err.Error())
 	}
 	d.bindings = append(d.bindings, object{"name": name, "kind": "literal", "value": plain})
 	return d
@@ -230,9 +230,9 @@ func (d *DagTask) Expand(name string, items any) *DagTask {
 	} else {
 		plain, err := codec.Normalize(items)
 		if err != nil {
-			d.dag.problem("invalid argument " + name + ": " + err.Error())
-		} else if _, valid := mappedItems(plain); !valid {
-			d.dag.problem(name + ": expected a list to expand over")
+			d.dag.addProblem("invalid argument " + name + ": " + err.Error())
+		} else if _, valid := listMappedItems(plain); !valid {
+			d.dag.addProblem(name + ": expected a list to expand over")
 		}
 		items = plain
 	}
@@ -244,7 +244,7 @@ func (d *DagTask) Expand(name string, items any) *DagTask {
 func (d *DagTask) After(others ...*DagTask) *DagTask {
 	for _, other := range others {
 		if other.dag != d.dag {
-			d.dag.problem(other.id + " belongs to another Dag")
+			d.dag.addProblem(other.id + " belongs to another Dag")
 		}
 		if !slices.Contains(d.upstream, other.id) {
 			d.upstream = append(d.upstream, other.id)
@@ -285,15 +285,15 @@ func (d *DagTask) RetryPolicy(policy RetryPolicyFunc) *DagTask {
 // Dag adds a Dag with its tasks.
 func (t *Tasks) Dag(dag *Dag) *Tasks {
 	if slices.ContainsFunc(t.dags, func(other *Dag) bool { return other.id == dag.id }) {
-		dag.problem("duplicate Dag ID " + dag.id)
+		dag.addProblem("duplicate Dag ID " + dag.id)
 	}
 	t.dags = append(t.dags, dag)
 	for _, task := range dag.tasks {
-		if t.functions[dag.id+"\x00"+task.id] == nil { // duplicates are reported as import errors
+		if t.functions[taskKey{dag.id, task.id}] == nil { // duplicates are reported as import errors
 			t.Task(dag.id, task.id, task.function).RetryPolicy(dag.id, task.id, task.policy)
 			for name, function := range task.resumes {
 				if task.branches {
-					function = branching(function)
+					function = wrapBranch(function)
 				}
 				t.Resume(dag.id, task.id, name, function)
 			}
@@ -308,24 +308,25 @@ func (c *Context) Follow(chosen ...string) error {
 	if c.dag == nil {
 		return fmt.Errorf("cannot follow a branch: this program does not define the Dag")
 	}
-	known := c.dag.downstream(c.TaskID)
-	reached, waiting := map[string]bool{}, chosen
-	for len(waiting) > 0 {
-		id := waiting[0]
-		waiting = waiting[1:]
+	downstreamIDs := c.dag.listDownstream(c.TaskID)
+	reached := map[string]bool{}
+	pending := chosen
+	for len(pending) > 0 {
+		id := pending[0]
+		pending = pending[1:]
 		if !reached[id] {
 			reached[id] = true
-			waiting = append(slices.Clone(waiting), c.dag.downstream(id)...)
+			pending = append(slices.Clone(pending), c.dag.listDownstream(id)...)
 		}
 	}
 	for _, id := range chosen {
-		if !slices.Contains(known, id) {
+		if !slices.Contains(downstreamIDs, id) {
 			return fmt.Errorf("cannot follow %q: the direct downstream tasks of %s are %s", id, c.TaskID,
-				strings.Join(known, ", "))
+				strings.Join(downstreamIDs, ", "))
 		}
 	}
-	return c.skip(slices.DeleteFunc(known, func(id string) bool {
-		return reached[id] || c.dag.find(id).options["is_teardown"] != nil
+	return c.skip(slices.DeleteFunc(downstreamIDs, func(id string) bool {
+		return reached[id] || c.dag.findTask(id).options["is_teardown"] != nil
 	}))
 }
 
@@ -337,7 +338,7 @@ func (c *Context) skip(ids []string) error {
 	c.effects.Lock()
 	defer c.effects.Unlock()
 	c.effects.skipped = append(c.effects.skipped, ids...)
-	followed := slices.DeleteFunc(c.dag.downstream(c.TaskID), func(id string) bool {
+	followed := slices.DeleteFunc(c.dag.listDownstream(c.TaskID), func(id string) bool {
 		return slices.Contains(c.effects.skipped, id)
 	})
 	if err := c.Push("skipmixin_key", object{"skipped": c.effects.skipped, "followed": followed}); err != nil {
@@ -354,19 +355,21 @@ func (d *Dag) set(name string, value any) *Dag {
 
 func (d *DagTask) set(name string, value any) *DagTask {
 	if text, _ := value.(string); name == "trigger_rule" {
-		d.dag.oneOf(storedRules(), text, name, "one of")
+		d.dag.checkChoice(triggerRulesFragment(), text, name, "one of")
 	}
 	d.options[name] = value
 	return d
 }
 
-func seconds(at time.Time) float64 { return float64(at.UnixMicro()) / 1e6 }
+func toUnixSeconds(at time.Time) float64 { return float64(at.UnixMicro()) / 1e6 }
 
-// problem records an import error with its source line.
-func (d *Dag) problem(text string) { d.problems = append(d.problems, callerLocation()+": "+text) }
+// addProblem records an import error with its source line.
+func (d *Dag) addProblem(text string) {
+	d.problems = append(d.problems, findCallerLocation()+": "+text)
+}
 
-// callerLocation returns the file and line of the first caller outside this package.
-func callerLocation() string {
+// findCallerLocation returns the file and line of the first caller outside this package.
+func findCallerLocation() string {
 	_, here, _, _ := runtime.Caller(0)
 	for skip := 1; ; skip++ {
 		_, file, line, found := runtime.Caller(skip)
@@ -376,8 +379,8 @@ func callerLocation() string {
 	}
 }
 
-// find returns a task, or nil if the task or the Dag itself does not exist.
-func (d *Dag) find(id string) *DagTask {
+// findTask returns a task, or nil if the task or the Dag itself does not exist.
+func (d *Dag) findTask(id string) *DagTask {
 	if d == nil {
 		return nil
 	}
@@ -390,50 +393,50 @@ func (d *Dag) find(id string) *DagTask {
 }
 
 func (d *Dag) checkID(id string) {
-	wrong := func(each rune) bool {
-		return !unicode.IsLetter(each) && !unicode.IsDigit(each) && !strings.ContainsRune("_.-", each)
+	isInvalid := func(character rune) bool {
+		return !unicode.IsLetter(character) && !unicode.IsDigit(character) && !strings.ContainsRune("_.-", character)
 	}
-	if id == "" || strings.ContainsFunc(id, wrong) {
-		d.problem(fmt.Sprintf("invalid ID %q: use only letters, digits, dashes, dots and underscores", id))
+	if id == "" || strings.ContainsFunc(id, isInvalid) {
+		d.addProblem(fmt.Sprintf("invalid ID %q: use only letters, digits, dashes, dots and underscores", id))
 	}
 }
 
-func (d *Dag) oneOf(known []any, value, name, expected string) {
-	if !slices.Contains(known, any(value)) {
-		words := strings.Fields(strings.Trim(fmt.Sprint(known), "[]"))
-		d.problem(fmt.Sprintf("invalid %s %q: expected %s %s", name, value, expected, strings.Join(words, ", ")))
+func (d *Dag) checkChoice(choices []any, value, name, expected string) {
+	if !slices.Contains(choices, any(value)) {
+		words := strings.Fields(strings.Trim(fmt.Sprint(choices), "[]"))
+		d.addProblem(fmt.Sprintf("invalid %s %q: expected %s %s", name, value, expected, strings.Join(words, ", ")))
 	}
 }
 
 // check reports dependency cycles and conflicts between task and group IDs.
 func (d *Dag) check() {
-	left := []string{}
+	blocked := []string{}
 	for _, task := range d.tasks {
 		if slices.Contains(d.groups, task.id) {
 			d.problems = append(d.problems, d.location+": a task and a task group have the same ID "+task.id)
 		}
-		left = append(left, task.id)
+		blocked = append(blocked, task.id)
 	}
 	for {
-		free := slices.IndexFunc(left, func(id string) bool {
-			return !slices.ContainsFunc(d.find(id).upstream, func(other string) bool { return slices.Contains(left, other) })
+		readyIndex := slices.IndexFunc(blocked, func(id string) bool {
+			return !slices.ContainsFunc(d.findTask(id).upstream, func(other string) bool { return slices.Contains(blocked, other) })
 		})
-		if free < 0 {
+		if readyIndex < 0 {
 			break
 		}
-		left = slices.Delete(left, free, free+1)
+		blocked = slices.Delete(blocked, readyIndex, readyIndex+1)
 	}
-	if len(left) > 0 {
-		d.problems = append(d.problems, d.location+": a dependency cycle blocks these tasks: "+strings.Join(left, ", "))
+	if len(blocked) > 0 {
+		d.problems = append(d.problems, d.location+": a dependency cycle blocks these tasks: "+strings.Join(blocked, ", "))
 	}
 }
 
-func (d *Dag) downstream(id string) []string {
-	found := []string{}
+func (d *Dag) listDownstream(id string) []string {
+	ids := []string{}
 	for _, task := range d.tasks {
 		if slices.Contains(task.upstream, id) {
-			found = append(found, task.id)
+			ids = append(ids, task.id)
 		}
 	}
-	return found
+	return ids
 }

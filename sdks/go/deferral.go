@@ -25,8 +25,8 @@ type Deferral struct {
 
 // Defer returns an error that defers the task. The process exits, and a new one resumes when the trigger fires.
 func Defer(deferral Deferral) error {
-	message := messages.DeferTask{Classpath: deferral.Trigger, TriggerKwargs: forTrigger(deferral.TriggerKwargs),
-		NextMethod: deferral.Resume, NextKwargs: merged(nil, deferral.Kwargs), TriggerTimeout: isoTimeout(deferral.Timeout)}
+	message := messages.DeferTask{Classpath: deferral.Trigger, TriggerKwargs: encodeForTrigger(deferral.TriggerKwargs),
+		NextMethod: deferral.Resume, NextKwargs: merge(nil, deferral.Kwargs), TriggerTimeout: formatTimeout(deferral.Timeout)}
 	if _, err := codec.Append(nil, message); err != nil {
 		return fmt.Errorf("invalid deferral: %w", err)
 	}
@@ -44,7 +44,7 @@ func DeferUntil(at time.Time, resume string) error {
 //
 // If the trigger fails, the function named "__fail__" runs with the argument "error". Without one, the try fails.
 func (t *Tasks) Resume(dagID, taskID, name string, function Function) *Tasks {
-	key := [3]string{dagID, taskID, name}
+	key := resumeID{dagID, taskID, name}
 	if t.resumes[key] != nil {
 		panic(fmt.Sprintf("task %s.%s already has a resume function %q", dagID, taskID, name))
 	}
@@ -64,10 +64,10 @@ type resumption struct {
 	Kwargs object `json:"kwargs"`
 }
 
-// resumptionOf returns nil if the task function itself must run.
-func resumptionOf(server messages.TIRunContext) *resumption {
-	name := server.NextMethod
-	kwargs, _ := server.NextKwargs.(object)
+// readResumption returns nil if the task function itself must run.
+func readResumption(tiContext messages.TIRunContext) *resumption {
+	name := tiContext.NextMethod
+	kwargs, _ := tiContext.NextKwargs.(object)
 	if name == askMethod { // the function that asked the question runs again
 		caller, _ := kwargs[resumeKey].(object)
 		name, _ = caller["name"].(string)
@@ -80,7 +80,7 @@ func resumptionOf(server messages.TIRunContext) *resumption {
 }
 
 func (t *Tasks) resume(ctx *Context) (any, error) {
-	if function := t.resumes[[3]string{ctx.DagID, ctx.TaskID, ctx.resumed.Name}]; function != nil {
+	if function := t.resumes[resumeID{ctx.DagID, ctx.TaskID, ctx.resumed.Name}]; function != nil {
 		return function(ctx)
 	}
 	if ctx.resumed.Name == "__fail__" {
@@ -89,34 +89,34 @@ func (t *Tasks) resume(ctx *Context) (any, error) {
 	return nil, fmt.Errorf("the task has no resume function %q; register it with Resume", ctx.resumed.Name)
 }
 
-// forTrigger converts times and durations to the form that the triggerer deserializes.
-func forTrigger(value any) any {
+// encodeForTrigger converts times and durations to the form that the triggerer deserializes.
+func encodeForTrigger(value any) any {
 	switch value := value.(type) {
 	case time.Time:
-		return object{"__type": "datetime", "__var": seconds(value)}
+		return object{"__type": "datetime", "__var": toUnixSeconds(value)}
 	case time.Duration:
 		return object{"__type": "timedelta", "__var": value.Seconds()}
 	}
 	switch v := reflect.ValueOf(value); {
 	case v.Kind() == reflect.Pointer && !v.IsNil():
-		return forTrigger(v.Elem().Interface())
+		return encodeForTrigger(v.Elem().Interface())
 	case v.Kind() == reflect.Map && v.Type().Key().Kind() == reflect.String:
 		entries := object{}
 		for _, key := range v.MapKeys() {
-			entries[key.String()] = forTrigger(v.MapIndex(key).Interface())
+			entries[key.String()] = encodeForTrigger(v.MapIndex(key).Interface())
 		}
 		return entries
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() != reflect.Uint8:
 		items := make([]any, v.Len())
 		for n := range items {
-			items[n] = forTrigger(v.Index(n).Interface())
+			items[n] = encodeForTrigger(v.Index(n).Interface())
 		}
 		return items
 	}
 	return value
 }
 
-func isoTimeout(timeout time.Duration) string {
+func formatTimeout(timeout time.Duration) string {
 	if timeout <= 0 {
 		return ""
 	}

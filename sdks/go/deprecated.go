@@ -25,7 +25,7 @@ func Ask[R any](ctx *Context, request messages.Request[R]) (R, error) { return S
 //
 // Deprecated: Use [Typed] or [TypedWithDefaults].
 func WithArguments[A any](function func(*Context, A) (any, error), defaults A) Function {
-	return binding(function, defaults, bindRequired(codec.Floats))
+	return adaptFunction(function, defaults, bindRequired(codec.Floats))
 }
 
 // XComInto decodes the return value of a task in this Dag run, and reports whether it exists.
@@ -37,7 +37,7 @@ func (c *Context) XComInto(taskID string, into any) (bool, error) {
 }
 
 // XCom returns an XCom of a task in this Dag run, or nil if it does not exist. Python objects remain in their
-// serialized form, in which the data of a Decimal is a number unless that would round it.
+// serialize form, in which the data of a Decimal is a number unless that would round it.
 //
 // Deprecated: Use [Pull], with the type [RawValue] to pass a value on unchanged.
 func (c *Context) XCom(taskID string, query XComQuery) (any, error) {

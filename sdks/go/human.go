@@ -44,14 +44,14 @@ const (
 	resumeKey  = "handoff_sdk_resume"
 )
 
-// replayed returns the answers that this try has received.
-func replayed(server messages.TIRunContext) []any {
-	if server.NextMethod != askMethod {
+// readAnswers returns the answers that this try has received.
+func readAnswers(tiContext messages.TIRunContext) []any {
+	if tiContext.NextMethod != askMethod {
 		return nil
 	}
-	kwargs, _ := server.NextKwargs.(map[string]any)
-	before, _ := kwargs[answersKey].([]any)
-	return append(before, map[string]any{"subject": kwargs[subjectKey], "event": kwargs["event"]})
+	kwargs, _ := tiContext.NextKwargs.(map[string]any)
+	earlierAnswers, _ := kwargs[answersKey].([]any)
+	return append(earlierAnswers, map[string]any{"subject": kwargs[subjectKey], "event": kwargs["event"]})
 }
 
 // AskHuman requests input from a user and returns the answer.
@@ -63,15 +63,15 @@ func replayed(server messages.TIRunContext) []any {
 // Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets past the
 // question. For an approval in a native Dag, use [Dag.Approval], [Dag.ApprovalWith] or [Dag.ApproveValue].
 func (c *Context) AskHuman(question Question) (Answer, error) {
-	if c.answered < len(c.answers) {
-		known, _ := c.answers[c.answered].(map[string]any)
-		c.answered++
-		if known["subject"] != question.Subject {
+	if c.replayedCount < len(c.answers) {
+		previous, _ := c.answers[c.replayedCount].(map[string]any)
+		c.replayedCount++
+		if previous["subject"] != question.Subject {
 			return Answer{}, fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions "+
-				"in the same order each time it runs", c.answered, known["subject"], question.Subject)
+				"in the same order each time it runs", c.replayedCount, previous["subject"], question.Subject)
 		}
-		event, _ := known["event"].(map[string]any)
-		return answerOf(question, event)
+		event, _ := previous["event"].(map[string]any)
+		return parseAnswer(question, event)
 	}
 	if len(question.Options) == 0 {
 		question.Options = []string{"OK"}
@@ -89,7 +89,7 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 	if _, err := Send(c, detail); err != nil {
 		return Answer{}, err
 	}
-	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: isoTimeout(question.Timeout),
+	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: formatTimeout(question.Timeout),
 		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject}}
 	if c.resumed != nil {
 		message.NextKwargs[resumeKey] = c.resumed
@@ -97,19 +97,19 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 	return Answer{}, &outcome{reason: "the task is awaiting input", suspend: message}
 }
 
-func answerOf(question Question, event map[string]any) (Answer, error) {
+func parseAnswer(question Question, event map[string]any) (Answer, error) {
 	if reason, failed := event["error"].(string); failed {
 		// A timeout is final, because a retry would ask the question again.
 		return Answer{}, Fail(fmt.Sprintf("the request %q was not answered: %s", question.Subject, reason))
 	}
-	found := Answer{TimedOut: event["timedout"] == true}
-	found.Params, _ = event["params_input"].(map[string]any)
+	answer := Answer{TimedOut: event["timedout"] == true}
+	answer.Params, _ = event["params_input"].(map[string]any)
 	user, _ := event["responded_by_user"].(map[string]any)
-	found.By, _ = user["name"].(string)
+	answer.By, _ = user["name"].(string)
 	options, _ := event["chosen_options"].([]any)
 	for _, option := range options {
-		found.Options = append(found.Options, fmt.Sprint(option))
+		answer.Options = append(answer.Options, fmt.Sprint(option))
 	}
-	Logger(sdkLogger).Info("Received an answer.", "subject", question.Subject, "options", found.Options, "user", found.By)
-	return found, nil
+	Logger(sdkLogger).Info("Received an answer.", "subject", question.Subject, "options", answer.Options, "user", answer.By)
+	return answer, nil
 }

@@ -32,7 +32,7 @@ var (
 // Logger returns a named logger that writes to the task log. Attributes become fields, and groups become
 // dotted prefixes.
 func Logger(name string) *slog.Logger {
-	return slog.New(&handler{name: name, level: threshold(name), fields: object{}})
+	return slog.New(&handler{name: name, level: readThreshold(name), fields: object{}})
 }
 
 type handler struct {
@@ -67,7 +67,9 @@ func (h *handler) Handle(_ context.Context, record slog.Record) error {
 		addAttr(line, h.prefix, attr)
 		return true
 	})
-	line["event"], line["logger"], line["level"] = record.Message, h.name, levelName(record.Level)
+	line["event"] = record.Message
+	line["logger"] = h.name
+	line["level"] = levelName(record.Level)
 	if !record.Time.IsZero() {
 		line["timestamp"] = record.Time.Format(time.RFC3339Nano)
 	}
@@ -152,8 +154,8 @@ func levelName(level slog.Level) string {
 	return "debug"
 }
 
-// threshold returns the level of the longest matching name in [logging] namespace_levels, or the global level.
-func threshold(logger string) slog.Level {
+// readThreshold returns the level of the longest matching name in [logging] namespace_levels, or the global level.
+func readThreshold(logger string) slog.Level {
 	found, ok := levels[strings.ToLower(os.Getenv("AIRFLOW__LOGGING__LOGGING_LEVEL"))]
 	if !ok {
 		found = slog.LevelInfo

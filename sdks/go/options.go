@@ -26,12 +26,12 @@ func (d *Dag) Tags(value ...string) *Dag {
 
 // StartDate: the earliest time for which a run is scheduled.
 func (d *Dag) StartDate(value time.Time) *Dag {
-	return d.set("start_date", seconds(value))
+	return d.set("start_date", toUnixSeconds(value))
 }
 
 // EndDate: the latest time for which a run is scheduled.
 func (d *Dag) EndDate(value time.Time) *Dag {
-	return d.set("end_date", seconds(value))
+	return d.set("end_date", toUnixSeconds(value))
 }
 
 // Catchup: whether to schedule the runs that were missed since the start date.

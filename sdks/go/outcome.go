@@ -36,24 +36,24 @@ func (o *outcome) Unwrap() error { return o.kind }
 // formattedType is the unexported type of a fmt.Errorf result with several %w verbs.
 var formattedType = reflect.TypeOf(fmt.Errorf("%w%w", ErrSkip, ErrFail))
 
-// outcomeOf returns the outcome that an error selects, or nil for an ordinary failure. Among joined errors, Fail
+// findOutcome returns the outcome that an error selects, or nil for an ordinary failure. Among joined errors, Fail
 // takes precedence, then Retry, then an ordinary failure, so that Skip or Defer never hides a failure.
 // An error that fmt.Errorf wraps with an outcome is the cause of that outcome, not another failure.
-func outcomeOf(err error) (selected *outcome) {
+func findOutcome(err error) (selected *outcome) {
 	switch err := err.(type) {
 	case *outcome:
 		return err
 	case interface{ Unwrap() error }:
-		return outcomeOf(err.Unwrap())
+		return findOutcome(err.Unwrap())
 	case interface{ Unwrap() []error }:
 		hasCauses := reflect.TypeOf(err) == formattedType
-		for n, each := range err.Unwrap() {
-			found := outcomeOf(each)
-			if hasCauses && found == nil {
+		for n, wrapped := range err.Unwrap() {
+			candidate := findOutcome(wrapped)
+			if hasCauses && candidate == nil {
 				continue
 			}
-			if n == 0 || (hasCauses && selected == nil) || found.severity() > selected.severity() {
-				selected = found
+			if n == 0 || (hasCauses && selected == nil) || candidate.severity() > selected.severity() {
+				selected = candidate
 			}
 		}
 	}
@@ -91,21 +91,21 @@ func Reschedule(at time.Time) error {
 	return &outcome{reason: "the task is rescheduled", suspend: messages.RescheduleTask{EndDate: now(), RescheduleDate: at}}
 }
 
-// report logs the outcome and returns its message. The reason includes any context that was wrapped around it.
-func (o *outcome) report(ctx *Context, reason string) terminal {
+// buildMessage logs the outcome and returns its message. The reason includes any context that was wrapped around it.
+func (o *outcome) buildMessage(ctx *Context, reason string) terminal {
 	log := Logger(sdkLogger)
 	switch {
 	case o.suspend != nil:
 		return o.suspend
 	case o.kind == ErrSkip:
 		log.Info("Skipped. " + reason)
-		return state("skipped")
+		return buildStateMessage("skipped")
 	case o.kind == ErrFail:
 		log.Error("Failed without retries. " + reason)
-		return state("failed")
+		return buildStateMessage("failed")
 	case !ctx.ShouldRetry: // Airflow 3.3 accepts a RetryTask with no retries left, and would retry forever
 		log.Error("Failed with no retries left. " + reason)
-		return state("failed")
+		return buildStateMessage("failed")
 	}
 	if o.unexpected {
 		log.Error("Failed, and will be retried. " + reason)
@@ -122,10 +122,10 @@ func (o *outcome) report(ctx *Context, reason string) terminal {
 	return retry
 }
 
-func success(ctx *Context) terminal {
+func buildSuccessMessage(ctx *Context) terminal {
 	ctx.effects.Lock()
 	defer ctx.effects.Unlock()
-	if task := ctx.dag.find(ctx.TaskID); task != nil {
+	if task := ctx.dag.findTask(ctx.TaskID); task != nil {
 		for _, asset := range task.outlets {
 			ctx.effects.addOutlet(messages.AssetProfile{Type: "Asset", Name: asset, URI: asset})
 		}
@@ -135,7 +135,7 @@ func success(ctx *Context) terminal {
 		OutletEvents: append([]object{}, ctx.effects.events...)}
 }
 
-func state(name string) terminal {
+func buildStateMessage(name string) terminal {
 	return messages.TaskState{State: name, EndDate: now()}
 }
 

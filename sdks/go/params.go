@@ -20,7 +20,7 @@ var (
 //
 // A stub task gets the defaults from Handoff's API server plugin. Without it, only the run's conf is known.
 func (c *Context) Param(name string, into any) error {
-	value, err := c.param(name, into)
+	value, err := c.readParam(name, into)
 	if err == nil {
 		err = convert(value, into, codec.Floats)
 	}
@@ -30,36 +30,36 @@ func (c *Context) Param(name string, into any) error {
 	return nil
 }
 
-func (c *Context) param(name string, into any) (any, error) {
-	given, inConf := c.server.DagRun.Conf[name]
+func (c *Context) readParam(name string, into any) (any, error) {
+	confValue, inConf := c.tiContext.DagRun.Conf[name]
 	if c.dag != nil {
 		value, declared := c.dag.defaults[name]
 		if !declared {
 			return nil, errNoParam
 		}
 		// A null overrides the default only if the variable can hold it.
-		if given != nil || inConf && convert(nil, into, codec.Floats) == nil {
-			return given, nil
+		if confValue != nil || inConf && convert(nil, into, codec.Floats) == nil {
+			return confValue, nil
 		}
 		return value, nil
 	}
 	unmapped := int64(-1)
-	served, found, err := Pull[struct{ Params map[string]codec.Raw }](c, c.TaskID,
+	xcom, found, err := Pull[struct{ Params map[string]codec.Raw }](c, c.TaskID,
 		XComQuery{Key: paramsKey, MapIndex: &unmapped})
-	switch value, declared := served.Params[name]; {
+	switch value, declared := xcom.Params[name]; {
 	case err != nil || declared:
 		return value, err
 	case found:
 		return nil, errNoParam
 	case inConf:
-		return given, nil
+		return confValue, nil
 	}
 	return nil, errNoDefaults
 }
 
 // Conf decodes the configuration that the run was triggered with into a struct or map.
 func (c *Context) Conf(into any) error {
-	if err := convert(c.server.DagRun.Conf, into, codec.Exact); err != nil {
+	if err := convert(c.tiContext.DagRun.Conf, into, codec.Exact); err != nil {
 		return fmt.Errorf("cannot read the run's conf: %w", err)
 	}
 	return nil
@@ -67,7 +67,7 @@ func (c *Context) Conf(into any) error {
 
 // LogicalDate returns the run's logical date. ok is false if it has none.
 func (c *Context) LogicalDate() (date time.Time, ok bool) {
-	if date := c.server.DagRun.LogicalDate; date != nil {
+	if date := c.tiContext.DagRun.LogicalDate; date != nil {
 		return *date, true
 	}
 	return date, false
@@ -75,11 +75,11 @@ func (c *Context) LogicalDate() (date time.Time, ok bool) {
 
 // DataInterval returns the run's data interval. ok is false if it has none.
 func (c *Context) DataInterval() (start, end time.Time, ok bool) {
-	if run := c.server.DagRun; run.DataIntervalStart != nil && run.DataIntervalEnd != nil {
+	if run := c.tiContext.DagRun; run.DataIntervalStart != nil && run.DataIntervalEnd != nil {
 		return *run.DataIntervalStart, *run.DataIntervalEnd, true
 	}
 	return start, end, false
 }
 
 // RunAfter returns the earliest time at which the run could start. Every run has one.
-func (c *Context) RunAfter() time.Time { return c.server.DagRun.RunAfter }
+func (c *Context) RunAfter() time.Time { return c.tiContext.DagRun.RunAfter }

@@ -2,14 +2,15 @@ package airflowhandoff
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 )
 
-// parsed returns the DagFileParsingResult for the Dag processor.
-func (t *Tasks) parsed(file, relative string) object {
+// buildParseResult returns the DagFileParsingResult for the Dag processor.
+func (t *Tasks) buildParseResult(file, relative string) object {
 	queue := os.Getenv("AIRFLOW_HANDOFF_QUEUE") // the coordinator passes the queue that is routed to it
 	if queue == "" {
 		queue = "go"
@@ -18,7 +19,7 @@ func (t *Tasks) parsed(file, relative string) object {
 	dags := []any{}
 	for _, dag := range t.dags {
 		if !invalid[dag.id] {
-			dags = append(dags, object{"data": dag.serialized(file, relative, queue), "location": dag.location,
+			dags = append(dags, object{"data": dag.serialize(file, relative, queue), "location": dag.location,
 				"approvals": dag.approvals})
 		}
 	}
@@ -31,48 +32,50 @@ func (t *Tasks) parsed(file, relative string) object {
 
 // validate returns the errors of all Dags, one per line, and the IDs of the invalid Dags.
 func (t *Tasks) validate() (string, map[string]bool) {
-	lines, invalid := []string{}, map[string]bool{}
+	lines := []string{}
+	invalid := map[string]bool{}
 	for _, dag := range t.dags {
 		dag.check()
 		for _, problem := range dag.problems {
-			lines, invalid[dag.id] = append(lines, problem+" (Dag "+dag.id+")"), true
+			lines = append(lines, problem+" (Dag "+dag.id+")")
+			invalid[dag.id] = true
 		}
 	}
 	return strings.Join(lines, "\n"), invalid
 }
 
-func relativeTo(bundle, file string) string {
+func makeRelative(bundle, file string) string {
 	if relative, err := filepath.Rel(bundle, file); err == nil {
 		return relative
 	}
 	return file
 }
 
-func (d *Dag) serialized(file, relative, queue string) object {
+func (d *Dag) serialize(file, relative, queue string) object {
 	tasks := []any{}
 	for _, task := range d.tasks {
-		tasks = append(tasks, object{"__type": "operator", "__var": task.serialized(queue)})
+		tasks = append(tasks, object{"__type": "operator", "__var": task.serialize(queue)})
 	}
-	return object{"__version": 3, "dag": merged(d.options, object{
+	return object{"__version": 3, "dag": merge(d.options, object{
 		"dag_id": d.id, "fileloc": file, "relative_fileloc": relative, "timezone": d.timezone, "timetable": d.schedule,
-		"params": d.params, "tasks": tasks, "task_group": d.group(""), "edge_info": object{},
-		"dag_dependencies": d.dependencies()})}
+		"params": d.params, "tasks": tasks, "task_group": d.serializeGroup(""), "edge_info": object{},
+		"dag_dependencies": d.serializeDependencies()})}
 }
 
-func (d *DagTask) serialized(queue string) object {
-	options := merged(object{"queue": queue}, d.options)
+func (d *DagTask) serialize(queue string) object {
+	options := merge(object{"queue": queue}, d.options)
 	for name, assets := range map[string][]string{"inlets": d.inlets, "outlets": d.outlets} {
-		listed := []any{}
+		serializedAssets := []any{}
 		for _, asset := range assets {
-			listed = append(listed, storedAsset(asset))
+			serializedAssets = append(serializedAssets, assetFragment(asset))
 		}
-		if len(listed) > 0 {
-			options[name] = listed
+		if len(serializedAssets) > 0 {
+			options[name] = serializedAssets
 		}
 	}
-	downstream := d.dag.downstream(d.id)
+	downstream := d.dag.listDownstream(d.id)
 	slices.Sort(downstream)
-	body := storedTask(d.id, "GoTask", downstream)
+	body := taskFragment(d.id, "GoTask", downstream)
 	if d.approves {
 		body["_handoff_approval"] = true // for the guards of Handoff's plugin
 	}
@@ -83,11 +86,11 @@ func (d *DagTask) serialized(queue string) object {
 		options["depends_on_past"] = true
 	}
 	if d.expanded == nil {
-		return merged(body, options)
+		return merge(body, options)
 	}
 	lists := object{}
-	for _, each := range d.expanded {
-		lists[each.name] = each.items
+	for _, argument := range d.expanded {
+		lists[argument.name] = argument.items
 	}
 	partial := object{}
 	for name, value := range options { // partial_kwargs uses the names and types of the operator's arguments
@@ -97,11 +100,11 @@ func (d *DagTask) serialized(queue string) object {
 		}
 		partial[strings.TrimPrefix(name, "_")] = value
 	}
-	return merged(body, storedMapped(encoded(lists), partial))
+	return merge(body, mappedTaskFragment(encodeDagValue(lists), partial))
 }
 
-// parentGroup returns the innermost group that contains a task or group, or "" for the root.
-func (d *Dag) parentGroup(id string) (parent string) {
+// findParentGroup returns the innermost group that contains a task or group, or "" for the root.
+func (d *Dag) findParentGroup(id string) (parent string) {
 	for _, group := range d.groups {
 		if strings.HasPrefix(id, group+".") && len(group) > len(parent) {
 			parent = group
@@ -110,69 +113,67 @@ func (d *Dag) parentGroup(id string) (parent string) {
 	return parent
 }
 
-func (d *Dag) group(id string) object {
-	inside := func(other string) bool { return d.parentGroup(other) == id }
+func (d *Dag) serializeGroup(id string) object {
+	isChild := func(groupID string) bool { return d.findParentGroup(groupID) == id }
 	children := object{}
 	for _, task := range d.tasks {
-		if inside(task.id) {
+		if isChild(task.id) {
 			children[task.id] = []any{"operator", task.id}
 		}
 	}
-	for _, other := range d.groups {
-		if inside(other) {
-			children[other] = []any{"taskgroup", d.group(other)}
+	for _, groupID := range d.groups {
+		if isChild(groupID) {
+			children[groupID] = []any{"taskgroup", d.serializeGroup(groupID)}
 		}
 	}
 	var name any
 	if id != "" {
-		name = strings.TrimPrefix(id, d.parentGroup(id)+".") // Airflow adds the prefix again
+		name = strings.TrimPrefix(id, d.findParentGroup(id)+".") // Airflow adds the prefix again
 	}
-	return storedGroup(name, children)
+	return taskGroupFragment(name, children)
 }
 
-// dependencies returns the edges of Airflow's asset graph.
-func (d *Dag) dependencies() []any {
-	found := []any{}
-	edge := func(source, target, name string) {
+// serializeDependencies returns the edges of Airflow's asset graph.
+func (d *Dag) serializeDependencies() []any {
+	edges := []any{}
+	addEdge := func(source, target, name string) {
 		key := fmt.Sprintf(`{"name": %q, "uri": %q}`, name, name)
-		found = append(found, storedDependency(source, target, name, key))
+		edges = append(edges, dependencyFragment(source, target, name, key))
 	}
 	for _, asset := range d.assets {
-		edge("asset", d.id, asset)
+		addEdge("asset", d.id, asset)
 	}
 	for _, task := range d.tasks {
 		for _, asset := range task.outlets {
-			edge(d.id, "asset", asset)
+			addEdge(d.id, "asset", asset)
 		}
 	}
-	return found
+	return edges
 }
 
-func merged(into, more object) object {
-	found := object{}
-	for _, each := range []object{into, more} {
-		for name, value := range each {
-			found[name] = value
-		}
-	}
-	return found
+// merge returns a new map with the entries of base, overridden by those of overrides.
+func merge(base, overrides object) object {
+	result := make(object, len(base)+len(overrides))
+	maps.Copy(result, base)
+	maps.Copy(result, overrides)
+	return result
 }
 
-// encoded converts a value to Airflow's Dag serialization format, in which every map is tagged with its type.
-func encoded(value any) any {
+// encodeDagValue converts a value to Airflow's Dag serialization format, in which every map is tagged with its type.
+func encodeDagValue(value any) any {
 	switch value := value.(type) {
 	case *DagTask:
-		return storedResult(value.id)
+		return xcomReferenceFragment(value.id)
 	case object:
 		inner := object{}
 		for name, item := range value {
-			inner[name] = encoded(item)
+			inner[name] = encodeDagValue(item)
 		}
 		return object{"__type": "dict", "__var": inner}
 	case []any:
 		items := []any{}
 		for _, item := range value {
-			items = append(items, encoded(item))
+			items = append(items, encodeDagValue(item))
 		}
 		return items
 	}

@@ -27,13 +27,13 @@ func (c *Context) State() TaskStore {
 
 // AssetState returns the state store of an asset, which the task must declare as an inlet or outlet.
 func (c *Context) AssetState(asset AssetRef) AssetStore {
-	suffix, owner := asset.selector()
+	suffix, owner := asset.buildSelector()
 	return AssetStore{store{c.client, "AssetStateStore" + suffix, owner}}
 }
 
 // Get decodes the value of a key, and reports whether it exists.
 func (s store) Get(key string, into any) (bool, error) {
-	reply, err := s.client.request("Get"+s.name, merged(s.owner, object{"key": key}))
+	reply, err := s.client.request("Get"+s.name, merge(s.owner, object{"key": key}))
 	if IsNotFound(err) {
 		return false, nil
 	}
@@ -68,6 +68,6 @@ func (s store) Delete(key string) error { return s.write("Delete", object{"key":
 func (s store) Clear() error { return s.write("Clear", nil) }
 
 func (s store) write(verb string, fields object) error {
-	_, err := s.client.request(verb+s.name, merged(s.owner, fields))
+	_, err := s.client.request(verb+s.name, merge(s.owner, fields))
 	return err
 }

@@ -21,8 +21,8 @@ const SchemaVersion = messages.SchemaVersion
 // OldestSchemaVersion is the oldest supported schema, which Airflow 3.3 uses.
 const OldestSchemaVersion = messages.OldestSchemaVersion
 
-// Version is the release of this SDK.
-const Version = "0.2.0"
+// nativeDagSchema is the oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
+const nativeDagSchema = "2026-10-30"
 
 // Function implements a task. Create one with [Typed], or with [Returning] if the task has no arguments.
 // A result other than nil is stored as the task's XCom.
@@ -31,36 +31,40 @@ type Function func(*Context) (any, error)
 // RetryPolicyFunc decides how to handle a task's error. It returns Retry, Fail, or nil for Airflow's default behavior.
 type RetryPolicyFunc func(error, *Context) error
 
+type taskKey struct{ dagID, taskID string }
+
+type resumeID struct{ dagID, taskID, name string }
+
 // Tasks is the set of tasks that a program implements.
 type Tasks struct {
-	functions map[string]Function
-	policies  map[string]RetryPolicyFunc
-	order     [][2]string
+	functions map[taskKey]Function
+	policies  map[taskKey]RetryPolicyFunc
+	order     []taskKey
 	dags      []*Dag
-	resumes   map[[3]string]Function
+	resumes   map[resumeID]Function
 	grace     time.Duration
 }
 
 // New returns an empty set of tasks.
 func New() *Tasks {
-	return &Tasks{functions: map[string]Function{}, policies: map[string]RetryPolicyFunc{}, resumes: map[[3]string]Function{},
+	return &Tasks{functions: map[taskKey]Function{}, policies: map[taskKey]RetryPolicyFunc{}, resumes: map[resumeID]Function{},
 		grace: defaultGracePeriod}
 }
 
 // Task registers the function of a task. It panics if the task is already registered.
 func (t *Tasks) Task(dagID, taskID string, function Function) *Tasks {
-	key := dagID + "\x00" + taskID
+	key := taskKey{dagID, taskID}
 	if t.functions[key] != nil {
 		panic(fmt.Sprintf("task %s.%s is already registered", dagID, taskID))
 	}
 	t.functions[key] = function
-	t.order = append(t.order, [2]string{dagID, taskID})
+	t.order = append(t.order, key)
 	return t
 }
 
 // RetryPolicy sets the retry policy of a task.
 func (t *Tasks) RetryPolicy(dagID, taskID string, policy RetryPolicyFunc) *Tasks {
-	t.policies[dagID+"\x00"+taskID] = policy
+	t.policies[taskKey{dagID, taskID}] = policy
 	return t
 }
 
@@ -75,13 +79,13 @@ func (t *Tasks) Run() int {
 				fmt.Fprintln(os.Stderr, problems)
 				return 1
 			}
-			fmt.Print(t.manifest())
+			fmt.Print(t.renderManifest())
 			return 0
 		}
 		if argument == "--airflow-dags" {
-			found := t.parsed("", "")
-			_ = json.NewEncoder(os.Stdout).Encode(found)
-			if found["import_errors"] != nil {
+			result := t.buildParseResult("", "")
+			_ = json.NewEncoder(os.Stdout).Encode(result)
+			if result["import_errors"] != nil {
 				return 1
 			}
 			return 0
@@ -136,7 +140,7 @@ func (t *Tasks) serve(comm, logs string) error {
 	if startup["type"] == "DagFileParseRequest" {
 		file, _ := startup["file"].(string)
 		bundle, _ := startup["bundle_path"].(string)
-		_, err := client.request("DagFileParsingResult", t.parsed(file, relativeTo(bundle, file)))
+		_, err := client.request("DagFileParsingResult", t.buildParseResult(file, makeRelative(bundle, file)))
 		return err
 	}
 	if startup["type"] != "StartupDetails" {
@@ -159,26 +163,28 @@ func (t *Tasks) serve(comm, logs string) error {
 // execute runs the task and returns its terminal message. It returns nil if the task was cancelled, because the
 // supervisor then decides the state, and a partial result must not be stored.
 func (t *Tasks) execute(ctx *Context) terminal {
-	key, parent := ctx.DagID+"\x00"+ctx.TaskID, ctx.Context
+	key := taskKey{ctx.DagID, ctx.TaskID}
+	parent := ctx.Context
 	function := t.functions[key]
 	if function == nil {
 		Logger(sdkLogger).Error("No function is registered for this task.", "dag", ctx.DagID, "task", ctx.TaskID)
-		return state("removed")
+		return buildStateMessage("removed")
 	}
 	if ctx.resumed != nil {
 		function = t.resume
 	}
 	err := clearXComs(ctx)
 	if err == nil {
-		err = call(function, ctx)
+		err = callFunction(function, ctx)
 	}
 	if parent.Err() != nil {
 		return nil
 	}
 	if err == nil {
-		return success(ctx)
+		return buildSuccessMessage(ctx)
 	}
-	result, reason := outcomeOf(err), err.Error()
+	result := findOutcome(err)
+	reason := err.Error()
 	if result == nil {
 		result = &outcome{kind: ErrRetry, unexpected: true}
 		if policy := t.policies[key]; policy != nil && errors.As(policy(err, ctx), &result) {
@@ -186,11 +192,11 @@ func (t *Tasks) execute(ctx *Context) terminal {
 			reason = result.Error()
 		}
 	}
-	return result.report(ctx, reason)
+	return result.buildMessage(ctx, reason)
 }
 
 func clearXComs(ctx *Context) error {
-	for _, key := range ctx.server.XComKeysToClear {
+	for _, key := range ctx.tiContext.XComKeysToClear {
 		request := messages.DeleteXCom{DagID: ctx.DagID, RunID: ctx.RunID, TaskID: ctx.TaskID, Key: key,
 			MapIndex: &ctx.MapIndex}
 		if _, err := Send(ctx, request); err != nil {
@@ -200,7 +206,7 @@ func clearXComs(ctx *Context) error {
 	return nil
 }
 
-func call(function Function, ctx *Context) (err error) {
+func callFunction(function Function, ctx *Context) (err error) {
 	defer func() {
 		if panicked := recover(); panicked != nil {
 			Logger(sdkLogger).Error("The task function panicked.", "stack", string(debug.Stack()))
@@ -209,8 +215,8 @@ func call(function Function, ctx *Context) (err error) {
 	}()
 	parent := ctx.Context // the function may replace the field
 	result, err := function(ctx)
-	for _, each := range ctx.server.ArgBindings {
-		binding, _ := each.(map[string]any)
+	for _, entry := range ctx.tiContext.ArgBindings {
+		binding, _ := entry.(map[string]any)
 		if binding["kind"] == "literal" && binding["from_default"] != true && !ctx.bound && ctx.resumed == nil {
 			Logger(sdkLogger).Warn("The task function ignores an argument. Register it with Typed.",
 				"given", binding["name"])
@@ -222,30 +228,33 @@ func call(function Function, ctx *Context) (err error) {
 	return ctx.pushResult(result)
 }
 
-// manifest returns the bundle manifest as YAML.
-func (t *Tasks) manifest() string {
+// renderManifest returns the bundle manifest as YAML.
+func (t *Tasks) renderManifest() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: go\n  version: %q\n", Version)
-	schema, entrypoint := OldestSchemaVersion, ""
-	if len(t.dags) > 0 { // native Dags require Airflow 3.4, and task arguments require its schema
-		schema, entrypoint = SchemaVersion, "entrypoint_path: main.go\n"
+	schema := OldestSchemaVersion
+	entrypoint := ""
+	if len(t.dags) > 0 {
+		schema = nativeDagSchema
+		entrypoint = "entrypoint_path: main.go\n"
 	}
 	if slices.ContainsFunc(t.dags, func(dag *Dag) bool { return len(dag.approvals) > 0 }) {
 		entrypoint += "approvals: true\n"
 	}
 	fmt.Fprintf(&text, "  supervisor_schema_version: %q\n  newest_schema_version: %q\n%sdags:\n", schema, SchemaVersion,
 		entrypoint)
-	shown := map[string]bool{}
-	for _, each := range t.order {
-		if shown[each[0]] {
-			continue
+	var dagIDs []string
+	taskIDs := map[string][]string{}
+	for _, key := range t.order {
+		if taskIDs[key.dagID] == nil {
+			dagIDs = append(dagIDs, key.dagID)
 		}
-		shown[each[0]] = true
-		fmt.Fprintf(&text, "  %q:\n    tasks:\n", each[0])
-		for _, other := range t.order {
-			if other[0] == each[0] {
-				fmt.Fprintf(&text, "      - %q\n", other[1])
-			}
+		taskIDs[key.dagID] = append(taskIDs[key.dagID], key.taskID)
+	}
+	for _, dagID := range dagIDs {
+		fmt.Fprintf(&text, "  %q:\n    tasks:\n", dagID)
+		for _, taskID := range taskIDs[dagID] {
+			fmt.Fprintf(&text, "      - %q\n", taskID)
 		}
 	}
 	return text.String()

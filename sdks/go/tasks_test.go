@@ -124,7 +124,7 @@ func TestQuestionInResumeFunction(t *testing.T) {
 	}
 	first, _ := run("arrived", object{"event": "orders.csv"})
 	stored, _ := codec.Normalize(first.(messages.AwaitInputTask).NextKwargs)
-	_, requests := run(askMethod, merged(stored.(object), object{"event": object{"chosen_options": []any{"OK"}}}))
+	_, requests := run(askMethod, merge(stored.(object), object{"event": object{"chosen_options": []any{"OK"}}}))
 	expect(t, requests[0]["value"], "orders.csv OK")
 }
 

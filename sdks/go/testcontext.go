@@ -44,7 +44,7 @@ func NewTestContext(inputs TestInputs) *Context {
 		object{"ti": object{"dag_id": "test", "task_id": "test", "run_id": "test", "try_number": int64(1)}})
 	ctx.dag = &Dag{defaults: inputs.Params}
 	for name, value := range inputs.Arguments {
-		ctx.server.ArgBindings = append(ctx.server.ArgBindings, object{"name": name, "kind": "literal", "value": value})
+		ctx.tiContext.ArgBindings = append(ctx.tiContext.ArgBindings, object{"name": name, "kind": "literal", "value": value})
 	}
 	return ctx
 }

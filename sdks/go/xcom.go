@@ -72,9 +72,9 @@ func (c *Context) pullInto(taskID string, query XComQuery, into any, mode codec.
 	return true, nil
 }
 
-// resultOf returns a task's return value, or the list of all return values for a mapped task of a native Dag.
-func (c *Context) resultOf(taskID string) (codec.Raw, error) {
-	if task := c.dag.find(taskID); task != nil && task.expanded != nil {
+// pullResult returns a task's return value, or the list of all return values for a mapped task of a native Dag.
+func (c *Context) pullResult(taskID string) (codec.Raw, error) {
+	if task := c.dag.findTask(taskID); task != nil && task.expanded != nil {
 		return c.pullAll(taskID, returnValueKey)
 	}
 	return c.pull(taskID, XComQuery{})

@@ -1,6 +1,6 @@
 sdk: rust
 min_airflow_version: '3.3'
-supervisor_schema_version: '2026-10-30'
+supervisor_schema_version: '2026-12-01'
 oldest_schema_version: '2026-06-16'
 states:
   success:

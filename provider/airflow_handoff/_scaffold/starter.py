@@ -81,6 +81,9 @@ def write_starter(
 def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
     """Write a ``go.mod`` and ``go.sum`` that use the SDK in the folder ``sdk``, and return their paths."""
     sources = sdk_sources("go")
+    (version,) = re.findall(
+        r'^const Version = "(.+)"', (sources / "version.go").read_text(encoding="utf-8"), re.M
+    )
     dependencies = re.findall(r"(\S+ v\d\S+)", (sources / "go.mod").read_text(encoding="utf-8"))
     indirect_requirements = "".join(f"\t{dependency} // indirect\n" for dependency in sorted(dependencies))
     location = str(sdk)
@@ -88,7 +91,7 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
         location = json.dumps(location, ensure_ascii=False)
     # The module path has a prefix because Go reserves some names, such as "go".
     (folder / "go.mod").write_text(
-        f"module tasks/{project}\n\ngo 1.22\n\nrequire airflowhandoff v0.2.0\n\n"
+        f"module tasks/{project}\n\ngo 1.22\n\nrequire airflowhandoff v{version}\n\n"
         f"require (\n{indirect_requirements})\n\nreplace airflowhandoff => {location}\n",
         encoding="utf-8",
     )
@@ -97,10 +100,10 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
 
 def _copy_sdk(sources: Path, target: Path) -> list[Path]:
     """Copy the sources of an SDK and its license, without its tests and build output."""
-    ignored = shutil.ignore_patterns(
-        "target", "tests", "*_test.go", "examples", "*.md", "capabilities.*", "Cargo.lock"
-    )
-    shutil.copytree(sources, target, ignore=ignored)
+    ignored = ["target", "tests", "*_test.go", "examples", "*.md", "capabilities.*", "Cargo.lock"]
+    if not (sources / "Cargo.toml").exists():  # Cargo needs the conformance target that this file names.
+        ignored.append("conformance")
+    shutil.copytree(sources, target, ignore=shutil.ignore_patterns(*ignored))
     for name in ("LICENSE", "NOTICE"):
         text = distribution("airflow-provider-handoff").read_text(f"licenses/{name}")
         if text is not None:  # A repackaged installation may keep its licenses elsewhere.

@@ -43,6 +43,7 @@ class Evidence:
     :param supervisor: The supervisor, such as ``airflow-provider-handoff 0.2.0`` or ``airflow 3.3.2``.
     :param dimensions: The results for each tested dimension, whether or not it is claimed.
     :param date: The ISO 8601 date of the run, or an empty string.
+    :param has_probe: Whether the target had the optional task ``probe``. Older evidence does not say.
     """
 
     sdk: str
@@ -51,6 +52,7 @@ class Evidence:
     supervisor: str
     dimensions: Mapping[str, Proof]
     date: str = ""
+    has_probe: bool | None = None
 
     def proof(self, *names: str) -> Proof:
         """Return the combined results that are recorded under any of the names."""
@@ -104,6 +106,7 @@ def parse_evidence(text: str, path: str) -> Evidence:
             supervisor=_require_string(data, "supervisor"),
             dimensions={str(name): _parse_proof(proof) for name, proof in data["dimensions"].items()},
             date=str(data.get("date", "")),
+            has_probe=data["probe"] if isinstance(data.get("probe"), bool) else None,
         )
     except (KeyError, TypeError, AttributeError) as error:
         raise CapabilitiesError(
@@ -126,6 +129,8 @@ def evidence_text(evidence: Evidence) -> str:
     }
     if evidence.date:
         data["date"] = evidence.date
+    if evidence.has_probe is not None:
+        data["probe"] = evidence.has_probe
     data["dimensions"] = dimensions
     return json.dumps(data, indent=2, ensure_ascii=False) + "\n"
 

@@ -29,6 +29,7 @@ _SOURCE_SUFFIXES = (
     *_C_SUFFIXES, *_HASH_COMMENT_SUFFIXES,
 )  # fmt: skip
 _VERSION_KEYS_BY_FILE_NAME = {
+    "version.go": ("Version",),
     "gradle.properties": ("version", "sdkVersion"),
     "Cargo.toml": ("package.version", "workspace.package.version"),
     "package.json": ("version",),
@@ -114,8 +115,8 @@ def locate_sdk_version(build_file: Path) -> BuildValue | None:
     """
     Return the SDK version from a build file, or ``None`` if it has none.
 
-    :param build_file: Cargo.toml, pyproject.toml, a bundle manifest, or any .properties, .toml or .json
-        file with a ``version``.
+    :param build_file: Cargo.toml, pyproject.toml, version.go, a bundle manifest, or any .properties, .toml
+        or .json file with a ``version``.
     :raises LocatorError: If the file cannot be read.
     """
     version_keys = _VERSION_KEYS_BY_FILE_NAME.get(build_file.name) or _VERSION_KEYS_BY_SUFFIX.get(

@@ -35,7 +35,15 @@ def _expect_result(value: Any, **holdings: Any) -> Definition:
 
 
 def _build_xcom_cases() -> Cases:
-    for name, value in {**_ANY_JSON, "amount": values.AMOUNT, "largest": values.LARGEST_INTEGER}.items():
+    rows = {
+        **_ANY_JSON,
+        "amount": values.AMOUNT,
+        "largest": values.LARGEST_INTEGER,
+        "text-lengths": values.SIZED_STRINGS,
+        "json-as-text": '{"a": 1}',
+        "number-as-text": "123",
+    }
+    for name, value in rows.items():
         expect = _expect_result(value)
         expect["holdings"]["xcoms"]["copy"] = {"$sent": value}
         if isinstance(value, list):
@@ -43,7 +51,7 @@ def _build_xcom_cases() -> Cases:
         case = {
             "why": "XComs and results are stored unchanged. Floats have 64 bits, and only null means that "
             "there is no value: 0, false and empty values are stored too. An empty list has the "
-            "mapped_length 0.",
+            "mapped_length 0. A string stays a string, whatever its length or content.",
             "spec": "reference/messages.md#setxcom",
             "proves": "xcom-read-write",
             "task": "xcom_roundtrip",

@@ -35,13 +35,37 @@ STRINGS = [
 ]  # fmt: skip
 #: All strings as one, which starts and ends with white space.
 TEXT = " ".join(STRINGS)
+#: More strings that a parser could take for a number, a constant, a date, a UUID or JSON.
+LOOKALIKES = [
+    "1e5", "0x1F", "-0", "+1", "NaN", "Infinity", "true", "yes", "None", "nil", "~", "2026-11-30", "12:30",
+    "PT5S", "00000000-0000-0000-0000-00000000001A", "{}", '{"a": 1}', "[1, 2]", '"text"',
+]  # fmt: skip
+#: Control characters, Unicode's line breaks, and the characters at the limits of UTF-8's and UTF-16's ranges.
+CHARACTERS = [
+    "\x01\x1b\x7f", "\x80\x85\xa0", "\u07ff\u0800", "\u2028\u2029", "\ud7ff\ue000", "\ufffd", "\U00010000",
+]  # fmt: skip
+#: Both sides of the length limits of MessagePack's string formats, whether they are read as signed or not.
+_BYTE_LENGTHS = [31, 32, 127, 128, 255, 256, 2**15 - 1, 2**15, 2**16 - 1, 2**16]
+#: Strings of these lengths, abbreviated as in the case files. Two-byte characters show a count of characters.
+SIZED_STRINGS = [
+    *({"$repeat": ["x", length]} for length in _BYTE_LENGTHS),
+    *({"$repeat": ["ü", length // 2]} for length in _BYTE_LENGTHS if length % 2 == 0),
+]
+#: Lists and maps at the limit of the short formats, and those that a language could turn into a matrix,
+#: a table or a list.
+SHAPES = [
+    *(list(range(length)) for length in (15, 16)),
+    *({f"k{index}": index for index in range(length)} for length in (15, 16)),
+    [[1, 2], [3, 4]], [[]], ["one"], [1, "1"], [{"a": 1}, {"a": 2, "b": None}], {"0": "a", "1": "b"},
+]  # fmt: skip
 #: Values that some languages treat as missing. They must also be sent alone to show that bug.
 FALSY: dict[str, Any] = {"zero": 0, "false": False, "empty-text": "", "empty-list": [], "empty-map": {}}
-#: All values as one.
+#: All values as one, except for the long strings.
 TABLE: dict[str, Any] = {
     "floats": FLOATS,
     "integers": INTEGERS,
-    "strings": STRINGS,
+    "strings": [*STRINGS, *LOOKALIKES, *CHARACTERS],
+    "shapes": SHAPES,
     "members": {**FALSY, "null": None, "true": True},
     "items": [*FALSY.values(), None, True, [1]],
     "keys": {"1": 1, "a.b": 2, "Key": 3, "key": 4, "größe": 5},

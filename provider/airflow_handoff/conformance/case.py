@@ -12,6 +12,8 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from airflow_handoff.capabilities.dimensions import TIERS, DimensionList, load_known_dimensions
 from airflow_handoff.conformance.boundary_cases import build_boundary_cases
+from airflow_handoff.conformance.probe import PROBE_TASK
+from airflow_handoff.conformance.probe_cases import build_probe_cases
 from airflow_handoff.conformance.target import TASKS
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.textfile import load_yaml
@@ -161,7 +163,7 @@ class Case(_StrictModel):
     @cached_property
     def text(self) -> str:
         """The definition as YAML, for ``explain``."""
-        definition = dict(build_boundary_cases()).get(self.name)
+        definition = _build_generated_cases().get(self.name)
         if definition is not None:
             return yaml.safe_dump(definition, allow_unicode=True, sort_keys=False, default_flow_style=None)
         return (CASES_DIR / f"{self.name}.yaml").read_text(encoding="utf-8")
@@ -185,6 +187,10 @@ class Case(_StrictModel):
             "then": scale_exit_timeout(self.then),
         }
         return self.model_copy(update=changes)
+
+
+def _build_generated_cases() -> dict[str, Any]:
+    return dict([*build_boundary_cases(), *build_probe_cases()])
 
 
 def parse_case(name: str, data: object) -> Case:
@@ -231,7 +237,7 @@ def load_cases(folder: Path = CASES_DIR) -> tuple[Case, ...]:
 
     :raises ConformanceError: if a file is not a valid case.
     """
-    definitions = dict(build_boundary_cases()) if folder == CASES_DIR else {}
+    definitions = _build_generated_cases() if folder == CASES_DIR else {}
     for path in folder.glob("*/*.yaml"):
         definitions[f"{path.parent.name}/{path.stem}"] = load_yaml(path.read_text(encoding="utf-8"))
     return tuple(parse_case(name, definitions[name]) for name in sorted(definitions))
@@ -277,8 +283,10 @@ def group_tasks_by_tier(cases: Iterable[Case], schema: str) -> dict[str, dict[st
     tiers: dict[str, dict[str, tuple[str, ...]]] = {tier: {} for tier in TIERS}
     for task in TASKS:
         applicable_cases = [case for case in cases_by_task[task] if (case.since or "") <= schema]
-        if applicable_cases:
-            group: str = min((case.tier for case in applicable_cases), key=TIERS.index)
+        if task == PROBE_TASK:  # Its cases have the tiers of their dimensions, but no target needs it.
+            group = "MAY"
+        elif applicable_cases:
+            group = min((case.tier for case in applicable_cases), key=TIERS.index)
         else:
             applicable_cases = cases_by_task[task]
             group = applicable_cases[0].since or ""

@@ -14,7 +14,7 @@ from airflow_handoff.exceptions import BundleError
 
 #: The area of the cases for native Dags, and the case that only asks the target for its Dags.
 _NATIVE_AREA = "dags"
-_NATIVE_PROBE = "dags/defines"
+_NATIVE_CASE = "dags/defines"
 _NATIVE_REASON = "native Dags are optional, and the target defines none"
 
 
@@ -73,7 +73,7 @@ class OptionalFeatures:
     @cached_property
     def _defines_dags(self) -> bool:
         """Whether the target answers a parse request with a Dag or an import error."""
-        probe = next(case for case in load_cases() if case.name == _NATIVE_PROBE)
-        result = run_case(probe.scale_timeouts(self._timeout_factor), self._target)
+        parse_case = next(case for case in load_cases() if case.name == _NATIVE_CASE)
+        result = run_case(parse_case.scale_timeouts(self._timeout_factor), self._target)
         requests = [body for record in result.records for body in record.requests if isinstance(body, dict)]
         return any(body.get("serialized_dags") or body.get("import_errors") for body in requests)

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timezone
 from typing import Any
 
+from airflow_handoff.conformance.match import abbreviate_value
 from airflow_handoff.wire.logs import LogRecord
 from airflow_handoff.wire.readable import to_json_value
 
@@ -21,6 +22,7 @@ CONTAINER_MARKERS = b"[{" + bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)])
 EMPTY_CONTAINER_BYTES = 64
 #: The number of entries retained for reports after a case is evaluated.
 MAX_REPORTED_ENTRIES = 500
+_MAX_EVENT_CHARS = 200
 
 
 @dataclass(frozen=True)
@@ -156,6 +158,17 @@ def _reorder_startup(details: Mapping[str, Any]) -> dict[str, Any]:
         "ti_context": {**summary, "...": "..."},
         **{key: value for key, value in details.items() if key != "ti_context"},
     }
+
+
+def summarize_log_record(record: LogRecord) -> str:
+    """Return a log record for a trace. An error is complete, because its cause can be in any field."""
+    is_error = record.level in ("error", "critical")
+    event = str(record.event)
+    summary = f"{record.level}: {event if is_error else event[:_MAX_EVENT_CHARS]}"
+    if record.fields:
+        format_fields = format_as_json if is_error else abbreviate_value
+        summary += f" {format_fields(record.fields)}"
+    return summary
 
 
 def dump_log_record(record: LogRecord, stream: str) -> dict[str, Any]:

@@ -22,16 +22,27 @@ from airflow_handoff.conformance.artifact import read_bundle_summary
 from airflow_handoff.conformance.case import Case, Resume
 from airflow_handoff.conformance.expectations import list_unmet_expectations
 from airflow_handoff.conformance.identity import check_identity
+from airflow_handoff.conformance.probe import explain_inapplicable
 from airflow_handoff.conformance.record import RunRecord
 from airflow_handoff.conformance.startup import PARSE_REQUEST, build_startup_details
-from airflow_handoff.conformance.stores import FIXED_TIMESTAMP, Stores
+from airflow_handoff.conformance.stores import Stores
 from airflow_handoff.conformance.supervisor import FakeSupervisor
 from airflow_handoff.conformance.target import TASKS
+from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 from airflow_handoff.exceptions import BundleError, ConformanceError
 from airflow_handoff.process.environment import build_allowed_environment
 
 #: Programs run in this time zone, which exposes local times that are sent as UTC.
 TIME_ZONE = "Asia/Kathmandu"
+#: The settings that every coordinator passes to a program, as in a new installation of Airflow.
+DEFAULT_SETTINGS = {
+    "AIRFLOW__LOGGING__LOGGING_LEVEL": "INFO",
+    "AIRFLOW__LOGGING__NAMESPACE_LEVELS": "",
+    "AIRFLOW__API__BASE_URL": "/",
+    "AIRFLOW__OPERATORS__DEFAULT_DEFERRABLE": "False",
+    "AIRFLOW__TRIGGERER__QUEUES_ENABLED": "False",
+    "AIRFLOW__STATE_STORE__DEFAULT_RETENTION_DAYS": "30",
+}
 Outcome = Literal["passed", "failed", "absent", "out of schema", "fault"]
 #: The message that a target sends if it does not implement the task.
 _REMOVED_MESSAGE = {"type": "TaskState", "state": "removed"}
@@ -91,7 +102,10 @@ def make_target(
     """
     if not command:
         raise ConformanceError("Specify the command after `--`, for example `-- ./target`")
-    environment = build_allowed_environment(os.environ, pass_env=pass_env, env=env).values
+    environment = {
+        **DEFAULT_SETTINGS,
+        **build_allowed_environment(os.environ, pass_env=pass_env, env=env).values,
+    }
     working_directory = Path(directory) if directory else Path.cwd()
     program = shutil.which(command[0], path=environment.get("PATH")) or shutil.which(
         str(working_directory / command[0])
@@ -100,7 +114,7 @@ def make_target(
         raise ConformanceError(f"{command[0]!r} was not found or is not executable; build the target first")
     if bundle is not None and not bundle.is_file():
         raise ConformanceError(f"{bundle}: bundle not found; pack the target first")
-    return Target((os.path.abspath(program), *command[1:]), bundle, dict(environment), directory, schema)
+    return Target((os.path.abspath(program), *command[1:]), bundle, environment, directory, schema)
 
 
 def run_cases(
@@ -141,12 +155,12 @@ def run_cases(
     results = {}
     basic_cases = [case for case in slowest_first if case.kind == "run" and case.since is None]
     if basic_cases:
-        probe_case = basic_cases[-1]
-        slowest_first.remove(probe_case)
-        probe_result = run_and_report(probe_case)
-        results[probe_case.name] = probe_result
-        if any(record.startup_failure for record in probe_result.records):
-            startup_failure = probe_result
+        first_case = basic_cases[-1]
+        slowest_first.remove(first_case)
+        first_result = run_and_report(first_case)
+        results[first_case.name] = first_result
+        if any(record.startup_failure for record in first_result.records):
+            startup_failure = first_result
     with ThreadPoolExecutor(jobs or 2 * (os.cpu_count() or 1), "case") as pool:
         results.update((result.case.name, result) for result in pool.map(run_and_report, slowest_first))
     return [results[case.name] for case in all_cases]
@@ -173,13 +187,13 @@ def run_case(case: Case, target: Target) -> CaseResult:
             "out of schema", [f"requires schema {case.since}, but the target supports {target.schema}"]
         )
     try:
-        if case.kind == "desk" and find_spec("airflow") is None:
-            return build_result("absent", ["running a Dag requires Airflow: install the `airflow` extra"])
-        if case.kind in ("desk", "bundle", "moved") and target.bundle is None:
-            return build_result("absent", ["requires a bundle: pass --bundle FILE"])
+        if reason := _find_missing_requirement(case, target):
+            return build_result("absent", [reason])
         record = _execute_case(case, target)
         messages = list_unmet_expectations(case.expect, record)
         records = [record]
+        if reason := explain_inapplicable(case.task, record):
+            return build_result("absent", [reason], records)
         if any(_is_removed_message(body) for body in record.requests):
             missing_task_message = f"the target does not have the task {case.task!r}"
             if case.optional:
@@ -198,6 +212,14 @@ def run_case(case: Case, target: Target) -> CaseResult:
         return build_result(outcome, messages, records)
     except Exception:
         return build_result("fault", [traceback.format_exc()])
+
+
+def _find_missing_requirement(case: Case, target: Target) -> str | None:
+    if case.kind == "desk" and find_spec("airflow") is None:
+        return "running a Dag requires Airflow: install the `airflow` extra"
+    if case.kind in ("desk", "bundle", "moved") and target.bundle is None:
+        return "requires a bundle: pass --bundle FILE"
+    return None
 
 
 def _execute_case(case: Case, target: Target) -> RunRecord:

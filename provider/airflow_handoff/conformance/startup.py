@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from airflow_handoff.conformance.stores import FIXED_TIMESTAMP
+from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP
 
 #: The Dag that every target's tasks belong to.
 DAG_ID = "conformance"

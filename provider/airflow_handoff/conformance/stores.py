@@ -8,13 +8,14 @@ from collections.abc import Callable, Mapping
 from datetime import datetime, timezone
 from typing import Any
 
+import msgspec
+
 from airflow_handoff.conformance.case import Holdings
+from airflow_handoff.conformance.timestamps import FIXED_TIMESTAMP, get_event_time
 from airflow_handoff.wire.states import build_error_body
 
 Body = dict[str, Any]
 _MAPPED_TASK_PATTERN = re.compile(r"(.*)\[(\d+)\]$")
-#: The fixed timestamp used in all simulated data.
-FIXED_TIMESTAMP = datetime(2026, 11, 30, 10, 0, tzinfo=timezone.utc)
 
 
 class Stores:
@@ -206,6 +207,10 @@ class Stores:
         name = body.get("name") or _parse_asset_name(body["uri"])
         extras = self.asset_events.get(name, [])
         events = [_build_asset_event(number, name, extra) for number, extra in enumerate(extras, 1)]
+        if body.get("after"):
+            events = [event for event in events if event["timestamp"] >= _parse_timestamp(body["after"])]
+        if body.get("before"):
+            events = [event for event in events if event["timestamp"] <= _parse_timestamp(body["before"])]
         if body.get("ascending") is False:
             events.reverse()
         return {"asset_events": events[: body.get("limit")], "type": "AssetEventsResult"}
@@ -265,6 +270,11 @@ def _build_xcom_key(body: Mapping[str, Any]) -> tuple[str, int, str]:
     return body["task_id"], map_index, body["key"]
 
 
+def _parse_timestamp(value: object) -> datetime:
+    timestamp = msgspec.convert(value, datetime, strict=False)
+    return timestamp.replace(tzinfo=timestamp.tzinfo or timezone.utc)
+
+
 def _build_not_found_error(error: str, **detail: Any) -> Body:
     return {"error": error, "detail": detail, "type": "ErrorResponse"}
 
@@ -290,7 +300,7 @@ _QUEUED_RUN: Body = {
 def _build_asset_event(number: int, name: str, extra: Body) -> Body:
     return {
         "id": number,
-        "timestamp": FIXED_TIMESTAMP,
+        "timestamp": get_event_time(number - 1),
         "extra": extra,
         "asset": _build_asset(name),
         "created_dagruns": [_QUEUED_RUN],

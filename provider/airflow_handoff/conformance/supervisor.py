@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from airflow_handoff.conformance.case import Misbehaviour
-from airflow_handoff.conformance.match import abbreviate_value
 from airflow_handoff.conformance.record import (
     MAX_BODY_CHARS,
     MAX_RECORD_BYTES,
@@ -21,6 +20,7 @@ from airflow_handoff.conformance.record import (
     dump_log_record,
     estimate_decoded_size,
     format_frame,
+    summarize_log_record,
 )
 from airflow_handoff.conformance.strict import (
     DroppedLine,
@@ -252,9 +252,7 @@ class FakeSupervisor:
 
     def _record_logs(self, stream: Stream, records: Sequence[LogRecord], size: int = 0) -> None:
         for record in records:
-            summary = f"{record.level}: {str(record.event)[:200]}"
-            if record.fields:
-                summary += f" {abbreviate_value(record.fields)}"
+            summary = summarize_log_record(record)
             self._record_event(stream, summary, dump_log_record(record, stream), size or len(record.event))
 
     def log_message(self, level: int, event: str, fields: Mapping[str, Any]) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 from airflow_handoff.capabilities.dimensions import TIERS, load_known_dimensions
 from airflow_handoff.capabilities.evidence import Evidence, Proof
 from airflow_handoff.conformance.case import Case
+from airflow_handoff.conformance.probe import PROBE_TASK
 from airflow_handoff.conformance.runner import CaseResult
 from airflow_handoff.exceptions import ConformanceError
 from airflow_handoff.textfile import read_user_text
@@ -154,7 +155,11 @@ class Report:
         :param supervisor: the name and version of the supervisor.
         :param date: the date in ISO 8601 format.
         """
-        return Evidence(self.sdk, self.sdk_version, self.schema, supervisor, self.dimensions, date)
+        results = [case_verdict.result for case_verdict in self.verdicts]
+        has_probe = any(
+            result.case.task == PROBE_TASK and result.outcome in ("passed", "failed") for result in results
+        )
+        return Evidence(self.sdk, self.sdk_version, self.schema, supervisor, self.dimensions, date, has_probe)
 
 
 def collect_proofs(results: Iterable[CaseResult]) -> dict[str, Proof]:

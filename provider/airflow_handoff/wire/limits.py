@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-#: The newest supported supervisor schema. It is a superset of the older one.
-SCHEMA_VERSION = "2026-10-30"
+#: The newest supported supervisor schema. The models and the SDKs also support every earlier one.
+SCHEMA_VERSION = "2026-12-01"
 #: The oldest supported schema, used by Airflow 3.3.
 OLDEST_SCHEMA_VERSION = "2026-06-16"
 #: The default maximum payload size, in bytes.

@@ -92,7 +92,11 @@ class RescheduleTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class DeferTask(Request, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Defer the task until a trigger fires. A new process resumes it with ``next_method``."""
+    """
+    Defer the task until a trigger fires. A new process resumes it with ``next_method``.
+
+    Send ``trigger_kwargs`` as a map. Airflow 3.4.1 and later refuse a string.
+    """
 
     state: Literal["deferred"] = "deferred"
     classpath: str

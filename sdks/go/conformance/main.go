@@ -106,14 +106,14 @@ func logs(logger string, records ...string) handoff.Function {
 	}
 }
 
-type given struct {
+type args struct {
 	Name  string
 	Count int
 	Ratio float64
 }
 
-func arguments(_ *handoff.Context, given given) (any, error) {
-	return []any{given.Name, given.Count, given.Ratio}, nil
+func arguments(_ *handoff.Context, args args) (any, error) {
+	return []any{args.Name, args.Count, args.Ratio}, nil
 }
 
 type row struct{ Row, Factor int }
@@ -125,8 +125,8 @@ type letterAndNumber struct {
 	Number int
 }
 
-func pair(ctx *handoff.Context, given letterAndNumber) (any, error) {
-	return []any{given.Letter, given.Number}, ctx.SetMapIndexLabel(fmt.Sprint(given.Letter, given.Number))
+func pair(ctx *handoff.Context, args letterAndNumber) (any, error) {
+	return []any{args.Letter, args.Number}, ctx.SetMapIndexLabel(fmt.Sprint(args.Letter, args.Number))
 }
 
 // dags returns a native Dag, and a second one that is scheduled on its asset.
@@ -143,12 +143,12 @@ func dags() (*handoff.Dag, *handoff.Dag) {
 		}
 		return found, err
 	})
-	scale := func(_ *handoff.Context, given row) (any, error) { return given.Row * given.Factor, nil }
+	scale := func(_ *handoff.Context, args row) (any, error) { return args.Row * args.Factor, nil }
 	scaled := dag.Task("scale", handoff.WithArguments(scale, row{})).Expand("row", numbers).Arg("factor", 2)
-	add := func(_ *handoff.Context, given rows) (any, error) {
+	add := func(_ *handoff.Context, args rows) (any, error) {
 		sum := 0
-		for _, each := range given.Rows {
-			sum += each
+		for _, row := range args.Rows {
+			sum += row
 		}
 		return sum, nil
 	}
@@ -339,7 +339,7 @@ func main() {
 		time.Sleep(time.Minute)
 		return nil, nil
 	})
-	run("arguments", handoff.WithArguments(arguments, given{Ratio: 0.5}))
+	run("arguments", handoff.WithArguments(arguments, args{Ratio: 0.5}))
 	run("clean_up", cleanUp)
 	run("typed_values", handoff.Returning(func(ctx *handoff.Context) (typedValues, error) {
 		values, _, err := handoff.Pull[typedValues](ctx, "upstream", handoff.XComQuery{})
@@ -354,5 +354,6 @@ func main() {
 		return nil, ctx.Emit(report, handoff.AssetEvent{Extra: map[string]int{"rows": 3}})
 	})
 	run("asset_read", handoff.Returning(assetRead))
+	run("probe", probe)
 	os.Exit(tasks.Run())
 }

@@ -181,12 +181,12 @@ def variable_two(ctx):
 @task(DAG)
 def parallel(ctx):
     """Read four variables at the same time."""
-    found = [None] * 4
+    values = [None] * 4
     errors = []
 
     def read(number):
         try:
-            found[number] = ctx.variables.get(f"v{number}")
+            values[number] = ctx.variables.get(f"v{number}")
         except Exception as error:
             errors.append(error)
 
@@ -197,7 +197,7 @@ def parallel(ctx):
         thread.join()
     if errors:
         raise errors[0]
-    return found
+    return values
 
 
 @task(DAG)
@@ -325,6 +325,60 @@ def sleep(ctx):
 def arguments(name: str, count: int, ratio: float = 0.5):
     """Return the arguments."""
     return [name, count, ratio]
+
+
+def to_milliseconds(timestamp):
+    """Convert a datetime or None."""
+    return None if timestamp is None else round(timestamp.timestamp() * 1000)
+
+
+def from_milliseconds(milliseconds):
+    """Return a datetime in UTC."""
+    from datetime import datetime, timezone
+
+    return datetime.fromtimestamp(milliseconds / 1000, timezone.utc)
+
+
+def read_events(ctx, name, after, before, **options):
+    """Return the timestamp and extra of each event."""
+    window = {"after": from_milliseconds(after), "before": from_milliseconds(before)}
+    events = ctx.assets.events(name=name, **window, **options)
+    return [[to_milliseconds(event["timestamp"]), event["extra"]] for event in events]
+
+
+def ask_question(**question):
+    """Return the chosen options and the form values."""
+    answer = ask_human(**question)
+    return [answer.chosen_options, answer.params_input]
+
+
+@task(DAG)
+def probe(ctx):
+    """Call the part of the SDK that the instruction names."""
+    dates = ("data_interval_start", "data_interval_end", "run_after")
+    handlers = {
+        "run_dates": lambda: [
+            to_milliseconds(date) for date in (ctx.logical_date, *map(ctx.dag_run.get, dates))
+        ],
+        "conf": lambda: ctx.conf,
+        "pull": ctx.xcom.pull,
+        "pull_all": ctx.xcom.pull_all,
+        "connection_extra": lambda conn_id: ctx.connection(conn_id).extra_json(),
+        "log": lambda message, **fields: logging.getLogger("conformance.probe").info(message, extra=fields),
+        "task_store_set": lambda key, value, expires_at: ctx.state.set(
+            key, value, expires=from_milliseconds(expires_at)
+        ),
+        "task_store_get": ctx.state.get,
+        "asset_store_set": lambda name, key, value: ctx.asset_state(name=name).set(key, value),
+        "asset_store_get": lambda name, key: ctx.asset_state(name=name).get(key),
+        "emit": ctx.assets.emit,
+        "events": lambda **query: read_events(ctx, **query),
+        "ask": ask_question,
+        "ask_multiple": lambda **question: ask_question(multiple=True, **question),
+    }
+    instruction = ctx.xcom.pull("instruction")
+    handler = handlers.get(instruction.pop("do"))
+    return "unknown" if handler is None else {"result": handler(**instruction)}
 
 
 @dag(schedule="@daily", start_date="2026-01-01", tags=["kit"], params={"limit": 3})

@@ -454,14 +454,14 @@ class Logging(unittest.TestCase):
 
     def test_invalid_thresholds(self):
         """Zero and NOTSET enable all levels, and invalid values are ignored."""
-        from airflow_handoff_sdk.logs import thresholds
+        from airflow_handoff_sdk.logs import read_thresholds
 
         for text, expected in (("0", 0), ("notset", 0), ("", 20), ("\u00b2", 20), ("loud", 20), ("35", 35)):
             env = {
                 "AIRFLOW__LOGGING__LOGGING_LEVEL": text,
                 "AIRFLOW__LOGGING__NAMESPACE_LEVELS": "a=\u00b2 b=0",
             }
-            self.assertEqual(thresholds(env), (expected, {"b": 0}), text)
+            self.assertEqual(read_thresholds(env), (expected, {"b": 0}), text)
 
     @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
     def test_a_forked_child_writes_to_stderr(self):
@@ -537,7 +537,7 @@ class Command(unittest.TestCase):
 
     def test_manifest_comment_placement(self):
         """Packing handles a byte order mark, and a first line that merely mentions "coding"."""
-        from airflow_handoff_sdk.pack import script
+        from airflow_handoff_sdk.pack import pack_script
 
         sources = [
             b"\xef\xbb\xbfx = 1\n",
@@ -546,7 +546,7 @@ class Command(unittest.TestCase):
             b'x = """encoding: text\nsecond line"""\n',
         ]
         for source in sources:
-            packed = script(source, "a: 1")
+            packed = pack_script(source, "a: 1")
             compile(packed, "packed", "exec")
             before = [n.lineno for n in ast.parse(source).body]
             self.assertEqual([n.lineno for n in ast.parse(packed).body], [n + 1 for n in before])

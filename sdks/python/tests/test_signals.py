@@ -100,7 +100,7 @@ class Signals(unittest.TestCase):
         client = Client(self.near)
         body = {"type": "SetXCom", "n": 0, "value": BIG}
         hits = self.interrupt_everywhere(lambda: client.request(body), 5)
-        client.settle()
+        client.release_interrupted_request()
         self.assertEqual(client.request({"type": "SucceedTask", "n": -1})["said"], -1)
         self.assertGreaterEqual(hits, 5)
         self.assertEqual(frames[-1][1], {"type": "SucceedTask", "n": -1})
@@ -111,7 +111,7 @@ class Signals(unittest.TestCase):
         client = Client(self.near)
         self.assertTrue(self.interrupted(lambda: client.request({"type": "GetVariable", "n": 1}), 0.02))
         client._lock.acquire()
-        client.settle()
+        client.release_interrupted_request()
         other = threading.Thread(target=client.request, args=({"type": "GetVariable", "n": 2},), daemon=True)
         other.start()
         for number in (1, 2):

@@ -10,10 +10,10 @@ from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 
 from airflow_handoff_sdk import NotJsonSafe, SdkError, current_context, task
-from airflow_handoff_sdk.binding import folded, parameters
+from airflow_handoff_sdk.binding import normalize_name, read_parameters
 from airflow_handoff_sdk.conversion import convert
 from airflow_handoff_sdk.jsonsafe import check, revive
-from airflow_handoff_sdk.logs import level_name, thresholds
+from airflow_handoff_sdk.logs import get_level_name, read_thresholds
 from airflow_handoff_sdk.outcomes import iso_duration, iso_timestamp
 
 
@@ -126,8 +126,8 @@ class Names(unittest.TestCase):
             local = a
             return local
 
-        self.assertEqual(parameters(function), (["a", "b", "c", "d"], {"b": 2, "d": 4}, True))
-        self.assertEqual(folded("from_Date"), "fromdate")
+        self.assertEqual(read_parameters(function), (["a", "b", "c", "d"], {"b": 2, "d": 4}, True))
+        self.assertEqual(normalize_name("from_Date"), "fromdate")
 
     def test_one_function_for_each_task(self):
         """A task cannot be registered twice, and its function remains callable."""
@@ -162,13 +162,13 @@ class Text(unittest.TestCase):
 
     def test_levels(self):
         """Numeric levels are rounded down, and invalid settings are ignored."""
-        self.assertEqual([level_name(n) for n in (5, 10, 25, 35, 50, 99)],
+        self.assertEqual([get_level_name(n) for n in (5, 10, 25, 35, 50, 99)],
                          ["debug", "debug", "info", "warning", "critical", "critical"])  # fmt: skip
         env = {
             "AIRFLOW__LOGGING__LOGGING_LEVEL": "bogus",
             "AIRFLOW__LOGGING__NAMESPACE_LEVELS": "a.b=WARN,\n c=10 d",
         }
-        self.assertEqual(thresholds(env), (20, {"a.b": 30, "c": 10}))
+        self.assertEqual(read_thresholds(env), (20, {"a.b": 30, "c": 10}))
 
 
 if __name__ == "__main__":

@@ -9,6 +9,8 @@ use airflow_handoff_sdk::{
 };
 use serde::{Deserialize, Serialize};
 
+mod probe;
+
 const DAG: &str = "conformance";
 
 fn succeed(_: &Context) -> TaskResult<()> {
@@ -146,7 +148,7 @@ fn connection(ctx: &Context) -> TaskResult<Database> {
 
 fn connection_missing(ctx: &Context) -> TaskResult<String> {
     match ctx.connection("missing") {
-        Ok(found) => Ok(found.conn_type),
+        Ok(connection) => Ok(connection.conn_type),
         Err(error) if error.is_not_found() => Ok("none".into()),
         Err(error) => Err(error.into()),
     }
@@ -292,8 +294,8 @@ fn half() -> f64 {
     0.5
 }
 
-fn arguments(_: &Context, given: Arguments) -> TaskResult<(String, i64, f64)> {
-    Ok((given.name, given.count, given.ratio))
+fn arguments(_: &Context, arguments: Arguments) -> TaskResult<(String, i64, f64)> {
+    Ok((arguments.name, arguments.count, arguments.ratio))
 }
 
 #[derive(Deserialize)]
@@ -323,10 +325,11 @@ fn dags() -> [Dag; 2] {
     let nothing = |_: &Context| Ok(());
     let numbers =
         dag.task("extract", |ctx: &Context| Ok((1..=ctx.param::<i64>("limit")?).collect::<Vec<_>>()));
-    let scale = |_: &Context, given: Row| Ok(given.row * given.factor);
+    let scale = |_: &Context, arguments: Row| Ok(arguments.row * arguments.factor);
     let scaled = dag.task("scale", scale).expand("row", numbers).arg("factor", 2);
-    let sum =
-        dag.task("total", |_: &Context, given: Rows| Ok(given.rows.iter().sum::<i64>())).arg("rows", scaled);
+    let sum = dag
+        .task("total", |_: &Context, arguments: Rows| Ok(arguments.rows.iter().sum::<i64>()))
+        .arg("rows", scaled);
     let choose =
         |ctx: &Context| Ok(if ctx.xcom("total").get::<i64>()?.unwrap_or(0) > 5 { "large" } else { "small" });
     let choice = dag.branch("choose", choose).after(sum);
@@ -335,9 +338,9 @@ fn dags() -> [Dag; 2] {
     dag.group("end").task("close", nothing).after(large).outlet(AssetRef::Name("report"));
     let waiting = Dag::new("conformance_assets").schedule(AssetRef::Name("report"));
     let numbers = waiting.task("read", |_: &Context| Ok([5, 6, 7]));
-    let pair = |ctx: &Context, given: Pair| {
-        ctx.set_map_index_label(&format!("{}{}", given.letter, given.number))?;
-        Ok((given.letter, given.number))
+    let pair = |ctx: &Context, arguments: Pair| {
+        ctx.set_map_index_label(&format!("{}{}", arguments.letter, arguments.number))?;
+        Ok((arguments.letter, arguments.number))
     };
     waiting.task("pair", pair).expand("letter", ["a", "b"]).expand("number", numbers);
     [dag, waiting]
@@ -401,5 +404,6 @@ fn main() -> ExitCode {
         .task(DAG, "arguments", arguments)
         .task(DAG, "clean_up", clean_up)
         .task(DAG, "typed_values", typed_values)
+        .task(DAG, "probe", probe::probe)
         .run()
 }

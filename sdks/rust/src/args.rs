@@ -26,7 +26,7 @@ fn encode_map(entries: Vec<(String, Vec<u8>)>) -> Vec<u8> {
     map
 }
 
-fn folded(name: &str) -> String {
+fn normalize_name(name: &str) -> String {
     name.chars().filter(|c| *c != '_').flat_map(char::to_lowercase).collect()
 }
 
@@ -60,12 +60,16 @@ impl<'de> Deserializer<'de> for Arguments {
     ) -> Result<V::Value, Failure> {
         let mut entries = Vec::with_capacity(self.entries.len());
         for (key, value) in self.entries {
-            let given = key.as_str();
-            let exact = fields.iter().find(|field| **field == given);
-            match exact.or_else(|| fields.iter().find(|field| folded(field) == folded(given))) {
+            let argument_name = key.as_str();
+            let exact = fields.iter().find(|field| **field == argument_name);
+            match exact.or_else(|| {
+                fields.iter().find(|field| normalize_name(field) == normalize_name(argument_name))
+            }) {
                 Some(field) => entries.push((field.to_string(), value)),
                 None if self.strict => {
-                    return Err(de::Error::custom(format!("{name} has no field for the argument {given:?}")))
+                    return Err(de::Error::custom(format!(
+                        "{name} has no field for the argument {argument_name:?}"
+                    )))
                 }
                 None => {}
             }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 #[cfg(doc)]
 use crate::client::Client;
-use crate::context::{stored_value, Context};
+use crate::context::{decode_stored_value, Context};
 use crate::error::Error;
 use crate::messages::*;
 use crate::time;
@@ -70,7 +70,7 @@ impl<'a> Emission<'a> {
 #[derive(Clone)]
 pub struct AssetEvents<'a> {
     context: &'a Context,
-    of: Source<'a>,
+    source: Source<'a>,
     after: Option<String>,
     before: Option<String>,
     limit: Option<i64>,
@@ -86,13 +86,13 @@ enum Source<'a> {
 impl AssetEvents<'_> {
     /// Selects events at or after a time.
     pub fn after(mut self, moment: SystemTime) -> Self {
-        self.after = Some(time::text(moment));
+        self.after = Some(time::format_system_time(moment));
         self
     }
 
     /// Selects events at or before a time.
     pub fn before(mut self, moment: SystemTime) -> Self {
-        self.before = Some(time::text(moment));
+        self.before = Some(time::format_system_time(moment));
         self
     }
 
@@ -113,9 +113,10 @@ impl AssetEvents<'_> {
     /// # Errors
     /// See [`Client::request`].
     pub fn get(self) -> Result<Vec<AssetEventResponse>, Error> {
-        let AssetEvents { context, of, after, before, limit, ascending } = self;
-        let (client, ascending) = (context.client(), Some(ascending));
-        let found: AssetEventsResult = match of {
+        let AssetEvents { context, source, after, before, limit, ascending } = self;
+        let client = context.client();
+        let ascending = Some(ascending);
+        let reply: AssetEventsResult = match source {
             Source::Alias(alias) => {
                 let alias_name = alias.into();
                 client.ask(&GetAssetEventByAssetAlias {
@@ -143,7 +144,7 @@ impl AssetEvents<'_> {
                 })
             }
         }?;
-        Ok(found.asset_events)
+        Ok(reply.asset_events)
     }
 }
 
@@ -185,8 +186,8 @@ impl Context {
             Value::Nil => Value::Map(Vec::new()),
             extra => extra,
         };
-        let found = self.asset(emission.asset)?;
-        let key = [("name", Value::from(found.name.as_str())), ("uri", found.uri.as_str().into())];
+        let asset = self.asset(emission.asset)?;
+        let key = [("name", Value::from(asset.name.as_str())), ("uri", asset.uri.as_str().into())];
         let mut event = BTreeMap::from([("dest_asset_key".into(), key.into()), ("extra".into(), extra)]);
         if let Some(partition) = emission.partition_key {
             event.insert("partition_key".to_owned(), partition.into());
@@ -203,8 +204,8 @@ impl Context {
                 }
             }
             None => AssetProfile {
-                name: Some(found.name),
-                uri: Some(found.uri),
+                name: Some(asset.name),
+                uri: Some(asset.uri),
                 type_: "Asset".into(),
                 ..Default::default()
             },
@@ -219,16 +220,16 @@ impl Context {
 
     /// Starts a query for the events of an asset, oldest first.
     pub fn asset_events<'a>(&'a self, asset: AssetRef<'a>) -> AssetEvents<'a> {
-        self.events_of(Source::Asset(asset))
+        self.query_events(Source::Asset(asset))
     }
 
     /// Starts a query for the events that were emitted through an alias, oldest first.
     pub fn alias_events<'a>(&'a self, alias: &'a str) -> AssetEvents<'a> {
-        self.events_of(Source::Alias(alias))
+        self.query_events(Source::Alias(alias))
     }
 
-    fn events_of<'a>(&'a self, of: Source<'a>) -> AssetEvents<'a> {
-        AssetEvents { context: self, of, after: None, before: None, limit: None, ascending: true }
+    fn query_events<'a>(&'a self, source: Source<'a>) -> AssetEvents<'a> {
+        AssetEvents { context: self, source, after: None, before: None, limit: None, ascending: true }
     }
 }
 
@@ -245,7 +246,7 @@ impl AssetStore<'_> {
             AssetRef::Name(name) => self.0.client().fetch(&GetAssetStateStoreByName::new(name, key)),
             AssetRef::Uri(uri) => self.0.client().fetch(&GetAssetStateStoreByUri::new(uri, key)),
         };
-        stored_value(key, reply)
+        decode_stored_value(key, reply)
     }
 
     /// Stores a value.
@@ -253,7 +254,8 @@ impl AssetStore<'_> {
     /// # Errors
     /// Returns [`Error::NotJson`] if the value is not JSON-compatible. See also [`Client::request`].
     pub fn set(&self, key: &str, value: &impl Serialize) -> Result<(), Error> {
-        let (client, value) = (self.0.client(), crate::ser::to_bytes(value)?);
+        let client = self.0.client();
+        let value = crate::ser::to_bytes(value)?;
         match self.1 {
             AssetRef::Name(name) => {
                 client.store(&SetAssetStateStoreByName::new(name, key, Value::Nil), &value)
@@ -267,7 +269,8 @@ impl AssetStore<'_> {
     /// # Errors
     /// See [`Client::request`].
     pub fn delete(&self, key: &str) -> Result<(), Error> {
-        let (client, key) = (self.0.client(), key.to_owned());
+        let client = self.0.client();
+        let key = key.to_owned();
         match self.1 {
             AssetRef::Name(name) => {
                 client.request(&DeleteAssetStateStoreByName { name: name.into(), key, ..Default::default() })

@@ -65,7 +65,8 @@ impl CancellationToken {
             // SAFETY: _exit is async-signal-safe.
             unsafe { libc::_exit(EXIT_TERMINATED) }
         }
-        let (cancelled, seconds) = (self.0.clone(), grace.as_secs_f64().ceil().max(1.0) as u32);
+        let cancelled = self.0.clone();
+        let seconds = grace.as_secs_f64().ceil().max(1.0) as u32;
         // SAFETY: the handler uses only an atomic and the async-signal-safe functions signal and alarm.
         let registered = unsafe {
             signal_hook_registry::register(libc::SIGTERM, move || {

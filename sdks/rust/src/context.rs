@@ -56,8 +56,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Converts a "not found" error to `None`.
-pub(crate) fn optional<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
-    match found {
+pub(crate) fn optional<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error),
@@ -186,19 +186,19 @@ impl Context {
     pub fn param<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
         self.param_value(name)
             .and_then(Value::into_type)
-            .map_err(|error| error.about(format_args!("param {name:?}")))
+            .map_err(|error| error.add_subject(format_args!("param {name:?}")))
     }
 
     fn param_value(&self, name: &str) -> Result<Value, Error> {
-        let given = self.dag_run().conf.as_ref().and_then(|conf| conf.get(name)).cloned();
+        let conf_value = self.dag_run().conf.as_ref().and_then(|conf| conf.get(name)).cloned();
         if let Some(dag) = &self.dag {
-            return given.map_or_else(|| Value::from_json(&dag.params.get(name)), Ok);
+            return conf_value.map_or_else(|| Value::from_json(&dag.params.get(name)), Ok);
         }
         match self.xcom(self.task_id()).key(PARAMS_KEY).map_index(-1).get::<Value>()? {
             Some(served) => {
                 Ok(served.get("params").and_then(|all| all.get(name)).cloned().unwrap_or_default())
             }
-            None => given.ok_or_else(|| Error::Mismatch(NO_DEFAULTS.into())),
+            None => conf_value.ok_or_else(|| Error::Mismatch(NO_DEFAULTS.into())),
         }
     }
 
@@ -255,7 +255,11 @@ impl Context {
     /// # Errors
     /// Returns [`Error::NotJson`] if the value is not JSON-compatible. See also [`Client::request`].
     pub fn push(&self, key: &str, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-        self.set_xcom(key, &to_bytes(value).map_err(|error| error.about(format_args!("XCom {key:?}")))?, None)
+        self.set_xcom(
+            key,
+            &to_bytes(value).map_err(|error| error.add_subject(format_args!("XCom {key:?}")))?,
+            None,
+        )
     }
 
     pub(crate) fn push_result(&self, value: &[u8]) -> Result<(), Error> {
@@ -335,9 +339,9 @@ impl Context {
     /// # Errors
     /// Use [`Error::is_not_found`] to detect a missing variable.
     pub fn variable(&self, key: &str) -> Result<String, Error> {
-        let found: VariableResult =
+        let reply: VariableResult =
             self.client.ask(&GetVariable { key: key.into(), ..Default::default() })?;
-        Ok(found.value.unwrap_or_default())
+        Ok(reply.value.unwrap_or_default())
     }
 
     /// Returns the value of a variable, or `None` if it does not exist.
@@ -385,18 +389,18 @@ impl Context {
     /// # Errors
     /// See [`Client::request`].
     pub fn variable_keys(&self, prefix: Option<&str>) -> Result<Vec<String>, Error> {
-        let mut found: Vec<String> = Vec::new();
+        let mut keys: Vec<String> = Vec::new();
         loop {
             let page: VariableKeysResult = self.client.ask(&GetVariableKeys {
                 prefix: prefix.map(str::to_owned),
                 limit: Some(1000),
-                offset: Some(found.len() as i64),
+                offset: Some(keys.len() as i64),
                 ..Default::default()
             })?;
-            let more = !page.keys.is_empty();
-            found.extend(page.keys);
-            if !more || found.len() as i64 >= page.total_entries {
-                return Ok(found);
+            let has_keys = !page.keys.is_empty();
+            keys.extend(page.keys);
+            if !has_keys || keys.len() as i64 >= page.total_entries {
+                return Ok(keys);
             }
         }
     }
@@ -567,8 +571,9 @@ impl<'a> XCom<'a> {
     }
 
     fn decode<T: DeserializeOwned>(&self, reply: &Frame) -> Result<T, Error> {
-        from_bytes(reply.payload(), Mode::Revived)
-            .map_err(|error| error.about(format_args!("XCom {:?} of task {:?}", self.key, self.task_id)))
+        from_bytes(reply.payload(), Mode::Revived).map_err(|error| {
+            error.add_subject(format_args!("XCom {:?} of task {:?}", self.key, self.task_id))
+        })
     }
 
     pub(crate) fn fetch(&self) -> Result<Frame, Error> {
@@ -615,7 +620,7 @@ impl TaskStore<'_> {
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Error> {
         let request =
             GetTaskStateStore { ti_id: self.0.ti_id().into(), key: key.into(), ..Default::default() };
-        stored_value(key, self.0.client.fetch(&request))
+        decode_stored_value(key, self.0.client.fetch(&request))
     }
 
     /// Stores a value, with an optional expiry time.
@@ -655,10 +660,10 @@ impl TaskStore<'_> {
 }
 
 /// Decodes the reply of a state store.
-pub(crate) fn stored_value<T: DeserializeOwned>(
+pub(crate) fn decode_stored_value<T: DeserializeOwned>(
     key: &str,
     reply: Result<Frame, Error>,
 ) -> Result<Option<T>, Error> {
     let value = optional(reply)?.map(|reply| from_bytes(reply.payload(), Mode::Typed));
-    value.transpose().map_err(|error| error.about(format_args!("state {key:?}")))
+    value.transpose().map_err(|error| error.add_subject(format_args!("state {key:?}")))
 }

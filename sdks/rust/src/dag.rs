@@ -10,11 +10,11 @@ use serde_json::{json, Map, Value as Json};
 use crate::approval::ApprovalPolicy;
 use crate::assets::AssetRef;
 use crate::context::Context;
+use crate::fragments;
 use crate::handler::{Body, Handler};
 use crate::human::Question;
 use crate::outcome::{Decision, TaskError, TaskResult};
 use crate::plan::{Definition, Source, TaskDefinition};
-use crate::stored;
 use crate::tasks::{Task, Tasks};
 use crate::time;
 use crate::value::Value;
@@ -75,7 +75,7 @@ struct Step {
 #[derive(Clone, Copy)]
 pub struct DagTask<'a> {
     dag: &'a Dag,
-    at: usize,
+    index: usize,
 }
 
 /// A task group. The IDs of its tasks are prefixed with the group's ID.
@@ -130,31 +130,31 @@ pub trait Argument {
 
 impl Argument for DagTask<'_> {
     fn source(self) -> Result<(Option<usize>, Json), String> {
-        Ok((Some(self.at), self.dag.id.as_str().into()))
+        Ok((Some(self.index), self.dag.id.as_str().into()))
     }
 }
 
 impl<T: Serialize> Argument for T {
     fn source(self) -> Result<(Option<usize>, Json), String> {
-        checked_json(self).map(|value| (None, value))
+        to_checked_json(self).map(|value| (None, value))
     }
 }
 
 /// Converts a value to JSON. `serde_json` alone would turn NaN into null.
-fn checked_json(value: impl Serialize) -> Result<Json, String> {
+fn to_checked_json(value: impl Serialize) -> Result<Json, String> {
     crate::ser::to_bytes(&value).map_err(|error| error.to_string())?;
     serde_json::to_value(value).map_err(|error| error.to_string())
 }
 
 /// Wraps a task function so that the task IDs that it returns are followed.
-fn branching(body: Body) -> Body {
+fn wrap_branch(body: Body) -> Body {
     Box::new(move |context, arguments| {
         let result = body(context, arguments)?;
         let chosen = Value::decode(&result)?;
         let ids = match &chosen {
             Value::Nil => Some(Vec::new()),
             Value::Array(items) => items.iter().map(Value::as_str).collect(),
-            one => one.as_str().map(|id| vec![id]),
+            single => single.as_str().map(|id| vec![id]),
         };
         let invalid = || format!("a branch must return a task ID or a list of task IDs, got {chosen}");
         context.follow(&ids.ok_or_else(invalid)?)?;
@@ -179,7 +179,12 @@ impl Dag {
         let schedule = schedule.into();
         if let Schedule::Cron(text) = &schedule {
             if !(5..=7).contains(&text.split_whitespace().count()) {
-                self.one_of(&stored::presets(), text, "schedule", "a cron expression or one of");
+                self.check_choice(
+                    &fragments::schedule_presets(),
+                    text,
+                    "schedule",
+                    "a cron expression or one of",
+                );
             }
         }
         self.plan.borrow_mut().schedule = schedule;
@@ -202,9 +207,9 @@ impl Dag {
     #[track_caller]
     pub fn param_with(self, name: &str, default: impl Serialize, schema: Json) -> Self {
         let location = Location::caller();
-        match checked_json(default) {
+        match to_checked_json(default) {
             Ok(value) => self.plan.borrow_mut().params.push((name.into(), value, schema)),
-            Err(error) => self.problem(location, format!("invalid param {name}: {error}")),
+            Err(error) => self.add_problem(location, format!("invalid param {name}: {error}")),
         }
         self
     }
@@ -220,7 +225,7 @@ impl Dag {
         }
         let task = Task { body: Some(body.into_body().0), ..Task::default() };
         plan.steps.push(Step { id: id.into(), task, ..Step::default() });
-        DagTask { dag: self, at: plan.steps.len() - 1 }
+        DagTask { dag: self, index: plan.steps.len() - 1 }
     }
 
     /// Adds a branching task. The function returns the ID of the direct downstream task to run, or a list of
@@ -230,7 +235,7 @@ impl Dag {
         let task = self.task(id, body);
         task.step(|step| {
             step.branches = true;
-            step.task.body = step.task.body.take().map(branching);
+            step.task.body = step.task.body.take().map(wrap_branch);
         });
         task
     }
@@ -306,7 +311,7 @@ impl Dag {
     #[track_caller]
     pub(crate) fn set(self, name: &str, value: impl Into<Json>) -> Self {
         match value.into() {
-            Json::Null => self.problem(Location::caller(), format!("{name}: {NO_VALUE}")),
+            Json::Null => self.add_problem(Location::caller(), format!("{name}: {NO_VALUE}")),
             value => drop(self.plan.borrow_mut().options.insert(name.into(), value)),
         }
         self
@@ -314,22 +319,24 @@ impl Dag {
 
     #[track_caller]
     fn check_id(&self, id: &str) {
-        if id.is_empty() || !id.chars().all(|each| each.is_alphanumeric() || "_.-".contains(each)) {
+        if id.is_empty()
+            || !id.chars().all(|character| character.is_alphanumeric() || "_.-".contains(character))
+        {
             let text = format!("invalid ID {id:?}: use only letters, digits, dashes, dots and underscores");
-            self.problem(Location::caller(), text);
+            self.add_problem(Location::caller(), text);
         }
     }
 
     #[track_caller]
-    fn one_of(&self, known: &Json, value: &str, name: &str, expected: &str) {
-        let known: Vec<_> = known.as_array().into_iter().flatten().filter_map(Json::as_str).collect();
-        if !known.contains(&value) {
-            let text = format!("invalid {name} {value:?}: expected {expected} {}", known.join(", "));
-            self.problem(Location::caller(), text);
+    fn check_choice(&self, choices: &Json, value: &str, name: &str, expected: &str) {
+        let choices: Vec<_> = choices.as_array().into_iter().flatten().filter_map(Json::as_str).collect();
+        if !choices.contains(&value) {
+            let text = format!("invalid {name} {value:?}: expected {expected} {}", choices.join(", "));
+            self.add_problem(Location::caller(), text);
         }
     }
 
-    fn problem(&self, location: &Location<'_>, text: String) {
+    fn add_problem(&self, location: &Location<'_>, text: String) {
         self.plan.borrow_mut().problems.push(format!("{location}: {text}"));
     }
 }
@@ -378,7 +385,7 @@ impl<'a> DagTask<'a> {
         let location = Location::caller();
         let Some(source) = self.from(name, items) else { return self };
         if matches!(&source, Source::Literal(items) if !items.is_array() && !items.is_object()) {
-            self.dag.problem(location, format!("{name}: expected a list to expand over"));
+            self.dag.add_problem(location, format!("{name}: expected a list to expand over"));
         }
         self.step(|step| step.expanded.push((name.into(), source)));
         self
@@ -388,16 +395,16 @@ impl<'a> DagTask<'a> {
     fn from(self, name: &str, value: impl Argument) -> Option<Source> {
         match value.source() {
             Ok((Some(_), other)) if other != self.dag.id.as_str() => {
-                self.dag.problem(Location::caller(), format!("{name} belongs to another Dag"));
+                self.dag.add_problem(Location::caller(), format!("{name} belongs to another Dag"));
                 None
             }
-            Ok((Some(at), _)) => {
-                self.after(DagTask { dag: self.dag, at });
-                Some(Source::Task(DagTask { dag: self.dag, at }.step(|step| step.id.clone())))
+            Ok((Some(index), _)) => {
+                self.after(DagTask { dag: self.dag, index });
+                Some(Source::Task(DagTask { dag: self.dag, index }.step(|step| step.id.clone())))
             }
             Ok((None, value)) => Some(Source::Literal(value)),
             Err(error) => {
-                self.dag.problem(Location::caller(), format!("invalid argument {name}: {error}"));
+                self.dag.add_problem(Location::caller(), format!("invalid argument {name}: {error}"));
                 None
             }
         }
@@ -407,10 +414,10 @@ impl<'a> DagTask<'a> {
     #[track_caller]
     pub fn after(self, other: DagTask<'a>) -> Self {
         if std::ptr::eq(self.dag, other.dag) {
-            self.step(|step| step.upstream.insert(other.at));
+            self.step(|step| step.upstream.insert(other.index));
         } else {
             let id = other.step(|step| step.id.clone());
-            self.dag.problem(Location::caller(), format!("{id} belongs to another Dag"));
+            self.dag.add_problem(Location::caller(), format!("{id} belongs to another Dag"));
         }
         self
     }
@@ -429,13 +436,13 @@ impl<'a> DagTask<'a> {
 
     /// Declares that the task reads an asset.
     pub fn inlet(self, asset: AssetRef<'_>) -> Self {
-        self.step(|step| step.inlets.push(stored::asset(asset.text())));
+        self.step(|step| step.inlets.push(fragments::asset(asset.text())));
         self
     }
 
     /// Declares that the task updates an asset. Each success creates an asset event.
     pub fn outlet(self, asset: AssetRef<'_>) -> Self {
-        self.step(|step| step.outlets.push(stored::asset(asset.text())));
+        self.step(|step| step.outlets.push(fragments::asset(asset.text())));
         self
     }
 
@@ -443,7 +450,7 @@ impl<'a> DagTask<'a> {
     pub fn resume<K>(self, name: &str, body: impl Handler<K>) -> Self {
         let body = body.into_body().0;
         self.step(|step| {
-            step.task.resumes.insert(name.into(), if step.branches { branching(body) } else { body })
+            step.task.resumes.insert(name.into(), if step.branches { wrap_branch(body) } else { body })
         });
         self
     }
@@ -461,25 +468,30 @@ impl<'a> DagTask<'a> {
     pub(crate) fn set(self, name: &str, value: impl Into<Json>) -> Self {
         let value = value.into();
         if name == "trigger_rule" {
-            self.dag.one_of(&stored::rules(), value.as_str().unwrap_or_default(), name, "one of");
+            self.dag.check_choice(
+                &fragments::trigger_rules(),
+                value.as_str().unwrap_or_default(),
+                name,
+                "one of",
+            );
         }
         self.step(|step| step.options.insert(name.into(), value));
         self
     }
 
     fn step<R>(self, change: impl FnOnce(&mut Step) -> R) -> R {
-        change(&mut self.dag.plan.borrow_mut().steps[self.at])
+        change(&mut self.dag.plan.borrow_mut().steps[self.index])
     }
 }
 
-pub(crate) fn texts(values: impl IntoIterator<Item = impl Into<String>>) -> Vec<String> {
+pub(crate) fn collect_strings(values: impl IntoIterator<Item = impl Into<String>>) -> Vec<String> {
     values.into_iter().map(Into::into).collect()
 }
 
 /// Converts a date or an RFC 3339 timestamp to Unix time, or to null if it is invalid.
 ///
 /// A value without an offset becomes `{"local": seconds}`. The coordinator interprets it in the Dag's time zone.
-pub(crate) fn moment(text: &str) -> Json {
+pub(crate) fn parse_timestamp(text: &str) -> Json {
     let parse = |suffix: &str| {
         time::parse(&format!("{text}{suffix}"))
             .map(|(seconds, nanos)| json!(seconds as f64 + f64::from(nanos) / 1e9))
@@ -489,11 +501,12 @@ pub(crate) fn moment(text: &str) -> Json {
 }
 
 /// Converts a value to Airflow's Dag serialization format, in which every map is tagged with its type.
-fn encoded(value: &Json) -> Json {
+fn encode_dag_value(value: &Json) -> Json {
     match value {
-        Json::Array(items) => items.iter().map(encoded).collect(),
+        Json::Array(items) => items.iter().map(encode_dag_value).collect(),
         Json::Object(entries) => {
-            let inner: Map<_, _> = entries.iter().map(|(key, value)| (key.clone(), encoded(value))).collect();
+            let inner: Map<_, _> =
+                entries.iter().map(|(key, value)| (key.clone(), encode_dag_value(value))).collect();
             json!({"__type": "dict", "__var": inner})
         }
         other => other.clone(),
@@ -503,12 +516,14 @@ fn encoded(value: &Json) -> Json {
 impl Schedule {
     fn timetable(&self, timezone: &str) -> Json {
         match self {
-            Schedule::Never => stored::never(),
-            Schedule::Cron(preset) if preset == "@once" => stored::once(),
-            Schedule::Cron(preset) if preset == "@continuous" => stored::continuous(),
-            Schedule::Cron(expression) => stored::cron(expression, timezone),
-            Schedule::Every(pause) => stored::every(pause.as_secs_f64()),
-            Schedule::Assets(names) => stored::updated(names.iter().map(stored::awaited).collect::<Vec<_>>()),
+            Schedule::Never => fragments::null_timetable(),
+            Schedule::Cron(preset) if preset == "@once" => fragments::once_timetable(),
+            Schedule::Cron(preset) if preset == "@continuous" => fragments::continuous_timetable(),
+            Schedule::Cron(expression) => fragments::cron_timetable(expression, timezone),
+            Schedule::Every(pause) => fragments::delta_timetable(pause.as_secs_f64()),
+            Schedule::Assets(names) => {
+                fragments::asset_timetable(names.iter().map(fragments::asset_condition).collect::<Vec<_>>())
+            }
         }
     }
 }
@@ -516,16 +531,18 @@ impl Schedule {
 impl Plan {
     /// Reports dependency cycles and conflicts between task and group IDs.
     fn check(&mut self) {
-        for both in self.steps.iter().filter(|step| self.groups.contains(&step.id)) {
+        for step in self.steps.iter().filter(|step| self.groups.contains(&step.id)) {
             self.problems
-                .push(format!("{}: a task and a task group have the same ID {}", self.location, both.id));
+                .push(format!("{}: a task and a task group have the same ID {}", self.location, step.id));
         }
-        let mut left: BTreeSet<usize> = (0..self.steps.len()).collect();
-        while let Some(&free) = left.iter().find(|at| self.steps[**at].upstream.is_disjoint(&left)) {
-            left.remove(&free);
+        let mut blocked: BTreeSet<usize> = (0..self.steps.len()).collect();
+        while let Some(&ready) =
+            blocked.iter().find(|index| self.steps[**index].upstream.is_disjoint(&blocked))
+        {
+            blocked.remove(&ready);
         }
-        if !left.is_empty() {
-            let ids: Vec<_> = left.iter().map(|at| self.steps[*at].id.as_str()).collect();
+        if !blocked.is_empty() {
+            let ids: Vec<_> = blocked.iter().map(|index| self.steps[*index].id.as_str()).collect();
             self.problems.push(format!(
                 "{}: a dependency cycle blocks these tasks: {}",
                 self.location,
@@ -545,17 +562,17 @@ impl Tasks {
         }
         let mut definition =
             Definition { id: dag.id, problems: std::mem::take(&mut plan.problems), ..Definition::default() };
-        definition.serialized = serialized(&definition.id, &plan);
-        for (at, step) in plan.steps.iter().enumerate() {
-            let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&at));
+        definition.serialized = serialize_dag(&definition.id, &plan);
+        for (index, step) in plan.steps.iter().enumerate() {
+            let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&index));
             let outlet = |asset: &Json| asset["__var"]["name"].as_str().unwrap_or_default().to_owned();
-            let known = TaskDefinition {
+            let task = TaskDefinition {
                 downstream: downstream.map(|other| other.id.clone()).collect(),
                 expanded: step.expanded.clone(),
                 outlets: step.outlets.iter().map(outlet).collect(),
                 is_teardown: step.options.contains_key("is_teardown"),
             };
-            definition.steps.insert(step.id.clone(), known);
+            definition.steps.insert(step.id.clone(), task);
         }
         for step in plan.steps {
             self.tasks.insert((definition.id.clone(), step.id), step.task);
@@ -566,17 +583,17 @@ impl Tasks {
     }
 }
 
-fn serialized(id: &str, plan: &Plan) -> Json {
+fn serialize_dag(id: &str, plan: &Plan) -> Json {
     let timezone = plan.timezone.as_deref().unwrap_or("UTC");
     let mut dag = plan.options.clone();
     dag.insert("dag_id".into(), id.into());
     dag.insert("timezone".into(), timezone.into());
     dag.insert("timetable".into(), plan.schedule.timetable(timezone));
-    dag.insert("params".into(), plan.params.iter().map(param).collect());
-    dag.insert("tasks".into(), (0..plan.steps.len()).map(|at| task(plan, at)).collect());
-    dag.insert("task_group".into(), group(plan, ""));
+    dag.insert("params".into(), plan.params.iter().map(serialize_param).collect());
+    dag.insert("tasks".into(), (0..plan.steps.len()).map(|index| serialize_task(plan, index)).collect());
+    dag.insert("task_group".into(), serialize_group(plan, ""));
     dag.insert("edge_info".into(), json!({}));
-    dag.insert("dag_dependencies".into(), dependencies(id, plan));
+    dag.insert("dag_dependencies".into(), serialize_dependencies(id, plan));
     let mut local_dates = Vec::new();
     for (name, value) in &mut dag {
         if let Some(seconds) = value.get("local") {
@@ -590,23 +607,23 @@ fn serialized(id: &str, plan: &Plan) -> Json {
     })
 }
 
-fn param((name, default, schema): &(String, Json, Json)) -> Json {
+fn serialize_param((name, default, schema): &(String, Json, Json)) -> Json {
     let mut schema = schema.clone();
     // Airflow cannot load a param that has its description twice.
     let description = schema.as_object_mut().and_then(|fields| fields.remove("description"));
-    json!([name, stored::param(encoded(default), description, encoded(&schema))])
+    json!([name, fragments::param(encode_dag_value(default), description, encode_dag_value(&schema))])
 }
 
-fn task(plan: &Plan, at: usize) -> Json {
-    let step = &plan.steps[at];
+fn serialize_task(plan: &Plan, index: usize) -> Json {
+    let step = &plan.steps[index];
     let mut options = step.options.clone();
     for (name, assets) in [("inlets", &step.inlets), ("outlets", &step.outlets)] {
         if !assets.is_empty() {
             options.insert(name.into(), assets.clone().into());
         }
     }
-    let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&at)).map(|other| &other.id);
-    let mut task = stored::task(&step.id, "RustTask", downstream.collect::<BTreeSet<_>>());
+    let downstream = plan.steps.iter().filter(|other| other.upstream.contains(&index)).map(|other| &other.id);
+    let mut task = fragments::task(&step.id, "RustTask", downstream.collect::<BTreeSet<_>>());
     if step.approves {
         task["_handoff_approval"] = true.into(); // for the guards of Handoff's plugin
     }
@@ -622,21 +639,22 @@ fn task(plan: &Plan, at: usize) -> Json {
     } else {
         let items = |(name, source): &(String, Source)| {
             let items = match source {
-                Source::Literal(items) => encoded(items),
-                Source::Task(id) => stored::result(id),
+                Source::Literal(items) => encode_dag_value(items),
+                Source::Task(id) => fragments::xcom_reference(id),
             };
             (name.clone(), items)
         };
         let lists =
             json!({"__type": "dict", "__var": step.expanded.iter().map(items).collect::<Map<_, _>>()});
-        let mapped = stored::mapped(lists, options.into_iter().map(partial).collect::<Map<_, _>>());
+        let mapped =
+            fragments::mapped_task(lists, options.into_iter().map(to_partial_kwarg).collect::<Map<_, _>>());
         fields.extend(mapped.as_object().cloned().unwrap_or_default());
     }
     json!({"__type": "operator", "__var": task})
 }
 
 /// Converts an option for `partial_kwargs`, which uses the names and types of the operator's arguments.
-fn partial((name, value): (String, Json)) -> (String, Json) {
+fn to_partial_kwarg((name, value): (String, Json)) -> (String, Json) {
     match name.as_str() {
         "execution_timeout" | "retry_delay" | "max_retry_delay" => {
             (name, json!({"__type": "timedelta", "__var": value}))
@@ -645,27 +663,30 @@ fn partial((name, value): (String, Json)) -> (String, Json) {
     }
 }
 
-fn group(plan: &Plan, id: &str) -> Json {
-    let inside = |other: &str| parent_group(plan, other) == id;
-    let tasks = plan.steps.iter().filter(|step| inside(&step.id));
+fn serialize_group(plan: &Plan, id: &str) -> Json {
+    let is_child = |other: &str| find_parent_group(plan, other) == id;
+    let tasks = plan.steps.iter().filter(|step| is_child(&step.id));
     let mut children: Map<_, _> = tasks.map(|step| (step.id.clone(), json!(["operator", step.id]))).collect();
-    for other in plan.groups.iter().filter(|other| inside(other)) {
-        children.insert(other.clone(), json!(["taskgroup", group(plan, other)]));
+    for other in plan.groups.iter().filter(|other| is_child(other)) {
+        children.insert(other.clone(), json!(["taskgroup", serialize_group(plan, other)]));
     }
     // Airflow adds the prefix again.
-    let name = id.strip_prefix(&format!("{}.", parent_group(plan, id))).unwrap_or(id);
-    stored::group(Some(name).filter(|id| !id.is_empty()), children)
+    let name = id.strip_prefix(&format!("{}.", find_parent_group(plan, id))).unwrap_or(id);
+    fragments::task_group(Some(name).filter(|id| !id.is_empty()), children)
 }
 
 /// Returns the innermost group that contains a task or group, or "" for the root.
-fn parent_group<'a>(plan: &Plan, id: &'a str) -> &'a str {
-    id.rmatch_indices('.').map(|(at, _)| &id[..at]).find(|prefix| plan.groups.contains(*prefix)).unwrap_or("")
+fn find_parent_group<'a>(plan: &Plan, id: &'a str) -> &'a str {
+    id.rmatch_indices('.')
+        .map(|(index, _)| &id[..index])
+        .find(|prefix| plan.groups.contains(*prefix))
+        .unwrap_or("")
 }
 
 /// Returns the edges of Airflow's asset graph.
-fn dependencies(id: &str, plan: &Plan) -> Json {
+fn serialize_dependencies(id: &str, plan: &Plan) -> Json {
     let edge = |source: &str, target: &str, name: &str| {
-        stored::dependency(source, target, name, format!(r#"{{"name": {0}, "uri": {0}}}"#, json!(name)))
+        fragments::dependency(source, target, name, format!(r#"{{"name": {0}, "uri": {0}}}"#, json!(name)))
     };
     let read = match &plan.schedule {
         Schedule::Assets(names) => names.iter().map(|name| edge("asset", id, name)).collect(),
@@ -686,8 +707,9 @@ mod tests {
         let dag = Dag::new("payment");
         let approve = dag.approval("approve", |_| Ok(Question::new("Pay?")));
         dag.task("pay", |_: &Context| Ok(())).after(approve);
-        let marks =
-            [0, 1].map(|at| task(&dag.plan.borrow(), at).to_string().contains("\"_handoff_approval\":true"));
+        let marks = [0, 1].map(|index| {
+            serialize_task(&dag.plan.borrow(), index).to_string().contains("\"_handoff_approval\":true")
+        });
         assert_eq!(marks, [true, false]);
     }
 

@@ -48,7 +48,8 @@ impl<'a> Envelope<'a> {
 
     // The keys can have any order, because PostgreSQL sorts them.
     fn parse(mut rest: Reader<'a>) -> Option<Self> {
-        let (mut class, mut data) = (None, None);
+        let mut class = None;
+        let mut data = None;
         for _ in 0..3 {
             match rest.string().ok()? {
                 "__classname__" => class = Some(rest.string().ok()?),

@@ -31,7 +31,7 @@ impl Error {
     }
 
     /// Adds the name of the value to a conversion error.
-    pub(crate) fn about(self, subject: fmt::Arguments<'_>) -> Error {
+    pub(crate) fn add_subject(self, subject: fmt::Arguments<'_>) -> Error {
         match self {
             Error::NotJson(message) => Error::NotJson(format!("{subject}: {message}")),
             Error::Mismatch(message) => Error::Mismatch(format!("{subject}: {message}")),

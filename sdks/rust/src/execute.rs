@@ -20,7 +20,7 @@ use crate::messages::StartupDetails;
 use crate::messages::{AssetProfile, Request, RetryTask, SucceedTask, TaskState};
 use crate::outcome::{Decision, HumanTimeout, Park, TaskError, TaskResult, TriggerFailed};
 use crate::plan::Source;
-use crate::replay::ASKED;
+use crate::replay::ASK_METHOD;
 use crate::tasks::{Task, Tasks};
 use crate::time::now;
 use crate::value::Value;
@@ -38,15 +38,15 @@ impl Tasks {
     /// With `--airflow-metadata` it prints the bundle manifest instead, and with `--airflow-dags` the
     /// serialized Dags.
     pub fn run(self) -> ExitCode {
-        main(&self)
+        run_program(&self)
     }
 }
 
-fn main(tasks: &Tasks) -> ExitCode {
+fn run_program(tasks: &Tasks) -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let option = |name: &str| arguments.iter().find_map(|argument| argument.strip_prefix(name));
     if arguments.iter().any(|argument| argument == "--airflow-metadata") {
-        if let Some(problems) = tasks.problems() {
+        if let Some(problems) = tasks.describe_problems() {
             eprintln!("{problems}");
             return ExitCode::FAILURE;
         }
@@ -57,9 +57,9 @@ fn main(tasks: &Tasks) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if arguments.iter().any(|argument| argument == "--airflow-dags") {
-        let found = parse(tasks, "", "");
-        let _ = writeln!(std::io::stdout(), "{}", serde_json::json!(found));
-        return ExitCode::from(u8::from(found.import_errors.is_some()));
+        let result = build_parse_result(tasks, "", "");
+        let _ = writeln!(std::io::stdout(), "{}", serde_json::json!(result));
+        return ExitCode::from(u8::from(result.import_errors.is_some()));
     }
     let (Some(comm), Some(log)) = (option("--comm="), option("--logs=")) else {
         eprintln!("{USAGE}");
@@ -74,7 +74,7 @@ fn main(tasks: &Tasks) -> ExitCode {
         }
     };
     catch_panics();
-    match work(tasks, client) {
+    match handle_startup(tasks, client) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("Cannot report the task's state: {error}");
@@ -129,7 +129,7 @@ impl DagFileParsingResult {
     }
 }
 
-fn parse(tasks: &Tasks, file: &str, relative: &str) -> DagFileParsingResult {
+fn build_parse_result(tasks: &Tasks, file: &str, relative: &str) -> DagFileParsingResult {
     // The coordinator passes the queue that is routed to it.
     let queue = std::env::var("AIRFLOW_HANDOFF_QUEUE").unwrap_or_else(|_| "rust".into());
     let invalid: Vec<_> =
@@ -137,13 +137,13 @@ fn parse(tasks: &Tasks, file: &str, relative: &str) -> DagFileParsingResult {
     let valid = tasks.dags.iter().filter(|dag| !invalid.contains(&&dag.id));
     DagFileParsingResult {
         fileloc: file.into(),
-        serialized_dags: valid.map(|dag| dag.in_file(file, relative, &queue)).collect(),
-        import_errors: tasks.problems().map(|problems| [(relative.to_owned(), problems)].into()),
+        serialized_dags: valid.map(|dag| dag.serialize_for_file(file, relative, &queue)).collect(),
+        import_errors: tasks.describe_problems().map(|problems| [(relative.to_owned(), problems)].into()),
     }
 }
 
 /// Returns the absolute and the bundle-relative path of the file, if the frame is a parse request.
-fn parse_request(first: &Frame) -> Option<(String, String)> {
+fn read_parse_request(first: &Frame) -> Option<(String, String)> {
     #[derive(serde::Deserialize)]
     struct Paths {
         r#type: String,
@@ -159,42 +159,44 @@ fn parse_request(first: &Frame) -> Option<(String, String)> {
 pub(crate) fn report_early_panics() {
     static ONCE: std::sync::Once = std::sync::Once::new();
     ONCE.call_once(|| {
-        let before = std::panic::take_hook();
+        let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            before(panic);
-            let option =
-                |name: &str| std::env::args().find_map(|each| each.strip_prefix(name).map(str::to_owned));
+            previous_hook(panic);
+            let option = |name: &str| {
+                std::env::args().find_map(|argument| argument.strip_prefix(name).map(str::to_owned))
+            };
             let (Some(comm), Some(log)) = (option("--comm="), option("--logs=")) else { return };
             let Ok(client) = connect(&comm, &log) else { return };
-            if let Some((file, relative)) = &client.read_first().ok().as_ref().and_then(parse_request) {
+            if let Some((file, relative)) = &client.read_first().ok().as_ref().and_then(read_parse_request) {
                 let _ = client.request(&DagFileParsingResult::failed(file, relative, panic.to_string()));
             }
         }));
     });
 }
 
-fn work(tasks: &Tasks, client: Client) -> Result<(), Error> {
-    let first = client.read_first()?;
-    if let Some((file, relative)) = &parse_request(&first) {
-        return client.request(&parse(tasks, file, relative)).map(drop);
+fn handle_startup(tasks: &Tasks, client: Client) -> Result<(), Error> {
+    let first_frame = client.read_first()?;
+    if let Some((file, relative)) = &read_parse_request(&first_frame) {
+        return client.request(&build_parse_result(tasks, file, relative)).map(drop);
     }
-    let startup: StartupDetails = from_bytes(first.body(), Mode::Typed)?;
+    let startup: StartupDetails = from_bytes(first_frame.body(), Mode::Typed)?;
     let dag = tasks.dags.iter().find(|dag| dag.id == startup.ti.dag_id).cloned();
     let context = Context::new(client, startup, dag);
     context.cancellation().cancel_on_sigterm(tasks.grace);
     let key = (context.dag_id().to_owned(), context.task_id().to_owned());
-    let found = tasks.tasks.get(&key).filter(|task| task.body.is_some());
-    let Some(task) = found else {
-        let known: Vec<String> = tasks.tasks.keys().map(|(dag, task)| format!("{dag}.{task}")).collect();
+    let registered_task = tasks.tasks.get(&key).filter(|task| task.body.is_some());
+    let Some(task) = registered_task else {
+        let registered_names: Vec<String> =
+            tasks.tasks.keys().map(|(dag, task)| format!("{dag}.{task}")).collect();
         tracing::error!(
             "No function is registered for {}.{}. Registered tasks: {}.",
             key.0,
             key.1,
-            known.join(", ")
+            registered_names.join(", ")
         );
-        return state(&context, "removed");
+        return report_state(&context, "removed");
     };
-    let result = catch_unwind(AssertUnwindSafe(|| call(&context, task))).unwrap_or_else(|_| {
+    let result = catch_unwind(AssertUnwindSafe(|| call_task(&context, task))).unwrap_or_else(|_| {
         let report = PANIC.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         Err(TaskError::message(report.unwrap_or_else(|| "panicked".into())))
     });
@@ -204,76 +206,79 @@ fn work(tasks: &Tasks, client: Client) -> Result<(), Error> {
         std::process::exit(crate::cancel::EXIT_TERMINATED);
     }
     match result.and_then(|value| Ok(context.push_result(&value)?)) {
-        Ok(()) => succeed(&context),
+        Ok(()) => report_success(&context),
         Err(error) => report_error(error, &context, task),
     }
 }
 
-fn call(context: &Context, task: &Task) -> TaskResult<Vec<u8>> {
+fn call_task(context: &Context, task: &Task) -> TaskResult<Vec<u8>> {
     for key in &context.startup().ti_context.xcom_keys_to_clear {
         context.delete_xcom(key)?;
     }
     let body = task.body.as_ref().expect("only tasks with a body are called");
     match context.resumed() {
-        None | Some((ASKED, _)) => body(context, bound(context)?),
+        None | Some((ASK_METHOD, _)) => body(context, collect_arguments(context)?),
         Some((name, kwargs)) => {
-            let encoded = |(key, value): &(Value, Value)| Some((key.as_str()?.to_owned(), value.to_bytes()));
+            let encode_entry =
+                |(key, value): &(Value, Value)| Some((key.as_str()?.to_owned(), value.to_bytes()));
             let entries = match kwargs {
-                Value::Map(entries) => entries.iter().filter_map(encoded).collect(),
+                Value::Map(entries) => entries.iter().filter_map(encode_entry).collect(),
                 _ => Vec::new(),
             };
-            let Some(resume) = task.resumes.get(name) else { return Err(no_resume(name, kwargs, task)) };
+            let Some(resume) = task.resumes.get(name) else {
+                return Err(build_resume_error(name, kwargs, task));
+            };
             resume(context, Arguments { entries, strict: false, literal: None })
         }
     }
 }
 
-fn no_resume(name: &str, kwargs: &Value, task: &Task) -> TaskError {
+fn build_resume_error(name: &str, kwargs: &Value, task: &Task) -> TaskError {
     if name == FAILED {
         let error = kwargs.get("error").and_then(Value::as_str);
         return TriggerFailed(error.unwrap_or("no reason given").to_owned()).into();
     }
-    let known: Vec<&String> = task.resumes.keys().collect();
-    TaskError::message(format!("the task has no resume function {name:?}; registered: {known:?}"))
+    let registered_names: Vec<&String> = task.resumes.keys().collect();
+    TaskError::message(format!("the task has no resume function {name:?}; registered: {registered_names:?}"))
 }
 
 /// Returns the task's arguments, and fetches those that are XComs.
-fn bound(context: &Context) -> TaskResult<Arguments> {
-    let mut found = Arguments { entries: Vec::new(), strict: true, literal: None };
+fn collect_arguments(context: &Context) -> TaskResult<Arguments> {
+    let mut arguments = Arguments { entries: Vec::new(), strict: true, literal: None };
     let expanded = context.definition().map_or(&[][..], |task| &task.expanded);
     for binding in context.startup().ti_context.arg_bindings.iter().flatten() {
-        let text = |key: &str| binding.get(key).and_then(Value::as_str).unwrap_or_default();
-        if expanded.iter().any(|(name, _)| name == text("name")) {
+        let read_string = |key: &str| binding.get(key).and_then(Value::as_str).unwrap_or_default();
+        if expanded.iter().any(|(name, _)| name == read_string("name")) {
             continue; // `handoff test` also passes the mapped arguments
         }
-        let value = if text("kind") == "xcom" {
-            result_of(context, text("task_id"))?
+        let value = if read_string("kind") == "xcom" {
+            pull_result(context, read_string("task_id"))?
         } else {
             if binding.get("from_default") != Some(&Value::Bool(true)) {
-                found.literal = Some(text("name").to_owned());
+                arguments.literal = Some(read_string("name").to_owned());
             }
             binding.get("value").unwrap_or(&Value::Nil).to_bytes()
         };
-        found.entries.push((text("name").into(), value));
+        arguments.entries.push((read_string("name").into(), value));
     }
     let mut index = usize::try_from(context.map_index()).unwrap_or_default();
     for (name, source) in expanded.iter().rev() {
         // As in Airflow, the last list changes fastest.
-        let items = items(context, source)?;
+        let items = list_mapped_items(context, source)?;
         let count = items.len().max(1);
         let item = items.into_iter().nth(index % count);
-        let wrong = || TaskError::message(format!("{name}: expected a list to expand over"));
-        found.entries.push((name.clone(), item.ok_or_else(wrong)?.to_bytes()));
+        let not_a_list = || TaskError::message(format!("{name}: expected a list to expand over"));
+        arguments.entries.push((name.clone(), item.ok_or_else(not_a_list)?.to_bytes()));
         index /= count;
     }
-    Ok(found)
+    Ok(arguments)
 }
 
 /// Returns the items that a mapped task expands over.
-fn items(context: &Context, source: &Source) -> TaskResult<Vec<Value>> {
+fn list_mapped_items(context: &Context, source: &Source) -> TaskResult<Vec<Value>> {
     let items = match source {
         Source::Literal(items) => Value::from_json(items)?,
-        Source::Task(id) => Value::decode(&result_of(context, id)?)?.revived(),
+        Source::Task(id) => Value::decode(&pull_result(context, id)?)?.revived(),
     };
     Ok(match items {
         Value::Array(items) => items,
@@ -285,7 +290,7 @@ fn items(context: &Context, source: &Source) -> TaskResult<Vec<Value>> {
 }
 
 /// Returns a task's encoded return value, or the list of all return values if it is mapped.
-fn result_of(context: &Context, task_id: &str) -> TaskResult<Vec<u8>> {
+fn pull_result(context: &Context, task_id: &str) -> TaskResult<Vec<u8>> {
     let mapped = context
         .dag
         .as_ref()
@@ -295,12 +300,12 @@ fn result_of(context: &Context, task_id: &str) -> TaskResult<Vec<u8>> {
     Ok(if mapped { query.fetch_all() } else { query.fetch() }?.payload().to_vec())
 }
 
-fn succeed(context: &Context) -> Result<(), Error> {
+fn report_success(context: &Context) -> Result<(), Error> {
     let message = {
         let mut emitted = context.emitted();
         for name in context.definition().iter().flat_map(|task| &task.outlets) {
             if !emitted.outlets.iter().any(|outlet| outlet.name.as_ref() == Some(name)) {
-                emitted.outlets.push(outlet_of(name));
+                emitted.outlets.push(build_outlet(name));
             }
         }
         SucceedTask {
@@ -314,7 +319,7 @@ fn succeed(context: &Context) -> Result<(), Error> {
     context.client().request(&message).map(drop)
 }
 
-fn outlet_of(name: &str) -> AssetProfile {
+fn build_outlet(name: &str) -> AssetProfile {
     AssetProfile {
         name: Some(name.into()),
         uri: Some(name.into()),
@@ -323,7 +328,7 @@ fn outlet_of(name: &str) -> AssetProfile {
     }
 }
 
-fn state(context: &Context, state: &str) -> Result<(), Error> {
+fn report_state(context: &Context, state: &str) -> Result<(), Error> {
     let label = context.emitted().label.clone();
     let message = TaskState {
         state: state.into(),
@@ -339,7 +344,7 @@ fn report_error(error: TaskError, context: &Context, task: &Task) -> Result<(), 
         TaskError::Park(parked) => return suspend(&parked.0, context),
         TaskError::Skip(reason) => {
             tracing::info!("Skipped. {reason}");
-            return state(context, "skipped");
+            return report_state(context, "skipped");
         }
         TaskError::Fail(reason) => Decision::Fail(reason.clone()),
         TaskError::Retry { after, reason } => Decision::Retry { after: *after, reason: reason.clone() },
@@ -348,7 +353,7 @@ fn report_error(error: TaskError, context: &Context, task: &Task) -> Result<(), 
     let (after, reason) = match decision {
         Decision::Fail(reason) => {
             tracing::error!("Failed without retries. {reason}");
-            return state(context, "failed");
+            return report_state(context, "failed");
         }
         Decision::Retry { after, reason } if !reason.is_empty() => (after, reason),
         Decision::Retry { after, .. } => (after, error.to_string()),
@@ -357,7 +362,7 @@ fn report_error(error: TaskError, context: &Context, task: &Task) -> Result<(), 
     // Airflow 3.3 accepts a RetryTask with no retries left, and would retry forever.
     if !context.should_retry() {
         tracing::error!("Failed with no retries left. {reason}");
-        return state(context, "failed");
+        return report_state(context, "failed");
     }
     tracing::warn!("Retrying. {reason}");
     let label = context.emitted().label.clone();
@@ -382,20 +387,20 @@ fn apply_policy(error: &TaskError, context: &Context, task: &Task) -> Decision {
     } else {
         tracing::error!(causes = causes.join("; "), "The task function failed: {error}");
     }
-    let decided = match &task.policy {
+    let decision = match &task.policy {
         Some(policy) => {
             catch_unwind(AssertUnwindSafe(|| policy(error, context))).unwrap_or(Decision::Default)
         }
         None => Decision::Default,
     };
-    match (&decided, error) {
+    match (&decision, error) {
         // A timeout is final, because a retry would ask the question again.
         (Decision::Default, TaskError::Error(cause))
             if chain(cause).any(|cause| cause.is::<HumanTimeout>()) =>
         {
             Decision::Fail(error.to_string())
         }
-        _ => decided,
+        _ => decision,
     }
 }
 

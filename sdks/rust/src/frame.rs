@@ -44,7 +44,9 @@ impl Frame {
             _ => return Err(invalid()),
         };
         for _ in 0..fields {
-            let (name, start, value) = (reader.string()?, offset(reader), reader.skip()?);
+            let name = reader.string()?;
+            let start = offset(reader);
+            let value = reader.skip()?;
             match name {
                 "value" | "root" => frame.payload = start..offset(reader),
                 "type" if matches!(Reader(value).string(), Ok("ErrorResponse")) => {

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
 use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
-use crate::replay::ASKED;
+use crate::replay::ASK_METHOD;
 use crate::time;
 use crate::value::Value;
 
@@ -89,7 +89,8 @@ impl Question {
     }
 
     fn check_options(&self) -> TaskResult<()> {
-        let (options, multiple) = (&self.detail.options, self.detail.multiple == Some(true));
+        let options = &self.detail.options;
+        let multiple = self.detail.multiple == Some(true);
         if options.is_empty() || options.iter().collect::<BTreeSet<_>>().len() < options.len() {
             return Err(TaskError::message(format!("options must be non-empty and unique, got {options:?}")));
         }
@@ -173,7 +174,7 @@ impl Answer {
     /// Returns [`Error::Mismatch`] if the field is missing or has another type.
     pub fn field<T: DeserializeOwned>(&self, name: &str) -> Result<T, Error> {
         let value = self.params_input.get(name).cloned().unwrap_or_default();
-        value.into_type().map_err(|error| error.about(format_args!("form field {name:?}")))
+        value.into_type().map_err(|error| error.add_subject(format_args!("form field {name:?}")))
     }
 
     fn from_event(event: &Value) -> Result<Answer, Error> {
@@ -234,7 +235,7 @@ impl Context {
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
         let next_kwargs = replay.next_kwargs(subject, self.resumed());
         Err(TaskError::Park(Parked(Box::new(Park::Await(AwaitInputTask {
-            next_method: ASKED.into(),
+            next_method: ASK_METHOD.into(),
             next_kwargs: Some(next_kwargs),
             timeout: question.timeout.map(time::iso_duration),
             ..Default::default()

@@ -51,7 +51,7 @@ mod replay;
 mod revive;
 mod ser;
 #[rustfmt::skip]
-mod stored;
+mod fragments;
 mod tasks;
 pub mod testing;
 mod time;

@@ -30,7 +30,7 @@ enum Sink {
 
 static SINK: Mutex<Sink> = Mutex::new(Sink::Buffered(Vec::new()));
 
-fn sink() -> MutexGuard<'static, Sink> {
+fn lock_sink() -> MutexGuard<'static, Sink> {
     SINK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -46,10 +46,10 @@ pub(crate) fn connect(stream: TcpStream) {
     let logger = TaskLog::from_environment();
     let lowest = logger.thresholds.lowest();
     if log::set_boxed_logger(Box::new(logger)).is_ok() {
-        let enabled = log::Level::iter().filter(|level| rank(&tracing_level(*level)) >= lowest);
+        let enabled = log::Level::iter().filter(|level| get_level_number(&tracing_level(*level)) >= lowest);
         log::set_max_level(enabled.last().map_or(log::LevelFilter::Off, |level| level.to_level_filter()));
     }
-    let mut sink = sink();
+    let mut sink = lock_sink();
     if let Sink::Buffered(lines) = std::mem::replace(&mut *sink, Sink::Socket(stream)) {
         if !lines.is_empty() {
             send(&mut sink, &lines);
@@ -58,7 +58,7 @@ pub(crate) fn connect(stream: TcpStream) {
 }
 
 pub(crate) fn fall_back_to_stderr() {
-    let mut sink = sink();
+    let mut sink = lock_sink();
     if let Sink::Buffered(lines) = std::mem::replace(&mut *sink, Sink::Stderr) {
         send(&mut sink, &lines);
     }
@@ -94,16 +94,16 @@ impl Thresholds {
         let mut single: Vec<(String, u8)> = namespaces
             .split(|c: char| c == ',' || c.is_whitespace())
             .filter_map(|item| item.split_once('='))
-            .filter_map(|(name, level)| Some((name.replace("::", "."), number(level)?)))
+            .filter_map(|(name, level)| Some((name.replace("::", "."), parse_level(level)?)))
             .collect();
         // The longest name that matches decides.
         single.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
-        Thresholds { overall: number(level).unwrap_or(20), single }
+        Thresholds { overall: parse_level(level).unwrap_or(20), single }
     }
 
     /// Returns whether a level is enabled for a target.
     pub fn wants(&self, target: &str, level: &Level) -> bool {
-        let number = rank(level);
+        let number = get_level_number(level);
         let target = if self.single.is_empty() { String::new() } else { target.replace("::", ".") };
         let least = self.single.iter().find(|(name, _)| {
             target.strip_prefix(name.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
@@ -116,7 +116,7 @@ impl Thresholds {
     }
 }
 
-fn number(text: &str) -> Option<u8> {
+fn parse_level(text: &str) -> Option<u8> {
     match text.trim().to_ascii_lowercase().as_str() {
         "critical" | "fatal" => Some(50),
         "error" => Some(40),
@@ -128,7 +128,7 @@ fn number(text: &str) -> Option<u8> {
     }
 }
 
-fn rank(level: &Level) -> u8 {
+fn get_level_number(level: &Level) -> u8 {
     match *level {
         Level::ERROR => 40,
         Level::WARN => 30,
@@ -138,7 +138,7 @@ fn rank(level: &Level) -> u8 {
     }
 }
 
-fn name(level: &Level) -> &'static str {
+fn get_level_name(level: &Level) -> &'static str {
     match *level {
         Level::ERROR => "error",
         Level::WARN => "warning",
@@ -177,7 +177,12 @@ impl TaskLog {
 
     fn emit(&self, target: &str, level: &Level, fields: &Fields) {
         let mut line = String::with_capacity(160);
-        let _ = write!(line, "{{\"timestamp\":\"{}\",\"level\":\"{}\"", crate::time::now(), name(level));
+        let _ = write!(
+            line,
+            "{{\"timestamp\":\"{}\",\"level\":\"{}\"",
+            crate::time::now(),
+            get_level_name(level)
+        );
         line += ",\"logger\":";
         quote(target, &mut line);
         line += ",\"event\":";
@@ -194,7 +199,7 @@ impl TaskLog {
         drop(spans);
         line += &fields.text;
         line += "}\n";
-        send(&mut sink(), line.as_bytes());
+        send(&mut lock_sink(), line.as_bytes());
     }
 }
 
@@ -244,8 +249,8 @@ impl Subscriber for TaskLog {
         let id = self.last_span.fetch_add(1, Ordering::Relaxed) + 1;
         let mut fields = Fields::default();
         span.record(&mut fields);
-        let made = Span { name: span.metadata().name(), fields: fields.text, handles: 1 };
-        self.spans().insert(id, made);
+        let new_span = Span { name: span.metadata().name(), fields: fields.text, handles: 1 };
+        self.spans().insert(id, new_span);
         Id::from_u64(id)
     }
 

@@ -113,12 +113,12 @@ impl<'a> Reader<'a> {
             marker @ (Marker::True | Marker::False) => {
                 self.take(1).map(|_| Token::Bool(marker == Marker::True))
             }
-            marker => self.token_of(marker),
+            marker => self.read_token(marker),
         }
     }
 
     #[inline]
-    fn token_of(&mut self, marker: Marker) -> Result<Token<'a>> {
+    fn read_token(&mut self, marker: Marker) -> Result<Token<'a>> {
         use Marker::*;
         let data = &mut self.0;
         Ok(match marker {
@@ -153,7 +153,8 @@ impl<'a> Reader<'a> {
 
     /// Skips one value and returns its bytes.
     pub(crate) fn skip(&mut self) -> Result<&'a [u8]> {
-        let (start, mut pending) = (self.0, 1u64);
+        let start = self.0;
+        let mut pending = 1u64;
         while pending > 0 {
             pending -= 1;
             // Every reply is skipped once to find its fields, so scalars are not decoded here.
@@ -165,7 +166,7 @@ impl<'a> Reader<'a> {
                 Marker::U32 | Marker::I32 | Marker::F32 => 5,
                 Marker::U64 | Marker::I64 | Marker::F64 => 9,
                 marker => {
-                    match self.token_of(marker)? {
+                    match self.read_token(marker)? {
                         Token::Array(size) => pending += u64::from(size),
                         Token::Map(size) => pending += 2 * u64::from(size),
                         _ => {}

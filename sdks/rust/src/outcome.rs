@@ -9,7 +9,7 @@ use crate::messages::{AwaitInputTask, DeferTask, RescheduleTask};
 use crate::python::DateTime;
 use crate::time;
 use crate::value::Value;
-use crate::when::for_trigger;
+use crate::when::encode_for_trigger;
 
 /// The result of a task function.
 pub type TaskResult<T> = Result<T, TaskError>;
@@ -198,7 +198,7 @@ impl Defer {
     /// [`TimeDelta`](crate::python::TimeDelta) for durations.
     pub fn trigger_kwargs(mut self, kwargs: &impl Serialize) -> Defer {
         match Value::from_json(kwargs) {
-            Ok(value) => self.message.trigger_kwargs = Some(for_trigger(value)),
+            Ok(value) => self.message.trigger_kwargs = Some(encode_for_trigger(value)),
             Err(error) => self.problem = Some(error),
         }
         self

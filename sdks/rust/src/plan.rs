@@ -33,11 +33,11 @@ pub(crate) enum Source {
 impl Definition {
     /// Returns the direct downstream tasks to skip: all but the chosen ones, their descendants and teardowns.
     pub(crate) fn tasks_to_skip(&self, task_id: &str, chosen: &[&str]) -> Result<Vec<&str>, String> {
-        let known = &self.steps[task_id].downstream;
-        if let Some(id) = chosen.iter().find(|id| !known.iter().any(|next| next == *id)) {
-            let known = known.join(", ");
+        let downstream_ids = &self.steps[task_id].downstream;
+        if let Some(id) = chosen.iter().find(|id| !downstream_ids.iter().any(|next| next == *id)) {
+            let downstream_ids = downstream_ids.join(", ");
             return Err(format!(
-                "cannot follow {id:?}: the direct downstream tasks of {task_id} are {known}"
+                "cannot follow {id:?}: the direct downstream tasks of {task_id} are {downstream_ids}"
             ));
         }
         let mut reached: BTreeSet<&str> = BTreeSet::new();
@@ -47,12 +47,12 @@ impl Definition {
                 open.extend(self.steps[id].downstream.iter().map(String::as_str));
             }
         }
-        let left = known.iter().map(String::as_str).filter(|id| !reached.contains(id));
+        let left = downstream_ids.iter().map(String::as_str).filter(|id| !reached.contains(id));
         Ok(left.filter(|id| !self.steps[*id].is_teardown).collect())
     }
 
     /// Returns the entry for `serialized_dags`, with its file location and default queue.
-    pub(crate) fn in_file(&self, file: &str, relative: &str, queue: &str) -> Json {
+    pub(crate) fn serialize_for_file(&self, file: &str, relative: &str, queue: &str) -> Json {
         let mut entry = self.serialized.clone();
         entry["data"]["dag"]["fileloc"] = file.into();
         entry["data"]["dag"]["relative_fileloc"] = relative.into();

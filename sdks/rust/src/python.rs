@@ -50,7 +50,7 @@ struct Object<T> {
     __data__: T,
 }
 
-fn object<T>(class: &'static str, version: u8, data: T) -> Object<T> {
+fn build_object<T>(class: &'static str, version: u8, data: T) -> Object<T> {
     Object { __classname__: class, __version__: version, __data__: data }
 }
 
@@ -61,31 +61,34 @@ impl Serialize for DateTime {
             timestamp: f64,
             tz: T,
         }
-        let tz = object("builtins.tuple", 1, ("UTC", "pendulum.tz.timezone.FixedTimezone", 1, true));
+        let tz = build_object("builtins.tuple", 1, ("UTC", "pendulum.tz.timezone.FixedTimezone", 1, true));
         let data = Data { timestamp: self.0.timestamp_micros() as f64 / 1e6, tz };
-        object("datetime.datetime", 2, data).serialize(serializer)
+        build_object("datetime.datetime", 2, data).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for DateTime {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        parsed(deserializer, "a timestamp with a time zone").map(DateTime)
+        deserialize_from_string(deserializer, "a timestamp with a time zone").map(DateTime)
     }
 }
 
 impl Serialize for Date {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        object("datetime.date", 2, self.0.to_string()).serialize(serializer)
+        build_object("datetime.date", 2, self.0.to_string()).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Date {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        parsed(deserializer, "a date").map(Date)
+        deserialize_from_string(deserializer, "a date").map(Date)
     }
 }
 
-fn parsed<'de, D: Deserializer<'de>, T: std::str::FromStr>(from: D, expected: &str) -> Result<T, D::Error> {
+fn deserialize_from_string<'de, D: Deserializer<'de>, T: std::str::FromStr>(
+    from: D,
+    expected: &str,
+) -> Result<T, D::Error> {
     let text = String::deserialize(from)?;
     text.parse().map_err(|_| de::Error::invalid_value(de::Unexpected::Str(&text), &expected))
 }
@@ -94,7 +97,7 @@ impl Serialize for TimeDelta {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let micros =
             self.0.num_microseconds().ok_or_else(|| ser::Error::custom("the duration is too long"))?;
-        object("datetime.timedelta", 2, micros as f64 / 1e6).serialize(serializer)
+        build_object("datetime.timedelta", 2, micros as f64 / 1e6).serialize(serializer)
     }
 }
 
@@ -118,7 +121,7 @@ impl Serialize for Decimal {
     // Airflow writes a Decimal as a float but also reads a string, which keeps every digit.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.validate().map_err(ser::Error::custom)?;
-        object("decimal.Decimal", 1, &self.0).serialize(serializer)
+        build_object("decimal.Decimal", 1, &self.0).serialize(serializer)
     }
 }
 
@@ -137,6 +140,6 @@ impl Serialize for Uuid {
         if digits.len() != 32 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
             return Err(ser::Error::custom(format!("expected a UUID, got {:?}", self.0)));
         }
-        object("uuid.UUID", 1, &self.0).serialize(serializer)
+        build_object("uuid.UUID", 1, &self.0).serialize(serializer)
     }
 }

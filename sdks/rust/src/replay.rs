@@ -4,7 +4,7 @@ use crate::outcome::{TaskError, TaskResult};
 use crate::value::Value;
 
 /// The `next_method` of a task that is awaiting input.
-pub(crate) const ASKED: &str = "handoff_sdk.ask_human";
+pub(crate) const ASK_METHOD: &str = "handoff_sdk.ask_human";
 const ANSWERS: &str = "handoff_sdk_answers";
 const SUBJECT: &str = "handoff_sdk_subject";
 const RESUME: &str = "handoff_sdk_resume";
@@ -18,7 +18,7 @@ pub(crate) struct Replay {
 
 impl Replay {
     pub(crate) fn new(next_method: Option<&str>, kwargs: &Value) -> Replay {
-        if next_method != Some(ASKED) {
+        if next_method != Some(ASK_METHOD) {
             return Replay::default();
         }
         let mut answers = kwargs.get(ANSWERS).and_then(Value::as_array).unwrap_or_default().to_vec();
@@ -34,10 +34,10 @@ impl Replay {
 
     pub(crate) fn next(&mut self, subject: &str) -> TaskResult<Option<Value>> {
         let Some(answer) = self.answers.get(self.used) else { return Ok(None) };
-        let asked = answer.get("subject").and_then(Value::as_str).unwrap_or_default();
-        if asked != subject {
+        let earlier_subject = answer.get("subject").and_then(Value::as_str).unwrap_or_default();
+        if earlier_subject != subject {
             return Err(TaskError::message(format!(
-                "question {} changed from {asked:?} to {subject:?}: a task must ask the same \
+                "question {} changed from {earlier_subject:?} to {subject:?}: a task must ask the same \
                  questions in the same order each time it runs",
                 self.used + 1
             )));
@@ -57,7 +57,7 @@ impl Replay {
         let answers = Value::Array(self.answers.clone());
         let mut next_kwargs =
             BTreeMap::from([(ANSWERS.to_owned(), answers), (SUBJECT.into(), subject.into())]);
-        if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASKED) {
+        if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASK_METHOD) {
             next_kwargs.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
         }
         next_kwargs
@@ -67,7 +67,7 @@ impl Replay {
 /// Returns the name and arguments of the function to resume. After an answer, this is the function that
 /// asked.
 pub(crate) fn resumed<'a>(name: &'a str, kwargs: &'a Value) -> Option<(&'a str, &'a Value)> {
-    match kwargs.get(RESUME).filter(|_| name == ASKED) {
+    match kwargs.get(RESUME).filter(|_| name == ASK_METHOD) {
         Some(asker) => Some((asker.get("name")?.as_str()?, asker.get("kwargs").unwrap_or(&Value::Nil))),
         None => Some((name, kwargs)),
     }

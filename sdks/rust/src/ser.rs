@@ -64,7 +64,8 @@ impl Encoder {
     #[inline]
     fn open(&mut self, is_map: bool, size: usize) -> Result<Compound<'_>> {
         self.depth = deeper(self.depth)?;
-        let (start, declared) = (self.position(), size as u32);
+        let start = self.position();
+        let declared = size as u32;
         write_header(&mut self.out, is_map, declared);
         Ok(Compound { header: start..self.position(), encoder: self, is_map, declared, count: 0, key: 0 })
     }
@@ -108,14 +109,15 @@ impl Compound<'_> {
     #[cold]
     fn replace_with_json<T: Serialize + ?Sized>(&mut self, key: &str, text: &T) -> Result<()> {
         let text = Value::from_json(text).map_err(Failure::new)?;
-        let (text, encoder) = (text.as_str().unwrap_or_default(), &mut *self.encoder);
+        let text = text.as_str().unwrap_or_default();
+        let encoder = &mut *self.encoder;
         encoder.out.as_mut_vec().truncate(self.header.start);
         if key == JSON_RAW_VALUE {
             serde_json::from_str::<serde_json::Value>(text).map_err(Failure::new)?.serialize(encoder)
         } else if text.contains(['.', 'e', 'E']) {
             encoder.serialize_f64(text.parse().map_err(Failure::new)?)
         } else {
-            encoder.serialize_i128(text.parse().map_err(|_| too_wide(text))?)
+            encoder.serialize_i128(text.parse().map_err(|_| build_overflow_error(text))?)
         }
     }
 
@@ -142,7 +144,7 @@ macro_rules! scalars {
     )*};
 }
 
-fn too_wide(number: impl Display) -> Failure {
+fn build_overflow_error(number: impl Display) -> Failure {
     Failure::new(format_args!("{number} does not fit in 64 bits; use a Decimal or a string"))
 }
 
@@ -170,11 +172,11 @@ impl<'a> Serializer for &'a mut Encoder {
     fn serialize_i128(self, v: i128) -> Result<()> {
         match u64::try_from(v) {
             Ok(v) => self.serialize_u64(v),
-            Err(_) => self.serialize_i64(v.try_into().map_err(|_| too_wide(v))?),
+            Err(_) => self.serialize_i64(v.try_into().map_err(|_| build_overflow_error(v))?),
         }
     }
     fn serialize_u128(self, v: u128) -> Result<()> {
-        self.serialize_u64(v.try_into().map_err(|_| too_wide(v))?)
+        self.serialize_u64(v.try_into().map_err(|_| build_overflow_error(v))?)
     }
     fn serialize_f32(self, v: f32) -> Result<()> {
         // Widening would turn 19.99 into 19.989999771118164.

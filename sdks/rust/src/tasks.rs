@@ -4,9 +4,13 @@ use std::time::Duration;
 
 use crate::context::Context;
 use crate::handler::{Body, Handler};
+use crate::messages::{OLDEST_SCHEMA_VERSION, SCHEMA_VERSION};
 use crate::outcome::{Decision, TaskError};
 use crate::plan::Definition;
 use crate::value::Value;
+
+/// The oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
+const NATIVE_DAG_SCHEMA: &str = "2026-10-30";
 
 pub(crate) type Policy = Box<dyn Fn(&TaskError, &Context) -> Decision + Send + Sync>;
 
@@ -70,8 +74,8 @@ impl Tasks {
     /// # Panics
     /// Panics if the task is already registered.
     pub fn task<K>(mut self, dag_id: &str, task_id: &str, body: impl Handler<K>) -> Tasks {
-        let before = self.entry(dag_id, task_id).body.replace(body.into_body().0);
-        assert!(before.is_none(), "task {dag_id}.{task_id} is already registered");
+        let previous = self.entry(dag_id, task_id).body.replace(body.into_body().0);
+        assert!(previous.is_none(), "task {dag_id}.{task_id} is already registered");
         self
     }
 
@@ -83,8 +87,8 @@ impl Tasks {
     /// # Panics
     /// Panics if the task already has a function with that name.
     pub fn resume<K>(mut self, dag_id: &str, task_id: &str, name: &str, body: impl Handler<K>) -> Tasks {
-        let before = self.entry(dag_id, task_id).resumes.insert(name.to_owned(), body.into_body().0);
-        assert!(before.is_none(), "task {dag_id}.{task_id} already has a resume function {name:?}");
+        let previous = self.entry(dag_id, task_id).resumes.insert(name.to_owned(), body.into_body().0);
+        assert!(previous.is_none(), "task {dag_id}.{task_id} already has a resume function {name:?}");
         self
     }
 
@@ -100,7 +104,7 @@ impl Tasks {
     }
 
     /// Returns the errors of all Dags, one per line.
-    pub(crate) fn problems(&self) -> Option<String> {
+    pub(crate) fn describe_problems(&self) -> Option<String> {
         let lines = self
             .dags
             .iter()
@@ -112,36 +116,29 @@ impl Tasks {
     ///
     /// `source` is the display name of the source.
     pub fn manifest(&self, source: &str) -> String {
-        let quoted = |text: &str| Value::from(text).to_string();
+        let quote = |text: &str| Value::from(text).to_string();
         let mut dags: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for ((dag_id, task_id), task) in &self.tasks {
             if task.body.is_some() {
                 dags.entry(dag_id).or_default().push(task_id);
             }
         }
-        let mut text = format!(
-            "airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: rust\n  version: \"{}\"\n  \
-             supervisor_schema_version: \"{}\"\n  newest_schema_version: \"{}\"\nsource: {}\n{}dags:",
-            env!("CARGO_PKG_VERSION"),
-            // Native Dags require Airflow 3.4, and task arguments require its schema.
-            if self.dags.is_empty() {
-                crate::messages::OLDEST_SCHEMA_VERSION
-            } else {
-                crate::messages::SCHEMA_VERSION
-            },
-            crate::messages::SCHEMA_VERSION,
-            quoted(source),
-            if self.dags.is_empty() {
-                String::new()
-            } else {
-                format!("entrypoint_path: {}\n", quoted(source))
-            }
-        );
+        let has_native_dags = !self.dags.is_empty();
+        let oldest_schema = if has_native_dags { NATIVE_DAG_SCHEMA } else { OLDEST_SCHEMA_VERSION };
+        let mut text = String::from("airflow_bundle_metadata_version: \"1.0\"\nsdk:\n  language: rust\n");
+        text += &format!("  version: {}\n", quote(env!("CARGO_PKG_VERSION")));
+        text += &format!("  supervisor_schema_version: {}\n", quote(oldest_schema));
+        text += &format!("  newest_schema_version: {}\n", quote(SCHEMA_VERSION));
+        text += &format!("source: {}\n", quote(source));
+        if has_native_dags {
+            text += &format!("entrypoint_path: {}\n", quote(source));
+        }
+        text += "dags:";
         text += if dags.is_empty() { " {}\n" } else { "\n" };
         for (dag_id, tasks) in dags {
-            text += &format!("  {}:\n    tasks:\n", quoted(dag_id));
+            text += &format!("  {}:\n    tasks:\n", quote(dag_id));
             for task_id in tasks {
-                text += &format!("      - {}\n", quoted(task_id));
+                text += &format!("      - {}\n", quote(task_id));
             }
         }
         if self.dags.iter().any(|dag| dag.serialized["approvals"] != serde_json::json!({})) {

@@ -16,16 +16,16 @@ pub(crate) fn parse(text: &str) -> Option<(i64, u32)> {
     DateTime::parse_from_rfc3339(text).ok().map(|time| (time.timestamp(), time.timestamp_subsec_nanos()))
 }
 
-pub(crate) fn text(time: SystemTime) -> String {
+pub(crate) fn format_system_time(time: SystemTime) -> String {
     format(time.into())
 }
 
-pub(crate) fn from_now(delay: Duration) -> String {
-    text(SystemTime::now() + delay)
+pub(crate) fn format_after_delay(delay: Duration) -> String {
+    format_system_time(SystemTime::now() + delay)
 }
 
 pub(crate) fn now() -> String {
-    from_now(Duration::ZERO)
+    format_after_delay(Duration::ZERO)
 }
 
 /// Formats a duration as ISO 8601.
@@ -48,8 +48,14 @@ mod tests {
 
     #[test]
     fn timestamps_of_the_system_have_their_text() {
-        assert_eq!(text(UNIX_EPOCH + Duration::from_millis(1500)), "1970-01-01T00:00:01.500000+00:00");
-        assert_eq!(text(UNIX_EPOCH - Duration::from_millis(500)), "1969-12-31T23:59:59.500000+00:00");
+        assert_eq!(
+            format_system_time(UNIX_EPOCH + Duration::from_millis(1500)),
+            "1970-01-01T00:00:01.500000+00:00"
+        );
+        assert_eq!(
+            format_system_time(UNIX_EPOCH - Duration::from_millis(500)),
+            "1969-12-31T23:59:59.500000+00:00"
+        );
     }
 
     #[test]

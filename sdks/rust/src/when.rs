@@ -21,8 +21,8 @@ pub enum When {
 impl When {
     pub(crate) fn text(self) -> String {
         match self {
-            When::At(moment) => time::text(moment),
-            When::After(delay) => time::from_now(delay),
+            When::At(moment) => time::format_system_time(moment),
+            When::After(delay) => time::format_after_delay(delay),
         }
     }
 }
@@ -55,12 +55,12 @@ pub struct TriggerMoment(pub SystemTime);
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TriggerDuration(pub Duration);
 
-fn typed(kind: &str, seconds: f64) -> Value {
+fn tag_with_type(kind: &str, seconds: f64) -> Value {
     [("__type", Value::from(kind)), ("__var", Value::Float(seconds))].into()
 }
 
 /// Rewrites timestamps and durations in the form that the triggerer of every Airflow version deserializes.
-pub(crate) fn for_trigger(value: Value) -> Value {
+pub(crate) fn encode_for_trigger(value: Value) -> Value {
     let data = value.get("__data__");
     let (kind, seconds) = match value.get("__classname__").and_then(Value::as_str) {
         Some("datetime.datetime") => ("datetime", data.and_then(|data| data.get("timestamp"))),
@@ -69,12 +69,12 @@ pub(crate) fn for_trigger(value: Value) -> Value {
     };
     let is_object = data.is_some();
     if let Some(&Value::Float(seconds)) = seconds {
-        return typed(kind, seconds);
+        return tag_with_type(kind, seconds);
     }
     match value {
-        Value::Array(items) => Value::Array(items.into_iter().map(for_trigger).collect()),
+        Value::Array(items) => Value::Array(items.into_iter().map(encode_for_trigger).collect()),
         Value::Map(entries) if !is_object => {
-            Value::Map(entries.into_iter().map(|(key, value)| (key, for_trigger(value))).collect())
+            Value::Map(entries.into_iter().map(|(key, value)| (key, encode_for_trigger(value))).collect())
         }
         other => other,
     }
@@ -86,13 +86,13 @@ impl Serialize for TriggerMoment {
             Ok(since) => since.as_secs_f64(),
             Err(error) => -error.duration().as_secs_f64(),
         };
-        typed("datetime", seconds).serialize(serializer)
+        tag_with_type("datetime", seconds).serialize(serializer)
     }
 }
 
 impl Serialize for TriggerDuration {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        typed("timedelta", self.0.as_secs_f64()).serialize(serializer)
+        tag_with_type("timedelta", self.0.as_secs_f64()).serialize(serializer)
     }
 }
 

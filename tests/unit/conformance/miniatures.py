@@ -225,7 +225,7 @@ MINIATURES = (
         'request("ClearAssetStateStoreByName", name="report") and None', "None",
     ),
     # asset events
-    Miniature("the extra is lost", "assets/emit", '"extra": {"rows": 3}', '"extra": {}'),
+    Miniature("the extra is lost", "assets/emit", '"extra": extra}', '"extra": {}}'),
     Miniature(
         "events come in the wrong order", "assets/read", "for event in found]", "for event in reversed(found)]",
     ),
@@ -280,6 +280,21 @@ MINIATURES = (
     Miniature(
         "TERM is ignored while it asks", "cancellation/while-it-asks",
         "def run():\n", "import signal\n\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n\n\ndef run():\n", hangs=True,
+    ),
+    # probe
+    Miniature(
+        "mapped results are reversed", "probe/pull-all-in-order", 'reply["root"]', 'reply["root"][::-1]',
+    ),
+    Miniature("the start date is the logical date", "probe/dates", '[run["logical_date"],', '[run["start_date"],'),
+    Miniature("map index 0 is omitted", "probe/pull-first-instance", "map_index=index,", "map_index=index or None,"),
+    # xcom-read-write: strings
+    Miniature(
+        "a 16-bit length is signed", "xcom/boundary-text-lengths", "    data = msgpack.packb(content)\n",
+        "    data = msgpack.packb(content).replace(b'\\xda\\x80\\x00' + b'x' * 2**15, b'\\xa0')\n",
+    ),
+    Miniature(
+        "text that looks like JSON is parsed", "xcom/boundary-json-as-text", '    value = pull("upstream")\n',
+        '    value = pull("upstream")\n    value = json.loads(value) if str(value).startswith(\'{"\') else value\n',
     ),
     # self-contained-bundle
     Miniature("the manifest names too much", "bundle/names-nothing-else", '["succeed", ', '["no_such_task", "succeed", '),

@@ -255,11 +255,11 @@ def connection():
     return [db["conn_type"], db["host"], db["login"], db["password"], db["port"], db["schema"]]
 
 
-def asset_emit():
-    found = request("GetAssetByName", name="report")
+def emit(name, extra):
+    found = request("GetAssetByName", name=name)
     key = {"name": found["name"], "uri": found["uri"]}
     outlets.append({**key, "type": "Asset"})
-    events.append({"dest_asset_key": key, "extra": {"rows": 3}})
+    events.append({"dest_asset_key": key, "extra": extra})
 
 
 def asset_read():
@@ -301,6 +301,69 @@ def arguments():
         if not isinstance(given[name], kind):
             raise TypeError(f"{name} is a {kind.__name__}")
     return [given[name] for name in kinds]
+
+
+def to_milliseconds(timestamp):
+    if isinstance(timestamp, str):
+        timestamp = datetime.fromisoformat(timestamp)
+    return None if timestamp is None else round(timestamp.timestamp() * 1000)
+
+
+def to_timestamp(milliseconds):
+    return datetime.fromtimestamp(milliseconds / 1000, timezone.utc).isoformat()
+
+
+def read_run_dates():
+    run = context["dag_run"]
+    dates = [run["logical_date"], run["data_interval_start"], run["data_interval_end"], run["run_after"]]
+    return [to_milliseconds(date) for date in dates]
+
+
+def pull_all(task_id, key):
+    reply = request("GetXComSequenceSlice", key=key, start=None, stop=None, step=None, **where(task_id))
+    return reply["root"]
+
+
+def store_until(key, value, expires_at):
+    request("SetTaskStateStore", ti_id=ti["id"], key=key, value=value, expires_at=to_timestamp(expires_at))
+
+
+def read_events(name, after, before, **options):
+    window = {"after": to_timestamp(after), "before": to_timestamp(before)}
+    reply = request("GetAssetEventByAsset", name=name, uri=None, **window, **options)
+    return [[to_milliseconds(event["timestamp"]), event["extra"]] for event in reply["asset_events"]]
+
+
+def ask_question(timeout, **question):
+    if context["next_method"] is None:
+        request("CreateHITLDetailPayload", ti_id=ti["id"], **question)
+        raise End("AwaitInputTask", next_method="probed", next_kwargs={}, timeout=f"PT{timeout}S")
+    answer = context["next_kwargs"]["event"]
+    return [answer["chosen_options"], answer["params_input"]]
+
+
+INSTRUCTIONS = {
+    "run_dates": read_run_dates,
+    "conf": lambda: context["dag_run"]["conf"],
+    "pull": lambda task_id, key, map_index: pull(task_id, key, map_index),
+    "pull_all": pull_all,
+    "connection_extra": lambda conn_id: json.loads(request("GetConnection", conn_id=conn_id)["extra"]),
+    "log": lambda message, **fields: log(message, **fields),
+    "task_store_set": store_until,
+    "task_store_get": lambda key: request("GetTaskStateStore", ti_id=ti["id"], key=key)["value"],
+    "asset_store_set": lambda **fields: request("SetAssetStateStoreByName", **fields),
+    "asset_store_get": lambda **fields: request("GetAssetStateStoreByName", **fields)["value"],
+    "emit": emit,
+    "events": read_events,
+    "ask": ask_question,
+    "ask_multiple": lambda **question: ask_question(multiple=True, **question),
+}
+
+
+def probe():
+    instruction = dict(pull("instruction"))
+    handler = INSTRUCTIONS.get(instruction.pop("do"))
+    return "unknown" if handler is None else {"result": handler(**instruction)}
 
 
 def end(type, **body):
@@ -350,7 +413,7 @@ TASKS = {
         "ASSET_STORE_NOT_FOUND", "none", "GetAssetStateStoreByName", "value", name="report", key="mark"
     ),
     "asset_store_clear": lambda: request("ClearAssetStateStoreByName", name="report") and None,
-    "asset_emit": asset_emit,
+    "asset_emit": lambda: emit("report", {"rows": 3}),
     "asset_read": asset_read,
     "log_levels": log_levels,
     "log_fields": lambda: log("fields", logger="conformance.fields", rows=3, who="Grüße"),
@@ -360,6 +423,7 @@ TASKS = {
     "log_output": log_output,
     "sleep": sleep,
     "arguments": arguments,
+    "probe": probe,
 }
 
 

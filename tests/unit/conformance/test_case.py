@@ -16,8 +16,8 @@ from airflow_handoff.exceptions import ConformanceError
 
 AREAS = {
     "arguments", "assets", "bundle", "cancellation", "concurrency", "connections", "dags", "deadline",
-    "errors", "framing", "handshake", "large", "logging", "messages", "resume", "retries", "states", "stores",
-    "values", "variables", "xcom",
+    "errors", "framing", "handshake", "large", "logging", "messages", "probe", "resume", "retries", "states",
+    "stores", "values", "variables", "xcom",
 }  # fmt: skip
 SOUND = {"why": "because it matters", "spec": "wire.md", "proves": "success", "task": "succeed"}
 

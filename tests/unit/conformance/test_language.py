@@ -52,7 +52,7 @@ def test_new_language_creates_four_files(checkout):
         *(f"wrote    {path}" for path in (*FILES, "handoff.toml", "README.md")),
         "Next, implement the SDK. See docs/language-sdks/new-language.md.",
     ]
-    assert "| go | cpp |" in (checkout / "README.md").read_text()
+    assert "| go | cpp |" in " ".join((checkout / "README.md").read_text().split())
     assert (checkout / "docs/language-sdks/sdk-cpp.md").read_text().startswith("# Tasks in C++\n")
     assert run("capabilities", "check", "sdks/cpp/capabilities.yaml").exit_code == 0
     assert "wrote " not in run("new-language", "cpp").output

@@ -19,9 +19,9 @@ TARGET = Path(__file__).resolve().parents[3] / "sdks" / "python" / "conformance"
 ANSWER = f"""
 import json, sys
 from airflow_handoff_sdk.loading import load
-from airflow_handoff_sdk.dags import answer
+from airflow_handoff_sdk.dags import answer_parse_request
 load({str(TARGET)!r})
-print(json.dumps(answer({PARSE_REQUEST!r}, None)))
+print(json.dumps(answer_parse_request({PARSE_REQUEST!r}, None)))
 """
 #: For each case, a string in the correct result and its defective replacement.
 WRONG = {

@@ -7,7 +7,8 @@ import sys
 import pytest
 from tests.unit.conformance.miniatures import REFERENCE, manifest_line, write
 
-from airflow_handoff.conformance import session
+from airflow_handoff.capabilities.evidence import evidence_text, parse_evidence
+from airflow_handoff.conformance import probe, session
 from airflow_handoff.conformance.case import load_cases
 from airflow_handoff.conformance.report import format_summary
 
@@ -80,3 +81,36 @@ def test_only_optional_tasks_can_be_missing(conform):
 def test_the_bundle_shows_that_an_optional_task_is_missing(conform):
     """The state `removed` is optional too, so the suite cannot rely on it."""
     assert verdict(conform("values/date", NEVER_REMOVED, bundled=True)) == "not applicable"
+
+
+NO_PROBE = ('    "probe": probe,\n', "")
+#: The target fails every task that it does not know.
+NO_PROBE_AND_NEVER_REMOVED = (
+    "report(run())",
+    'report(End("TaskState", state="failed") if ti["task_id"] == "probe" else run())',
+)
+NO_DATES = ('    "run_dates": read_run_dates,\n', "")
+
+
+@pytest.mark.parametrize(
+    ("change", "expected_verdict", "has_probe"),
+    [
+        (("", ""), "pass", True),
+        (NO_PROBE, "not applicable", False),
+        (NO_PROBE_AND_NEVER_REMOVED, "not applicable", False),
+        (NO_DATES, "not applicable", False),
+    ],
+)
+def test_probe_is_optional(conform, change, expected_verdict, has_probe):
+    """Even a MUST case that is selected by name needs the task and its instruction."""
+    report = conform("probe/dates", change, only=["probe/dates"])
+    assert (verdict(report), report.exit_code) == (expected_verdict, 0)
+    text = evidence_text(report.build_evidence("suite", "2026-12-31"))
+    assert parse_evidence(text, "evidence.json").has_probe is has_probe
+
+
+def test_every_instruction_has_a_case():
+    """And no case uses an instruction that the description of the task lacks."""
+    cases = [case for case in load_cases() if case.task == probe.PROBE_TASK]
+    used = {case.has.xcoms[probe.INSTRUCTION_TASK]["return_value"]["do"] for case in cases}
+    assert used == set(probe.INSTRUCTIONS)

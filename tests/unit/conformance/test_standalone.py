@@ -47,7 +47,7 @@ def test_new_files_pass_the_hooks(name):
     assert done.exit_code == 0, done.output
     written = re.findall(r"^wrote +(.+)$", done.output, re.M)
     assert sorted(written) == sorted(re.findall(r"^\| `([^`]+)` \|", GUIDE.partition("## 2.")[0], re.M))
-    assert "| `success` | MUST |" in Path("README.md").read_text()
+    assert "| `success` | MUST |" in " ".join(Path("README.md").read_text().split())
     for hook in yaml.safe_load(Path(".pre-commit-config.yaml").read_text())["repos"][0]["hooks"]:
         assert run(*hook["entry"].split()[1:]).exit_code == 0
     assert "wrote" not in run("new-language", name).output
@@ -142,7 +142,7 @@ def test_the_guide_leads_to_a_verified_matrix(monkeypatch):
     write_sdk(monkeypatch)
     verify_claims()
     assert remaining() == []
-    assert "| `taskflow-binding` | MUST | \N{CHECK MARK} |" in Path("README.md").read_text()
+    assert "| `taskflow-binding` | MUST | \N{CHECK MARK} |" in " ".join(Path("README.md").read_text().split())
     replace_in_file("conformance/bundle.yaml", '"0.1.0"', '"0.2.0"')
     check = run("capabilities", "check")
     assert check.exit_code == 1

@@ -11,8 +11,11 @@ from click.testing import CliRunner
 from tests.unit.conformance.miniatures import MINIATURES, REFERENCE
 
 from airflow_handoff.cli import handoff
-from airflow_handoff.conformance.case import load_cases
+from airflow_handoff.conformance.case import Holdings, load_cases
 from airflow_handoff.conformance.runner import make_target, run_case
+from airflow_handoff.conformance.trial import run_single_task
+
+KIT = Path(__file__).parents[2] / "runtimes" / "kit.py"
 
 
 def run(*arguments):
@@ -133,3 +136,27 @@ def test_invalid_arguments_exit_with_2(tmp_path):
     done = run("--replay", path, *program)
     assert done.exit_code == 2
     assert "not a trace" in done.output
+
+
+def test_program_gets_the_settings_that_a_coordinator_passes(monkeypatch):
+    """Airflow's Java SDK throws without the retention of task state."""
+    from airflow_handoff._airflow.supervisor.config import build_settings_environment
+
+    settings = build_settings_environment()
+    environment = make_target([sys.executable]).environment
+    assert settings.keys() <= environment.keys()
+    retention = "AIRFLOW__STATE_STORE__DEFAULT_RETENTION_DAYS"
+    assert environment[retention] == settings.get(retention, "30")
+    monkeypatch.setenv(retention, "7")
+    assert make_target([sys.executable], pass_env=[retention]).environment[retention] == "7"
+
+
+@pytest.mark.parametrize(("level", "is_complete"), [("error", True), ("critical", True), ("info", False)])
+def test_error_records_are_shown_in_full(tmp_path, level, is_complete):
+    """The exception can be in any field."""
+    program = tmp_path / "program.py"
+    record = f'say("e" * 300 + " the end", "{level}", task="t" * 300, error="IllegalStateException")'
+    program.write_text(f"{KIT.read_text()}\n{record}; succeed()")
+    trial = run_single_task(make_target([sys.executable, str(program)]), "d.t", holdings=Holdings())
+    (line,) = [entry.text for entry in trial.record.entries if entry.source == "logs"]
+    assert ("the end" in line, "IllegalStateException" in line) == (is_complete, is_complete)

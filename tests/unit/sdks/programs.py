@@ -39,6 +39,8 @@ def build(
         command, program = ["go", "build", "-mod=mod"], folder / name
     else:
         shutil.copy(SOURCES / name / "main.rs", folder / "src")
+        with (folder / "Cargo.toml").open("a") as manifest:  # It ends with its dependencies.
+            manifest.write('serde = { version = "1", features = ["derive"] }\nserde_json = "1"\n')
         target = Path(os.environ.get("CARGO_TARGET_DIR", current / "target"))
         command, program = ["cargo", "build", "-q", f"--target-dir={target}"], target / "debug" / name
     require_tools(command[0])

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 from tests.tools import require_tools
+from tests.unit.promises import surface
 
 from airflow_handoff._scaffold.starter import write_go_module
 from airflow_handoff.compat.versions import HAS_COORDINATORS
@@ -52,3 +55,15 @@ def test_programs_for_version_0_1_compile(tmp_path):
     folder = shutil.copytree(ROOT / "tests" / "languages" / "sdk_0_1" / "go", tmp_path / "old")
     write_go_module(folder, "old", SDK)
     assert run("go", "build", "./...", folder=folder) == ""
+
+
+#: A digest of the exported declarations of each version. After a change, raise ``Version`` and add a line.
+API_DIGESTS = {"0.3.0": "8fe3579b45c3f427"}
+
+
+def test_version_changes_with_the_api():
+    """Projects have a copy of the SDK, and only its version tells which API that copy has."""
+    declarations = sorted(set(surface._sources("sdks/go")))
+    digest = hashlib.sha256("\n".join(declarations).encode()).hexdigest()[:16]
+    (version,) = re.findall(r'const Version = "(.+)"', (SDK / "version.go").read_text())
+    assert API_DIGESTS[version] == digest

@@ -82,7 +82,7 @@ def _accept_decimal_strings(entries: dict[str, Any]) -> dict[str, Any]:
     return entries
 
 
-def _case(why: str, upstream: Any, **more: Any) -> str:
+def _case(why: str, stored_value: Any, **more: Any) -> str:
     case = {
         "why": why,
         "spec": "reference/messages.md#getxcom",
@@ -90,7 +90,7 @@ def _case(why: str, upstream: Any, **more: Any) -> str:
         "tier": "MAY",
         "optional": True,
         "task": "typed_values",
-        "has": {"xcoms": {"upstream": {"return_value": serialized(upstream)}}},
+        "has": {"xcoms": {"upstream": {"return_value": stored_value}}},
         **more,
     }
     text = yaml.safe_dump(case, sort_keys=False, default_flow_style=None, width=120)
@@ -104,13 +104,20 @@ def cases() -> dict[Path, str]:
         result = json.loads(json.dumps(serialized({field: values[-1]})), object_hook=_accept_decimal_strings)
         texts[name] = _case(
             f"A value from Python ({name.replace('-', ' ')}) is read into a typed field and returned intact.",
-            {field: values[0]},
+            serialized({field: values[0]}),
             expect={"end": {"type": "SucceedTask"}, "holdings": {"xcoms": {"return_value": result}}},
         )
+    decimal = {**serialized(Decimal(1)), "__data__": "1234567.89"}
+    result = {"decimal": {**decimal, "__data__": {"$in": [1234567.89, "1234567.89"]}}}
+    texts["decimal-as-text"] = _case(
+        "A decimal that is a string, as Airflow 3.4.1 writes it, is read and returned intact.",
+        {"decimal": decimal},
+        expect={"end": {"type": "SucceedTask"}, "holdings": {"xcoms": {"return_value": result}}},
+    )
     for name, (field, value) in INVALID.items():
         texts[name] = _case(
             f"An invalid value ({name.replace('-', ' ')}) fails the task with an error that names the field.",
-            {"order": Order(**{**ORDER, field: value})},
+            serialized({"order": Order(**{**ORDER, field: value})}),
             negative=True,
             start={"should_retry": True, "max_tries": 2},
             expect={"end": {"type": "RetryTask", "retry_reason": {"$matches": field}}},

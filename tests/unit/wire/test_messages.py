@@ -76,7 +76,7 @@ def airflow_refuses(body: Any) -> bool:
         ([1], 400, "`type`, got list"),
         ({"x": 1}, 400, "`type` must be a string"),
         ({"type": ["GetXCom"]}, 400, "`type` .*got list"),
-        ({"type": "NoSuchThing"}, 400, "unknown.* 2026-10-30"),
+        ({"type": "NoSuchThing"}, 400, "unknown.* 2026-12-01"),
         ({"type": "VariableResult", "key": "k", "value": "v"}, 400, "unknown message type"),
         ({"type": "GetVariable"}, 422, "missing required field `key`"),
         ({"type": "GetVariable", "key": 7}, 422, r"Expected `str`, got `int` - at `\$.key`"),

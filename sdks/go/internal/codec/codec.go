@@ -60,7 +60,7 @@ type pathError struct {
 func (e *pathError) Error() string { return "$" + e.path + ": " + e.err.Error() }
 func (e *pathError) Unwrap() error { return e.err }
 
-func within(step string, err error) error {
+func prependPath(step string, err error) error {
 	if err == errTooDeep {
 		return err
 	}
@@ -70,5 +70,5 @@ func within(step string, err error) error {
 	return &pathError{step, err}
 }
 
-func atKey(key string, err error) error  { return within("."+key, err) }
-func atIndex(index int, err error) error { return within(fmt.Sprintf("[%d]", index), err) }
+func atKey(key string, err error) error  { return prependPath("."+key, err) }
+func atIndex(index int, err error) error { return prependPath(fmt.Sprintf("[%d]", index), err) }

@@ -30,7 +30,7 @@ func (r Raw) Decode(into any, mode Mode) error {
 	if len(r) == 0 {
 		r = msgp.AppendNil(nil)
 	}
-	return (&decoder{data: r, mode: mode}).decode(v.Elem(), infoOf(v.Type().Elem()), 0)
+	return (&decoder{data: r, mode: mode}).decode(v.Elem(), getTypeInfo(v.Type().Elem()), 0)
 }
 
 func (d *decoder) decode(v reflect.Value, info *typeInfo, depth int) (err error) {
@@ -75,7 +75,7 @@ func (d *decoder) mismatch(v reflect.Value) error {
 	case map[string]any:
 		got = "a map"
 	case string:
-		got = quoted(value.(string))
+		got = quoteJSON(value.(string))
 	default:
 		got = fmt.Sprint(value)
 	}
@@ -104,7 +104,7 @@ func (d *decoder) null(v reflect.Value) error {
 
 func (d *decoder) intoInterface(v reflect.Value, depth int) error {
 	if held := v.Elem(); held.Kind() == reflect.Pointer && !held.IsNil() {
-		return d.decode(held, infoOf(held.Type()), depth+1)
+		return d.decode(held, getTypeInfo(held.Type()), depth+1)
 	}
 	if v.NumMethod() > 0 {
 		return d.mismatch(v)

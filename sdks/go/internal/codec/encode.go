@@ -30,7 +30,7 @@ func encodeAny(out []byte, value any, depth int) ([]byte, error) {
 		return encodeEntries(out, value, depth+1)
 	}
 	v := reflect.ValueOf(value)
-	return encode(out, v, infoOf(v.Type()), depth)
+	return encode(out, v, getTypeInfo(v.Type()), depth)
 }
 
 // encodeEntries encodes a map with sorted keys, as encoding/json does.
@@ -75,7 +75,7 @@ func encodeCustom(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byt
 	case numberType:
 		return encodeNumber(out, v.String())
 	}
-	switch value := receiver(v).(type) {
+	switch value := getReceiver(v).(type) {
 	case pythonValue:
 		return encodeObject(out, value, depth)
 	case time.Time, *time.Time:
@@ -119,7 +119,7 @@ func encodeKind(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte,
 		return encodeMap(out, v, depth+1)
 	case reflect.Struct:
 		if len(info.fields) == 0 && v.CanInterface() {
-			if failure, ok := receiver(v).(error); ok { // encoding/json writes {}, which loses the error.
+			if failure, ok := getReceiver(v).(error); ok { // encoding/json writes {}, which loses the error.
 				return msgp.AppendString(out, strings.ToValidUTF8(fmt.Sprint(failure), "\uFFFD")), nil
 			}
 		}
@@ -128,8 +128,8 @@ func encodeKind(out []byte, v reflect.Value, info *typeInfo, depth int) ([]byte,
 	return nil, fmt.Errorf("the type %s cannot be represented in JSON", v.Type())
 }
 
-// quoted shows a string in an error. A long one is omitted, because a secret that was cut cannot be masked.
-func quoted(text string) string {
+// quoteJSON shows a string in an error. A long one is omitted, because a secret that was cut cannot be masked.
+func quoteJSON(text string) string {
 	if utf8.RuneCountInString(text) > 60 {
 		return fmt.Sprintf("<%d bytes>", len(text))
 	}
@@ -145,7 +145,7 @@ func encodeFloat(out []byte, number float64) ([]byte, error) {
 
 func encodeString(out []byte, text string) ([]byte, error) {
 	if !utf8.ValidString(text) {
-		return nil, fmt.Errorf("the string %s is not valid UTF-8", quoted(text))
+		return nil, fmt.Errorf("the string %s is not valid UTF-8", quoteJSON(text))
 	}
 	return msgp.AppendString(out, text), nil
 }
@@ -159,7 +159,7 @@ func encodeNumber(out []byte, text string) ([]byte, error) {
 	}
 	number, err := strconv.ParseFloat(text, 64)
 	if err != nil || !strings.ContainsAny(text, ".eE") {
-		return nil, fmt.Errorf("%s is not a 64-bit number; use a Decimal or a string", quoted(text))
+		return nil, fmt.Errorf("%s is not a 64-bit number; use a Decimal or a string", quoteJSON(text))
 	}
 	return encodeFloat(out, number)
 }

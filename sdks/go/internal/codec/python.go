@@ -47,7 +47,7 @@ func (d TimeDelta) envelope() (envelope, error) {
 // Airflow writes a Decimal as a float but also reads a string, which keeps every digit.
 func (d Decimal) envelope() (envelope, error) {
 	if _, err := json.Marshal(json.Number(d)); err != nil || d == "" {
-		return envelope{}, fmt.Errorf("expected a decimal number, got %s", quoted(string(d)))
+		return envelope{}, fmt.Errorf("expected a decimal number, got %s", quoteJSON(string(d)))
 	}
 	return envelope{"decimal.Decimal", 1, string(d)}, nil
 }
@@ -55,7 +55,7 @@ func (d Decimal) envelope() (envelope, error) {
 func (u UUID) envelope() (envelope, error) {
 	digits := strings.ReplaceAll(string(u), "-", "")
 	if len(digits) != 32 || strings.Trim(digits, "0123456789abcdefABCDEF") != "" {
-		return envelope{}, fmt.Errorf("expected a UUID, got %s", quoted(string(u)))
+		return envelope{}, fmt.Errorf("expected a UUID, got %s", quoteJSON(string(u)))
 	}
 	return envelope{"uuid.UUID", 1, string(u)}, nil
 }
@@ -80,9 +80,9 @@ func (d TimeDelta) MarshalJSON() ([]byte, error) { return json.Marshal(d.Seconds
 func (d *TimeDelta) UnmarshalJSON(text []byte) error {
 	seconds, err := strconv.ParseFloat(string(text), 64)
 	if err != nil || math.Abs(seconds) >= math.MaxInt64/1e9 {
-		return fmt.Errorf("expected a duration in seconds of at most 292 years, got %s", quoted(string(text)))
+		return fmt.Errorf("expected a duration in seconds of at most 292 years, got %s", quoteJSON(string(text)))
 	}
-	d.Duration = time.Duration(microseconds(seconds)) * time.Microsecond
+	d.Duration = time.Duration(toMicroseconds(seconds)) * time.Microsecond
 	return nil
 }
 
@@ -97,7 +97,7 @@ func DecimalsAsNumbers(value any) {
 		}
 	case map[string]any:
 		if digits, ok := value["__data__"].(string); ok && value["__classname__"] == "decimal.Decimal" {
-			value["__data__"] = exactNumber(digits)
+			value["__data__"] = parseExactNumber(digits)
 		}
 		for _, item := range value {
 			DecimalsAsNumbers(item)
@@ -105,8 +105,8 @@ func DecimalsAsNumbers(value any) {
 	}
 }
 
-// exactNumber returns the number that digits spell, or digits if neither an int64 nor a float64 prints as that number.
-func exactNumber(digits string) any {
+// parseExactNumber returns the number that digits spell, or digits if neither an int64 nor a float64 prints as that number.
+func parseExactNumber(digits string) any {
 	if integer, err := strconv.ParseInt(digits, 10, 64); err == nil {
 		return integer
 	}
@@ -122,8 +122,8 @@ func exactNumber(digits string) any {
 	return number
 }
 
-// microseconds rounds to Python's resolution; further digits of the float are noise.
-func microseconds(seconds float64) int64 {
+// toMicroseconds rounds to Python's resolution; further digits of the float are noise.
+func toMicroseconds(seconds float64) int64 {
 	whole, fraction := math.Modf(seconds)
 	return int64(whole)*1e6 + int64(math.Round(fraction*1e6))
 }
@@ -189,7 +189,7 @@ func (o *object) scalar() (any, error) {
 	case "datetime.datetime", "pendulum.datetime.DateTime":
 		fields, _, _ := Split(o.data)
 		seconds, err := decodeAs[float64](fields["timestamp"])
-		return DateTime{time.UnixMicro(microseconds(seconds)).UTC()}, err
+		return DateTime{time.UnixMicro(toMicroseconds(seconds)).UTC()}, err
 	case "datetime.date", "pendulum.date.Date":
 		return decodeAs[Date](o.data)
 	case "datetime.timedelta":

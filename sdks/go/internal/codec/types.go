@@ -35,7 +35,7 @@ var (
 	durationType = reflect.TypeFor[time.Duration]()
 )
 
-func infoOf(t reflect.Type) *typeInfo {
+func getTypeInfo(t reflect.Type) *typeInfo {
 	if cached, ok := typeCache.Load(t); ok {
 		return cached.(*typeInfo)
 	}
@@ -114,7 +114,7 @@ func (f Field) hiddenBy(other Field) bool {
 }
 
 // Fields returns the fields of a struct type.
-func Fields(t reflect.Type) []Field { return infoOf(t).fields }
+func Fields(t reflect.Type) []Field { return getTypeInfo(t).fields }
 
 // Find returns the position of the field with a name, or -1. If no name matches exactly, case and underscores
 // are ignored.
@@ -167,14 +167,14 @@ func isEmpty(v reflect.Value) bool {
 }
 
 func isZero(v reflect.Value) bool {
-	if custom, ok := receiver(v).(interface{ IsZero() bool }); ok && !(v.Kind() == reflect.Pointer && v.IsNil()) {
+	if custom, ok := getReceiver(v).(interface{ IsZero() bool }); ok && !(v.Kind() == reflect.Pointer && v.IsNil()) {
 		return custom.IsZero()
 	}
 	return v.IsZero()
 }
 
-// receiver returns the value with all the methods that can be called on it.
-func receiver(v reflect.Value) any {
+// getReceiver returns the value with all the methods that can be called on it.
+func getReceiver(v reflect.Value) any {
 	if v.CanAddr() && v.Kind() != reflect.Pointer {
 		v = v.Addr()
 	}

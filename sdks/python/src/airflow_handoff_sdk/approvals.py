@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from airflow_handoff_sdk.dags import _TASK, Node, Param, task
+from airflow_handoff_sdk.dags import _TASK_OPTIONS, Node, Param, task
 from airflow_handoff_sdk.jsonsafe import check
 from airflow_handoff_sdk.outcomes import Fail
 
@@ -22,13 +22,13 @@ def approval(task_id: str, *, subject: str, value: Node | None = None, **argumen
     :param arguments: task options and arguments of ``ApprovalOperator``. Groups, escalation steps and
         notifiers are dicts, such as ``{"type": "email"}``. An invalid policy is an import error in Airflow.
     """
-    settings = {name: arguments.pop(name) for name in _TASK if name in arguments}
+    settings = {name: arguments.pop(name) for name in _TASK_OPTIONS if name in arguments}
     if arguments.get("params"):
         fields = arguments["params"].items()
         arguments["params"] = {
             name: each if isinstance(each, Param) else Param(each) for name, each in fields
         }
-    node: Node = task(task_id=task_id, **settings)(_unsupported)()
+    node: Node = task(task_id=task_id, **settings)(_fail_without_coordinator)()
     if value is not None:
         if not isinstance(value, Node):
             raise TypeError(
@@ -36,22 +36,22 @@ def approval(task_id: str, *, subject: str, value: Node | None = None, **argumen
             )
         arguments["value_of"] = value.task_id
         value >> node
-    node.plan.approvals[node.task_id] = check(_plain({"subject": subject, **arguments}), task_id)
+    node.plan.approvals[node.task_id] = check(_to_json_value({"subject": subject, **arguments}), task_id)
     return node
 
 
-def _unsupported() -> None:
+def _fail_without_coordinator() -> None:
     raise Fail(
         "An approval policy requires Handoff's ExecutableCoordinator and an up-to-date bundle manifest."
     )
 
 
-def _plain(value: Any) -> Any:
+def _to_json_value(value: Any) -> Any:
     if isinstance(value, Param):
         field = {"default": value.default, "description": value.description}
         return {**value.schema, **{key: item for key, item in field.items() if item is not None}}
     if isinstance(value, dict):
-        return {key: _plain(item) for key, item in value.items()}
+        return {key: _to_json_value(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_plain(item) for item in value]
+        return [_to_json_value(item) for item in value]
     return value.total_seconds() if isinstance(value, timedelta) else value

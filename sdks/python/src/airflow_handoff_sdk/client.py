@@ -57,7 +57,7 @@ class Client:
 
         :raises WireError: if it is neither a startup message nor a parse request.
         """
-        body = self._take()[1]
+        body = self._read_frame()[1]
         if not isinstance(body, dict) or body.get("type") not in ("StartupDetails", "DagFileParseRequest"):
             raise WireError(f"expected StartupDetails as the first frame, got {body!r}")
         return body
@@ -81,16 +81,16 @@ class Client:
             )
         with lock:
             reply = self._exchange(body)
-        answer = reply[1]
+        reply_body = reply[1]
         error = reply[2] if len(reply) > 2 else None
         if not error:
-            if answer is None:
+            if reply_body is None:
                 return {}
-            if answer.get("type") != "ErrorResponse":
-                return answer  # type: ignore[no-any-return]
-        raise supervisor_error(error or answer, body.get("type", "?"))
+            if reply_body.get("type") != "ErrorResponse":
+                return reply_body  # type: ignore[no-any-return]
+        raise supervisor_error(error or reply_body, body.get("type", "?"))
 
-    def settle(self) -> None:
+    def release_interrupted_request(self) -> None:
         """Release the lock if this thread's last request was interrupted."""
         # Before Python 3.10, a signal handler can run just before a `with` block releases its lock.
         if self._lock._is_owned():
@@ -101,23 +101,23 @@ class Client:
         self._sock.close()
 
     def _exchange(self, body: Body) -> list[Any]:
-        number = self._last_request[0] + 1
+        request_id = self._last_request[0] + 1
         payload = packb(body) + packb(self.carrier) if self.carrier else packb(body)
         if len(payload) > _MAX_PAYLOAD:
             raise WireError(f"a request of {len(payload)} bytes exceeds the limit of {_MAX_PAYLOAD}")
-        frame = _HEAD.pack(len(payload) + 6, 0x93 if self.carrier else 0x92, 0xCE, number) + payload
+        frame = _HEAD.pack(len(payload) + 6, 0x93 if self.carrier else 0x92, 0xCE, request_id) + payload
         try:
             # The supervisor does not read the next request while it is blocked on writing a reply.
-            if self._last_reply_id != number - 1:
-                self._finish()
-            self._last_request = number, frame, []
-            return self._finish()
+            if self._last_reply_id != request_id - 1:
+                self._complete_request()
+            self._last_request = request_id, frame, []
+            return self._complete_request()
         except WireError as error:  # the rest of the stream cannot be parsed either
             raise ConnectionLost(str(error)) from error
 
-    def _finish(self) -> list[Any]:
+    def _complete_request(self) -> list[Any]:
         """Send the rest of the last request, and return its reply."""
-        number, frame, sent = self._last_request
+        request_id, frame, sent = self._last_request
         try:
             rest = frame[sum(sent) :] if sent else frame
             while rest:
@@ -126,16 +126,16 @@ class Client:
         except OSError as error:
             raise ConnectionLost(f"the supervisor has closed the channel: {error}") from error
         while True:
-            reply = self._take()
-            if reply[0] == number:
+            reply = self._read_frame()
+            if reply[0] == request_id:
                 return reply
 
-    def _take(self) -> list[Any]:
+    def _read_frame(self) -> list[Any]:
         """Return the next frame."""
-        data = self._received(4)
+        data = self._receive_at_least(4)
         end = 4 + _SIZE(data)[0]
         if len(data) < end:
-            data = self._received(end)
+            data = self._receive_at_least(end)
         frame = unpackb(data, 4, end)
         if not isinstance(frame, list) or len(frame) < 2 or not isinstance(frame[0], int):
             raise WireError(f"expected [id, body, error], got {frame!r}")
@@ -146,7 +146,7 @@ class Client:
         self._inbox[:] = (data[end:],) if len(data) > end else ()
         return frame
 
-    def _received(self, size: int) -> bytes:
+    def _receive_at_least(self, size: int) -> bytes:
         """Return the unconsumed data, once there are at least ``size`` bytes."""
         inbox = self._inbox
         if inbox:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 UNSET = requests.UNSET
 #: The virtual XCom through which Handoff provides the params of a Python Dag.
 PARAMS_KEY = "handoff_params"
-_current: list[Context] = []
+_context_stack: list[Context] = []
 
 
 def current_context() -> Context:
@@ -31,9 +31,9 @@ def current_context() -> Context:
 
     :raises SdkError: outside a task.
     """
-    if not _current:
+    if not _context_stack:
         raise SdkError("no task is running: call this from a task function, or use TestContext.run")
-    return _current[-1]
+    return _context_stack[-1]
 
 
 class Context:
@@ -45,7 +45,8 @@ class Context:
     def __init__(self, client: Client, startup: StartupDetails) -> None:
         self.client = client
         self.startup = startup
-        ti, server = startup["ti"], startup["ti_context"]
+        ti = startup["ti"]
+        ti_context = startup["ti_context"]
         self.ti_id: str = ti["id"]
         self.dag_id: str = ti["dag_id"]
         self.task_id: str = ti["task_id"]
@@ -53,16 +54,16 @@ class Context:
         self.try_number: int = ti["try_number"]
         self.map_index: int = ti.get("map_index", -1)
         #: The task instance's ``max_tries``.
-        self.max_tries: int = server.get("max_tries", 0)
+        self.max_tries: int = ti_context.get("max_tries", 0)
         #: Whether the task is retried if this try fails.
-        self.should_retry: bool = bool(server.get("should_retry"))
-        self.reschedule_count: int = server.get("task_reschedule_count") or 0
-        self.dag_run: Mapping[str, Any] = server["dag_run"]
-        self.next_method: str | None = server.get("next_method")
-        self.next_kwargs: Any = server.get("next_kwargs")
+        self.should_retry: bool = bool(ti_context.get("should_retry"))
+        self.reschedule_count: int = ti_context.get("task_reschedule_count") or 0
+        self.dag_run: Mapping[str, Any] = ti_context["dag_run"]
+        self.next_method: str | None = ti_context.get("next_method")
+        self.next_kwargs: Any = ti_context.get("next_kwargs")
         self.replay = Replay(self.next_method, self.next_kwargs)
-        if self.replay.asker is not None:
-            self.next_method, self.next_kwargs = self.replay.asker
+        if self.replay.asking_function is not None:
+            self.next_method, self.next_kwargs = self.replay.asking_function
         self.map_index_label: str | None = None
         #: The Dag, if this program defines it.
         self.dag: Any = None
@@ -87,13 +88,13 @@ class Context:
             if self._params is None:
                 self._params = self._fetch_params()
             return self._params
-        defaults = self.dag.defaults()
+        defaults = self.dag.get_param_defaults()
         return {**defaults, **{name: value for name, value in self.conf.items() if name in defaults}}
 
     def _fetch_params(self) -> Body:
-        served = self.xcom.pull(key=PARAMS_KEY, map_index=-1)
-        if served is not None:
-            return served["params"]  # type: ignore[no-any-return]
+        xcom = self.xcom.pull(key=PARAMS_KEY, map_index=-1)
+        if xcom is not None:
+            return xcom["params"]  # type: ignore[no-any-return]
         logging.getLogger("airflow_handoff_sdk").warning(
             "The defaults of params are unavailable without Handoff on the API server. Using the run's conf."
         )
@@ -157,10 +158,12 @@ class Context:
         if self.dag is not None:
             # The scheduler checks this XCom when a downstream task is cleared.
             self._skipped.update(task for task in tasks if isinstance(task, str))
-            followed = [task for task in self.dag.behind(self.task_id) if task not in self._skipped]
+            followed = [task for task in self.dag.list_downstream(self.task_id) if task not in self._skipped]
             self.xcom.push("skipmixin_key", {"skipped": sorted(self._skipped), "followed": followed})
         self.request(
-            requests.SkipDownstreamTasks(tasks=[t if isinstance(t, str) else list(t) for t in tasks])
+            requests.SkipDownstreamTasks(
+                tasks=[task if isinstance(task, str) else list(task) for task in tasks]
+            )
         )
 
 
@@ -193,7 +196,7 @@ class XComs:
     def __init__(self, context: Context) -> None:
         self._context = context
 
-    def _where(self, task_id: str | None, dag_id: str | None, run_id: str | None) -> Any:
+    def _build_task_key(self, task_id: str | None, dag_id: str | None, run_id: str | None) -> Any:
         context = self._context
         return {
             "task_id": task_id or context.task_id,
@@ -226,7 +229,7 @@ class XComs:
                 key=key,
                 map_index=map_index,
                 include_prior_dates=include_prior_dates,
-                **self._where(task_id, dag_id, run_id),
+                **self._build_task_key(task_id, dag_id, run_id),
             )
         )
         value = revive(reply.get("value")) if decode else reply.get("value")
@@ -242,9 +245,9 @@ class XComs:
         decode: bool = True,
     ) -> list[Any]:
         """Return the XComs of all instances of a mapped task, ordered by map index. See :meth:`pull`."""
-        where = self._where(task_id, dag_id, run_id)
+        task_key = self._build_task_key(task_id, dag_id, run_id)
         reply = self._context.request(
-            requests.GetXComSequenceSlice(key=key, start=None, stop=None, step=None, **where)
+            requests.GetXComSequenceSlice(key=key, start=None, stop=None, step=None, **task_key)
         )
         return [revive(item) if decode else item for item in reply["root"]]
 
@@ -253,7 +256,7 @@ class XComs:
 
         :raises NotJsonSafe: if the value cannot be serialized.
         """
-        self._set(key, serialize(value))
+        self._send_value(key, serialize(value))
 
     def push_result(self, value: Any) -> None:
         """Store the task's return value, with the length that Airflow needs to expand over it."""
@@ -261,25 +264,25 @@ class XComs:
         mappable = isinstance(value, list) or (isinstance(value, dict) and "__classname__" not in value)
         length = len(value) if mappable and self._context.map_index < 0 else None
         if length is None:
-            return self._set("return_value", value)
+            return self._send_value("return_value", value)
         try:
-            return self._set("return_value", value, mapped_length=length)
+            return self._send_value("return_value", value, mapped_length=length)
         except ApiServerError as error:
             # Airflow denies a length above [core] max_map_length. That matters only if a task expands over
             # the value, which the protocol does not reveal, so the value is stored without a length.
             if "unmappable_return_value_length" not in str(error.detail):
                 raise
-        self._set("return_value", value)
+        self._send_value("return_value", value)
 
     def delete(self, key: str) -> None:
         """Delete an XCom of this task."""
-        where = self._where(None, None, None)
-        self._context.request(requests.DeleteXCom(key=key, map_index=self._context.map_index, **where))
+        task_key = self._build_task_key(None, None, None)
+        self._context.request(requests.DeleteXCom(key=key, map_index=self._context.map_index, **task_key))
 
-    def _set(self, key: str, value: Any, **more: Any) -> None:
-        where = self._where(None, None, None)
+    def _send_value(self, key: str, value: Any, **fields: Any) -> None:
+        task_key = self._build_task_key(None, None, None)
         self._context.request(
-            requests.SetXCom(key=key, value=value, map_index=self._context.map_index, **where, **more)
+            requests.SetXCom(key=key, value=value, map_index=self._context.map_index, **task_key, **fields)
         )
 
 
@@ -324,14 +327,14 @@ class Variables:
 
     def keys(self, prefix: str | None = None) -> list[str]:
         """Return the names of all variables, or of those with a prefix."""
-        found: list[str] = []
+        keys: list[str] = []
         while True:
             page = self._context.request(
-                requests.GetVariableKeys(prefix=prefix, limit=1000, offset=len(found))
+                requests.GetVariableKeys(prefix=prefix, limit=1000, offset=len(keys))
             )
-            found += page["keys"]
-            if not page["keys"] or len(found) >= page["total_entries"]:
-                return found
+            keys += page["keys"]
+            if not page["keys"] or len(keys) >= page["total_entries"]:
+                return keys
 
 
 class TaskStore:
@@ -343,7 +346,7 @@ class TaskStore:
     def get(self, key: str, default: Any = None) -> Any:
         """Return a value, or ``default`` if it does not exist."""
         body = requests.GetTaskStateStore(ti_id=self._context.ti_id, key=key)
-        return _stored(self._context, body, default)
+        return _read_stored_value(self._context, body, default)
 
     def set(self, key: str, value: Any, *, expires: datetime | Duration | None = None) -> None:
         """Store a JSON-compatible value.
@@ -351,7 +354,7 @@ class TaskStore:
         :param expires: an aware datetime, or a delay in seconds or as a ``timedelta``. Defaults to never.
         """
         body = requests.SetTaskStateStore(
-            ti_id=self._context.ti_id, key=key, value=check(value), expires_at=_expiry(expires)
+            ti_id=self._context.ti_id, key=key, value=check(value), expires_at=_format_expiry(expires)
         )
         self._context.request(body)
 
@@ -369,28 +372,28 @@ class AssetStore:
 
     def __init__(self, context: Context, name: str | None, uri: str | None) -> None:
         self._context = context
-        self._which = _by_name_or_uri(name, uri)
+        self._selector = _build_asset_selector(name, uri)
         self._suffix = "ByName" if name is not None else "ByUri"
 
-    def _body(self, verb: str, **fields: Any) -> Body:
+    def _build_request(self, verb: str, **fields: Any) -> Body:
         build = getattr(requests, f"{verb}AssetStateStore{self._suffix}")
-        return build(**self._which, **fields)  # type: ignore[no-any-return]
+        return build(**self._selector, **fields)  # type: ignore[no-any-return]
 
     def get(self, key: str, default: Any = None) -> Any:
         """Return a value, or ``default`` if it does not exist."""
-        return _stored(self._context, self._body("Get", key=key), default)
+        return _read_stored_value(self._context, self._build_request("Get", key=key), default)
 
     def set(self, key: str, value: Any) -> None:
         """Store a JSON-compatible value."""
-        self._context.request(self._body("Set", key=key, value=check(value)))
+        self._context.request(self._build_request("Set", key=key, value=check(value)))
 
     def delete(self, key: str) -> None:
         """Remove a value."""
-        self._context.request(self._body("Delete", key=key))
+        self._context.request(self._build_request("Delete", key=key))
 
     def clear(self) -> None:
         """Remove every value."""
-        self._context.request(self._body("Clear"))
+        self._context.request(self._build_request("Clear"))
 
 
 class Assets:
@@ -407,9 +410,9 @@ class Assets:
 
         :raises NotFound: if it does not exist.
         """
-        which = _by_name_or_uri(name, uri)
+        selector = _build_asset_selector(name, uri)
         build = requests.GetAssetByName if name is not None else requests.GetAssetByUri
-        return self._context.request(build(**which))  # type: ignore[return-value]
+        return self._context.request(build(**selector))  # type: ignore[return-value]
 
     def emit(
         self,
@@ -464,12 +467,12 @@ class Assets:
         if alias is not None:
             body = requests.GetAssetEventByAssetAlias(alias_name=alias, **window)  # type: ignore[arg-type]
         else:
-            _by_name_or_uri(name, uri)
+            _build_asset_selector(name, uri)
             body = requests.GetAssetEventByAsset(name=name, uri=uri, **window)  # type: ignore[arg-type]
         return self._context.request(body)["asset_events"]  # type: ignore[no-any-return]
 
 
-def _by_name_or_uri(name: str | None, uri: str | None) -> dict[str, str]:
+def _build_asset_selector(name: str | None, uri: str | None) -> dict[str, str]:
     if name is not None and uri is None:
         return {"name": name}
     if uri is not None and name is None:
@@ -477,14 +480,14 @@ def _by_name_or_uri(name: str | None, uri: str | None) -> dict[str, str]:
     raise TypeError("specify the asset with exactly one of name= and uri=")
 
 
-def _stored(context: Context, body: Body, default: Any) -> Any:
+def _read_stored_value(context: Context, body: Body, default: Any) -> Any:
     try:
         return context.request(body).get("value")
     except NotFound:
         return default
 
 
-def _expiry(expires: Any) -> str | None:
+def _format_expiry(expires: Any) -> str | None:
     if expires is None:
         return None
     from datetime import timedelta

@@ -26,23 +26,23 @@ def convert(value: Any, hint: Any) -> Any:
         return value
     origin = getattr(hint, "__origin__", None)
     if origin is not None or type(hint).__name__ == "UnionType":
-        return _generic(value, hint, origin)
+        return _convert_generic(value, hint, origin)
     if hint is None or hint is type(None):
-        return _expect(value, type(None))
+        return _check_type(value, type(None))
     if not isinstance(hint, type):
         return value
     if hint is bool or hint is str:
-        return _expect(value, hint)
+        return _check_type(value, hint)
     if hint is int or hint is float:
-        return _number(value, hint)
+        return _convert_number(value, hint)
     reader = _READERS.get(hint)
     if reader is not None:
         loses_time = hint is datetime.date and isinstance(value, datetime.datetime)
         return value if isinstance(value, hint) and not loses_time else reader(value)
-    return _class(value, hint)
+    return _convert_class(value, hint)
 
 
-def _field(name: str, value: Any, hint: Any) -> Any:
+def _convert_field(name: str, value: Any, hint: Any) -> Any:
     try:
         return convert(value, hint)
     except TypeError as error:
@@ -51,7 +51,7 @@ def _field(name: str, value: Any, hint: Any) -> Any:
         raise ValueError(f"{name}: {error}") from error
 
 
-def _expect(value: Any, kind: type) -> Any:
+def _check_type(value: Any, kind: type) -> Any:
     if kind is list and isinstance(value, (tuple, set, frozenset)):
         return list(value)
     if not isinstance(value, kind):
@@ -59,7 +59,7 @@ def _expect(value: Any, kind: type) -> Any:
     return value
 
 
-def _number(value: Any, kind: type) -> Any:
+def _convert_number(value: Any, kind: type) -> Any:
     if isinstance(value, bool) or not isinstance(value, (int, float, decimal.Decimal)):
         raise TypeError(f"expected {kind.__name__}, got {type(value).__name__} {value!r}")
     if kind is int and value != int(value):
@@ -67,26 +67,26 @@ def _number(value: Any, kind: type) -> Any:
     return kind(value)
 
 
-def _timestamp(value: Any) -> datetime.datetime:
-    text = _expect(value, str)
+def _parse_timestamp(value: Any) -> datetime.datetime:
+    text = _check_type(value, str)
     # Before Python 3.11, fromisoformat does not accept "Z".
     return datetime.datetime.fromisoformat(text[:-1] + "+00:00" if text.endswith("Z") else text)
 
 
-def _duration(value: Any) -> datetime.timedelta:
+def _parse_duration(value: Any) -> datetime.timedelta:
     if not isinstance(value, str):
-        return datetime.timedelta(seconds=_number(value, float))
+        return datetime.timedelta(seconds=_convert_number(value, float))
     import re
 
     part = r"(?:(-?[\d.]+(?:e[+-]?\d+)?)%s)?"
-    found = re.fullmatch(f"P{part % 'W'}{part % 'D'}(?:T{part % 'H'}{part % 'M'}{part % 'S'})?", value)
-    if found is None:
+    match = re.fullmatch(f"P{part % 'W'}{part % 'D'}(?:T{part % 'H'}{part % 'M'}{part % 'S'})?", value)
+    if match is None:
         raise ValueError(f"expected a duration such as PT90S, got {value!r}")
-    weeks, days, hours, minutes, seconds = (float(each or 0) for each in found.groups())
+    weeks, days, hours, minutes, seconds = (float(group or 0) for group in match.groups())
     return datetime.timedelta(days, seconds, 0, 0, minutes, hours, weeks)
 
 
-def _decimal(value: Any) -> decimal.Decimal:
+def _parse_decimal(value: Any) -> decimal.Decimal:
     try:
         return decimal.Decimal(str(value))
     except decimal.InvalidOperation as error:
@@ -94,41 +94,41 @@ def _decimal(value: Any) -> decimal.Decimal:
 
 
 _READERS: dict[type, typing.Callable[[Any], Any]] = {
-    datetime.datetime: _timestamp,
-    datetime.date: lambda value: datetime.date.fromisoformat(_expect(value, str)),
-    datetime.time: lambda value: datetime.time.fromisoformat(_expect(value, str)),
-    datetime.timedelta: lambda value: _duration(value),
-    decimal.Decimal: lambda value: _decimal(value),
-    uuid.UUID: lambda value: uuid.UUID(_expect(value, str)),
-    pathlib.Path: lambda value: pathlib.Path(_expect(value, str)),
-    list: lambda value: _expect(value, list),
-    dict: lambda value: _expect(value, dict),
-    tuple: lambda value: tuple(_expect(value, list)),
-    set: lambda value: set(_expect(value, list)),
+    datetime.datetime: _parse_timestamp,
+    datetime.date: lambda value: datetime.date.fromisoformat(_check_type(value, str)),
+    datetime.time: lambda value: datetime.time.fromisoformat(_check_type(value, str)),
+    datetime.timedelta: _parse_duration,
+    decimal.Decimal: _parse_decimal,
+    uuid.UUID: lambda value: uuid.UUID(_check_type(value, str)),
+    pathlib.Path: lambda value: pathlib.Path(_check_type(value, str)),
+    list: lambda value: _check_type(value, list),
+    dict: lambda value: _check_type(value, dict),
+    tuple: lambda value: tuple(_check_type(value, list)),
+    set: lambda value: set(_check_type(value, list)),
 }
 
 
-def _generic(value: Any, hint: Any, origin: Any) -> Any:
+def _convert_generic(value: Any, hint: Any, origin: Any) -> Any:
     arguments = getattr(hint, "__args__", ())
     if origin is typing.Union or origin is None:
-        return _union(value, arguments)
+        return _convert_union(value, arguments)
     if origin is typing.Literal:
         if value not in arguments:
             raise ValueError(f"expected one of {list(arguments)}, got {value!r}")
         return value
-    arguments = [a for a in arguments if not isinstance(a, typing.TypeVar)]
+    arguments = [argument for argument in arguments if not isinstance(argument, typing.TypeVar)]
     if origin is tuple:
-        return _tuple(_expect(value, list), arguments)
+        return _convert_tuple(_check_type(value, list), arguments)
     if isinstance(origin, type) and issubclass(origin, typing.Mapping):
         item = arguments[1] if len(arguments) > 1 else Any
-        return {key: convert(v, item) for key, v in _expect(value, dict).items()}
+        return {key: convert(element, item) for key, element in _check_type(value, dict).items()}
     if isinstance(origin, type) and issubclass(origin, typing.Iterable):
-        items = [convert(v, arguments[0] if arguments else Any) for v in _expect(value, list)]
+        items = [convert(element, arguments[0] if arguments else Any) for element in _check_type(value, list)]
         return origin(items) if origin in (set, frozenset) else items
     return value
 
 
-def _union(value: Any, options: typing.Sequence[Any]) -> Any:
+def _convert_union(value: Any, options: typing.Sequence[Any]) -> Any:
     if value is None and type(None) in options:
         return None
     problems = []
@@ -142,7 +142,7 @@ def _union(value: Any, options: typing.Sequence[Any]) -> Any:
     raise TypeError("; ".join(problems) or f"expected None, got {value!r}")
 
 
-def _tuple(value: list[Any], arguments: typing.Sequence[Any]) -> tuple[Any, ...]:
+def _convert_tuple(value: list[Any], arguments: typing.Sequence[Any]) -> tuple[Any, ...]:
     if not arguments:
         return tuple(value)
     if len(arguments) == 2 and arguments[1] is Ellipsis:
@@ -152,7 +152,7 @@ def _tuple(value: list[Any], arguments: typing.Sequence[Any]) -> tuple[Any, ...]
     return tuple(convert(item, hint) for item, hint in zip(value, arguments))
 
 
-def _class(value: Any, hint: type) -> Any:
+def _convert_class(value: Any, hint: type) -> Any:
     if issubclass(hint, enum.Enum):
         return hint(value)
     fields = getattr(hint, "__dataclass_fields__", None)
@@ -161,8 +161,8 @@ def _class(value: Any, hint: type) -> Any:
         unknown = sorted(set(value) - set(fields))
         if unknown:
             raise TypeError(f"{hint.__name__} has no field {unknown[0]!r}")
-        return hint(**{key: _field(key, item, hints[key]) for key, item in value.items()})
+        return hint(**{key: _convert_field(key, item, hints[key]) for key, item in value.items()})
     if hasattr(hint, "__total__") and isinstance(value, dict):
         hints = typing.get_type_hints(hint)
-        return {key: _field(key, item, hints.get(key, Any)) for key, item in value.items()}
+        return {key: _convert_field(key, item, hints.get(key, Any)) for key, item in value.items()}
     return value

@@ -8,8 +8,8 @@ import json
 import os
 import sys
 
-from airflow_handoff_sdk import options, stored, tasks
-from airflow_handoff_sdk.binding import result_of
+from airflow_handoff_sdk import fragments, options, tasks
+from airflow_handoff_sdk.binding import pull_result
 from airflow_handoff_sdk.errors import SdkError
 from airflow_handoff_sdk.tasks import DAGS, ERROR_COLLECTORS, REGISTRY, Task
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     Body = Dict[str, Any]
     Function = Callable[..., Any]
 
-_HERE = os.path.dirname(__file__)
+_SDK_DIRECTORY = os.path.dirname(__file__)
 #: The description and accepted types of each kind of option.
 _KINDS: dict[str, tuple[str, Any]] = {
     "text": ("a string", str),
@@ -34,9 +34,9 @@ _KINDS: dict[str, tuple[str, Any]] = {
     "moment": ("a date such as 2026-12-24 or 2026-12-24T09:00:00Z", datetime.datetime),
     "assets": ("a list of assets", (list, tuple)),
 }
-_TASK = {**options.TASK, "inlets": ("inlets", "assets"), "outlets": ("outlets", "assets")}
+_TASK_OPTIONS = {**options.TASK, "inlets": ("inlets", "assets"), "outlets": ("outlets", "assets")}
 #: The stack of Dags that are being defined.
-_open: list[Plan] = []
+_plan_stack: list[Plan] = []
 
 
 class Asset:
@@ -50,30 +50,34 @@ class Param:
     """A Dag param with a default value and a JSON schema."""
 
     def __init__(self, default: Any = None, description: str | None = None, **schema: Any) -> None:
-        self.default, self.description, self.schema = default, description, schema
+        self.default = default
+        self.description = description
+        self.schema = schema
 
 
 class Node:
     """A task in a Dag. As an argument it represents its result, and ``a >> b`` adds a dependency."""
 
     def __init__(self, plan: Plan, task_id: str, settings: Body) -> None:
-        self.plan, self.task_id, self.settings = plan, task_id, settings
+        self.plan = plan
+        self.task_id = task_id
+        self.settings = settings
         self.upstream: list[str] = []
         self.bindings: list[Body] = []
         self.expanded: dict[str, Any] = {}
         self.role: Body = {}
 
     def __rshift__(self, other: Any) -> Any:
-        for node in _nodes(other):
-            node.behind(self)
+        for node in _to_nodes(other):
+            node.add_upstream(self)
         return other
 
     def __rrshift__(self, others: Any) -> Node:
-        for other in _nodes(others):
-            self.behind(other)
+        for other in _to_nodes(others):
+            self.add_upstream(other)
         return self
 
-    def behind(self, other: Node) -> None:
+    def add_upstream(self, other: Node) -> None:
         """Add an upstream task."""
         if other.plan is not self.plan:
             raise SdkError(f"{other.task_id} belongs to another Dag")
@@ -92,18 +96,18 @@ class Node:
         self.role.update(is_teardown=True, trigger_rule="all_done_setup_success")
         if on_failure_fail_dagrun is not None:
             self.role["on_failure_fail_dagrun"] = on_failure_fail_dagrun
-        for setup in _nodes(setups):
-            self.behind(setup.as_setup())
+        for setup in _to_nodes(setups):
+            self.add_upstream(setup.as_setup())
         return self
 
     def bind(self, name: str, value: Any) -> None:
         """Add an argument. If the value is a task, it becomes an upstream task."""
         if isinstance(value, (Node, NativeTask)):
-            [node] = _nodes(value)
-            self.behind(node)
+            [node] = _to_nodes(value)
+            self.add_upstream(node)
             self.bindings.append({"name": name, "kind": "xcom", "task_id": node.task_id})
         else:
-            self.bindings.append({"name": name, "kind": "literal", "value": _json(name, value)})
+            self.bindings.append({"name": name, "kind": "literal", "value": _check_json(name, value)})
 
 
 class TaskGroup:
@@ -113,13 +117,13 @@ class TaskGroup:
         self.group_id = _check_id(group_id)
 
     def __enter__(self) -> TaskGroup:
-        plan = _plan()
+        plan = _get_current_plan()
         plan.group = f"{plan.group}{self.group_id}."
         plan.groups.append(plan.group[:-1])
         return self
 
     def __exit__(self, *_: object) -> None:
-        plan = _plan()
+        plan = _get_current_plan()
         plan.group = plan.group[: -len(self.group_id) - 1]
 
 
@@ -128,37 +132,43 @@ class NativeTask:
 
     def __init__(self, function: Function, task_id: str | None, retry_policy: Any, settings: Body) -> None:
         functools.update_wrapper(self, function)
-        self.function, self.retry_policy = function, retry_policy
+        self.function = function
+        self.retry_policy = retry_policy
         self.task_id = task_id or function.__name__
-        self.settings, self.given = settings, {}  # type: Body, Body
+        self.settings = settings
+        self.partial_kwargs: Body = {}
 
     def __call__(self, *args: Any, **kwargs: Any) -> Node:
         """Add a task to the Dag that is being defined."""
-        return self._called(args, {**self.given, **kwargs}, {})
+        return self._add_to_dag(args, {**self.partial_kwargs, **kwargs}, {})
 
-    def _called(self, args: Any, kwargs: Body, lists: Body) -> Node:
+    def _add_to_dag(self, args: Any, kwargs: Body, mapped_kwargs: Body) -> Node:
         import inspect
 
-        plan = _plan()
-        node = Node(plan, plan.free_id(self.task_id), self.settings)
+        plan = _get_current_plan()
+        node = Node(plan, plan.allocate_task_id(self.task_id), self.settings)
         signature = inspect.signature(self.function)
-        data = [p for name, p in signature.parameters.items() if name not in ("ctx", "context")]
+        parameters = [
+            parameter for name, parameter in signature.parameters.items() if name not in ("ctx", "context")
+        ]
         try:
-            given = signature.replace(parameters=data).bind(*args, **kwargs, **lists).arguments
+            arguments = (
+                signature.replace(parameters=parameters).bind(*args, **kwargs, **mapped_kwargs).arguments
+            )
         except TypeError as error:
             raise SdkError(f"{node.task_id}: {error}") from None
-        for each in data:
-            if each.kind is each.VAR_KEYWORD:
-                given.update(given.pop(each.name, {}))
-        for name, value in given.items():
-            if name not in lists:
+        for parameter in parameters:
+            if parameter.kind is parameter.VAR_KEYWORD:
+                arguments.update(arguments.pop(parameter.name, {}))
+        for name, value in arguments.items():
+            if name not in mapped_kwargs:
                 node.bind(name, value)
-        for name, items in lists.items():
+        for name, items in mapped_kwargs.items():
             if isinstance(items, Node):
-                node.behind(items)
+                node.add_upstream(items)
             elif not isinstance(items, (list, tuple, dict)):
                 raise SdkError(f"{name}: expected a list to expand over")
-            node.expanded[name] = items if isinstance(items, Node) else _json(name, items)
+            node.expanded[name] = items if isinstance(items, Node) else _check_json(name, items)
         plan.nodes[node.task_id] = node
         REGISTRY[plan.dag_id, node.task_id] = Task(
             plan.dag_id, node.task_id, self.function, self.retry_policy
@@ -167,22 +177,22 @@ class NativeTask:
 
     def partial(self, **kwargs: Any) -> NativeTask:
         """Set the arguments that all instances of a mapped task share."""
-        made = NativeTask(self.function, self.task_id, self.retry_policy, self.settings)
-        made.given = {**self.given, **kwargs}
-        return made
+        copy = NativeTask(self.function, self.task_id, self.retry_policy, self.settings)
+        copy.partial_kwargs = {**self.partial_kwargs, **kwargs}
+        return copy
 
     def override(self, task_id: str | None = None, **settings: Any) -> NativeTask:
         """Return the same function with other options."""
-        merged = {**self.settings, **_checked(settings, _TASK)}
-        made = NativeTask(self.function, task_id or self.task_id, self.retry_policy, merged)
-        made.given = dict(self.given)
-        return made
+        merged = {**self.settings, **_serialize_options(settings, _TASK_OPTIONS)}
+        copy = NativeTask(self.function, task_id or self.task_id, self.retry_policy, merged)
+        copy.partial_kwargs = dict(self.partial_kwargs)
+        return copy
 
     def expand(self, **kwargs: Any) -> Node:
         """Map the task over a list, or over the cross product of several lists."""
         if not kwargs:
             raise SdkError("expected a list to expand over")
-        return self._called((), self.given, kwargs)
+        return self._add_to_dag((), self.partial_kwargs, kwargs)
 
 
 def task(dag_id: Any = None, task_id: str | None = None, *, retry_policy: Any = None, **settings: Any) -> Any:
@@ -197,7 +207,7 @@ def task(dag_id: Any = None, task_id: str | None = None, *, retry_policy: Any = 
         if settings:
             raise TypeError(f"{sorted(settings)} must be set in the file that defines the Dag")
         return tasks.task(dag_id, task_id, retry_policy=retry_policy)
-    settings = _checked(settings, _TASK)
+    settings = _serialize_options(settings, _TASK_OPTIONS)
     if dag_id is None:
         return lambda function: NativeTask(function, task_id, retry_policy, settings)
     return NativeTask(dag_id, task_id, retry_policy, settings)
@@ -224,17 +234,17 @@ def dag(
         name = function.__name__ if dag_id is None else dag_id
 
         @functools.wraps(function)
-        def make() -> Any:
+        def register_dag() -> Any:
             try:
                 return Plan(name, schedule, timezone, params or {}, settings).define(function, location)
             except Exception as error:
                 if not ERROR_COLLECTORS:
                     raise
                 DAGS.pop(name, None)
-                ERROR_COLLECTORS[-1][name] = SdkError(f"{location}: Dag {name}: {_traceback(error)}")
+                ERROR_COLLECTORS[-1][name] = SdkError(f"{location}: Dag {name}: {_format_traceback(error)}")
                 return None
 
-        return make
+        return register_dag
 
     return decorate if function is None else decorate(function)
 
@@ -247,56 +257,69 @@ class Plan:
             raise TypeError(f"schedule: expected a cron expression, a timedelta or assets, got {schedule!r}")
         if isinstance(schedule, str) and len(schedule.split()) not in (5, 6, 7):
             prefix = f'invalid schedule "{schedule}": expected a cron expression or'
-            _one_of(stored.presets(), schedule, prefix)
-        self.dag_id, self.settings = _check_id(dag_id), _checked(settings, options.DAG)
+            _check_choice(fragments.schedule_presets(), schedule, prefix)
+        self.dag_id = _check_id(dag_id)
+        self.settings = _serialize_options(settings, options.DAG)
         #: The dates without an offset, which the coordinator interprets in the Dag's time zone.
         self.local_dates = [
             name
             for name in ("start_date", "end_date")
-            if settings.get(name) and not _datetime(settings[name]).tzinfo
+            if settings.get(name) and not _parse_datetime(settings[name]).tzinfo
         ]
         #: ``ApprovalOperator`` arguments by task ID.
         self.approvals: Body = {}
         self.location = ""
-        self.schedule, self.timezone = schedule, timezone
-        self.params = {k: v if isinstance(v, Param) else Param(_json(k, v)) for k, v in params.items()}
+        self.schedule = schedule
+        self.timezone = timezone
+        self.params = {
+            name: value if isinstance(value, Param) else Param(_check_json(name, value))
+            for name, value in params.items()
+        }
         self.nodes: dict[str, Node] = {}
-        self.group, self.groups = "", []  # type: str, list[str]
+        self.group = ""
+        self.groups: list[str] = []
 
     def define(self, function: Function, location: str) -> Plan:
         """Call the function that adds the tasks, and register the Dag."""
         self.location = location
-        _open.append(self)
+        _plan_stack.append(self)
         try:
             function()
         finally:
-            _open.pop()
+            _plan_stack.pop()
         self.check()
         if self.dag_id in DAGS:
             raise SdkError(f"duplicate Dag ID {self.dag_id}")
         DAGS[self.dag_id] = self
         return self
 
-    def free_id(self, task_id: str) -> str:
+    def allocate_task_id(self, task_id: str) -> str:
         """Return an unused task ID. As in Airflow, repeated calls get a numeric suffix."""
-        full_id, count = _check_id(self.group + task_id), 0
-        while (full_id if not count else f"{full_id}__{count}") in self.nodes:
+        full_id = _check_id(self.group + task_id)
+        candidate = full_id
+        count = 0
+        while candidate in self.nodes:
             count += 1
-        return full_id if not count else f"{full_id}__{count}"
+            candidate = f"{full_id}__{count}"
+        return candidate
 
     def check(self) -> None:
         """Raise an error for dependency cycles and for conflicts between task and group IDs."""
-        for both in self.nodes.keys() & set(self.groups):
-            raise SdkError(f"a task and a task group have the same ID {both}")
-        left = dict.fromkeys(self.nodes)
-        while free := next((each for each in left if not left.keys() & self.nodes[each].upstream), None):
-            del left[free]
-        if left:
-            raise SdkError(f"a dependency cycle blocks these tasks: {', '.join(left)}")
+        for shared_id in self.nodes.keys() & set(self.groups):
+            raise SdkError(f"a task and a task group have the same ID {shared_id}")
+        blocked = dict(self.nodes)
+        while blocked:
+            ready_ids = [
+                task_id for task_id, node in blocked.items() if blocked.keys().isdisjoint(node.upstream)
+            ]
+            if not ready_ids:
+                raise SdkError(f"a dependency cycle blocks these tasks: {', '.join(blocked)}")
+            for task_id in ready_ids:
+                del blocked[task_id]
 
     # -- while a task runs
 
-    def defaults(self) -> Body:
+    def get_param_defaults(self) -> Body:
         """Return the defaults of the params."""
         return {name: param.default for name, param in self.params.items()}
 
@@ -304,113 +327,137 @@ class Plan:
         """Return whether a task is mapped."""
         return task_id in self.nodes and bool(self.nodes[task_id].expanded)
 
-    def item_of(self, context: Context) -> Body:
+    def get_mapped_arguments(self, context: Context) -> Body:
         """Return the mapped arguments of the current instance. The last list varies fastest."""
-        found, index = {}, context.map_index
+        arguments = {}
+        index = context.map_index
         node = self.nodes.get(context.task_id)
         for name, items in reversed(node.expanded.items() if node else ()):
             if isinstance(items, Node):
-                items = result_of(context, items.task_id)
-            index, at = divmod(index, len(items))
-            found[name] = (list(items.items()) if isinstance(items, dict) else items)[at]
-        return found
+                items = pull_result(context, items.task_id)
+            index, position = divmod(index, len(items))
+            arguments[name] = (list(items.items()) if isinstance(items, dict) else items)[position]
+        return arguments
 
-    def outlets_of(self, task_id: str) -> list[str]:
+    def list_outlets(self, task_id: str) -> list[str]:
         """Return the names of the assets that a task updates."""
         return [asset["__var"]["name"] for asset in self.nodes[task_id].settings.get("outlets", ())]
 
-    def behind(self, task_id: str) -> list[str]:
+    def list_downstream(self, task_id: str) -> list[str]:
         """Return the direct downstream tasks."""
         return [node.task_id for node in self.nodes.values() if task_id in node.upstream]
 
     def tasks_to_skip(self, task_id: str, chosen: Sequence[str]) -> list[str]:
         """Return the direct downstream tasks other than the chosen ones, their descendants and teardowns."""
-        known = self.behind(task_id)
-        unknown = sorted(set(chosen) - set(known))
+        downstream_ids = self.list_downstream(task_id)
+        unknown = sorted(set(chosen) - set(downstream_ids))
         if unknown:
-            raise SdkError(f"cannot follow {unknown}: the direct downstream tasks of {task_id} are {known}")
-        reached, waiting = set(), list(chosen)  # type: set[str], list[str]
-        while waiting:
-            each = waiting.pop()
-            if each not in reached:
-                reached.add(each)
-                waiting += self.behind(each)
-        reached.update(each for each in known if "is_teardown" in self.nodes[each].role)
-        return [each for each in known if each not in reached]
+            raise SdkError(
+                f"cannot follow {unknown}: the direct downstream tasks of {task_id} are {downstream_ids}"
+            )
+        reached: set[str] = set()
+        pending = list(chosen)
+        while pending:
+            other_id = pending.pop()
+            if other_id not in reached:
+                reached.add(other_id)
+                pending += self.list_downstream(other_id)
+        reached.update(other_id for other_id in downstream_ids if "is_teardown" in self.nodes[other_id].role)
+        return [other_id for other_id in downstream_ids if other_id not in reached]
 
     # -- for the Dag processor
 
-    def serialized(self, file: str, relative: str, queue: str) -> Body:
+    def serialize(self, file: str, relative: str, queue: str) -> Body:
         """Return the Dag as Airflow stores it."""
         body: Body = {
             **self.settings,
-            "dag_id": self.dag_id, "fileloc": file, "relative_fileloc": relative, "timezone": self.timezone,
-            "timetable": self._timetable(), "edge_info": {}, "dag_dependencies": list(self._dependencies()),
+            "dag_id": self.dag_id,
+            "fileloc": file,
+            "relative_fileloc": relative,
+            "timezone": self.timezone,
+            "timetable": self._serialize_timetable(),
+            "edge_info": {},
+            "dag_dependencies": list(self._serialize_dependencies()),
             "params": [
-                [name, stored.param(_encoded(param.default), param.description, _encoded(param.schema))]
+                [
+                    name,
+                    fragments.param(
+                        _encode_value(param.default), param.description, _encode_value(param.schema)
+                    ),
+                ]
                 for name, param in self.params.items()
             ],
-            "tasks": [self._task(node, queue) for node in self.nodes.values()],
-            "task_group": self._group(""),
-        }  # fmt: skip
+            "tasks": [self._serialize_task(node, queue) for node in self.nodes.values()],
+            "task_group": self._serialize_group(""),
+        }
         return {"__version": 3, "dag": body}
 
-    def _task(self, node: Node, queue: str) -> Body:
-        chosen = {"queue": queue, **node.settings, **node.role}
-        if chosen.get("wait_for_downstream"):
-            chosen["depends_on_past"] = True  # as in BaseOperator
+    def _serialize_task(self, node: Node, queue: str) -> Body:
+        task_options = {"queue": queue, **node.settings, **node.role}
+        if task_options.get("wait_for_downstream"):
+            task_options["depends_on_past"] = True  # as in BaseOperator
         if node.expanded:
-            chosen = stored.mapped(_encoded(node.expanded), dict(map(_partial, chosen.items())))
-        body = stored.task(node.task_id, "PythonTask", sorted(self.behind(node.task_id)))
+            task_options = fragments.mapped_task(
+                _encode_value(node.expanded), dict(map(_to_partial_kwarg, task_options.items()))
+            )
+        body = fragments.task(node.task_id, "PythonTask", sorted(self.list_downstream(node.task_id)))
         if node.bindings:
             body["_arg_bindings"] = node.bindings
-        return {"__type": "operator", "__var": {**body, **chosen}}
+        return {"__type": "operator", "__var": {**body, **task_options}}
 
-    def _prefix(self, node_id: str) -> str:
+    def _find_group_prefix(self, node_id: str) -> str:
         """Return the ID of the innermost group that contains a task or group, followed by a dot."""
         return max((f"{group}." for group in self.groups if node_id.startswith(f"{group}.")), default="")
 
-    def _group(self, group_id: str) -> Body:
-        def inside(other: str) -> bool:
-            return self._prefix(other)[:-1] == group_id
+    def _serialize_group(self, group_id: str) -> Body:
+        def is_child(child_id: str) -> bool:
+            return self._find_group_prefix(child_id)[:-1] == group_id
 
-        children: Body = {task_id: ["operator", task_id] for task_id in self.nodes if inside(task_id)}
-        for other in self.groups:
-            if inside(other):
-                children[other] = ["taskgroup", self._group(other)]
+        children: Body = {task_id: ["operator", task_id] for task_id in self.nodes if is_child(task_id)}
+        for child_id in self.groups:
+            if is_child(child_id):
+                children[child_id] = ["taskgroup", self._serialize_group(child_id)]
         # Airflow adds the prefix again.
-        return stored.group(group_id[len(self._prefix(group_id)) :] or None, children)
+        return fragments.task_group(group_id[len(self._find_group_prefix(group_id)) :] or None, children)
 
-    def _assets(self) -> list[Asset]:
+    def _list_scheduling_assets(self) -> list[Asset]:
         if isinstance(self.schedule, Asset):
             return [self.schedule]
         return list(self.schedule) if isinstance(self.schedule, (list, tuple)) else []
 
-    def _timetable(self) -> Body:
+    def _serialize_timetable(self) -> Body:
         if isinstance(self.schedule, (Asset, list, tuple)):
-            return stored.updated([stored.awaited(asset.name) for asset in self._assets()])
+            return fragments.asset_timetable(
+                [fragments.asset_condition(asset.name) for asset in self._list_scheduling_assets()]
+            )
         if isinstance(self.schedule, datetime.timedelta):
-            return stored.every(self.schedule.total_seconds())
-        presets = {None: stored.never, "@once": stored.once, "@continuous": stored.continuous}
+            return fragments.delta_timetable(self.schedule.total_seconds())
+        presets = {
+            None: fragments.null_timetable,
+            "@once": fragments.once_timetable,
+            "@continuous": fragments.continuous_timetable,
+        }
         if self.schedule in presets:
             return presets[self.schedule]()
-        return stored.cron(self.schedule, self.timezone)
+        return fragments.cron_timetable(self.schedule, self.timezone)
 
-    def _dependencies(self) -> Iterator[Body]:
+    def _serialize_dependencies(self) -> Iterator[Body]:
         """Yield the edges of Airflow's asset graph."""
-        edges = [("asset", self.dag_id, asset.name) for asset in self._assets()]
-        edges += [(self.dag_id, "asset", name) for task_id in self.nodes for name in self.outlets_of(task_id)]
+        edges = [("asset", self.dag_id, asset.name) for asset in self._list_scheduling_assets()]
+        edges += [
+            (self.dag_id, "asset", name) for task_id in self.nodes for name in self.list_outlets(task_id)
+        ]
         for source, target, name in edges:
-            yield stored.dependency(source, target, name, json.dumps({"name": name, "uri": name}))
+            yield fragments.dependency(source, target, name, json.dumps({"name": name, "uri": name}))
 
 
-def parsed(file: str, relative: str) -> Body:
+def build_parsing_result(file: str, relative: str) -> Body:
     """Return the parsing result for all Dags in this process."""
     # The coordinator passes the queue that is routed to it.
     queue = os.environ.get("AIRFLOW_HANDOFF_QUEUE", "python")
     dags = [
         {
-            "data": plan.serialized(file, relative, queue),
+            "data": plan.serialize(file, relative, queue),
             "location": plan.location,
             "approvals": plan.approvals,
             "local_dates": plan.local_dates,
@@ -423,71 +470,74 @@ def parsed(file: str, relative: str) -> Body:
     return result
 
 
-def answer(request: Body, problem: BaseException | None) -> Body:
+def answer_parse_request(request: Body, load_error: BaseException | None) -> Body:
     """Reply to the Dag processor.
 
-    :param problem: the error from loading the file, which the Airflow UI shows as an import error.
+    :param load_error: the error from loading the file, which the Airflow UI shows as an import error.
     """
     file = request["file"]
     relative = os.path.relpath(file, request["bundle_path"])
     try:
-        if problem is not None:
-            raise problem
-        return parsed(file, relative)
+        if load_error is not None:
+            raise load_error
+        return build_parsing_result(file, relative)
     except BaseException as error:
         return {
-            "type": "DagFileParsingResult", "fileloc": file, "serialized_dags": [],
-            "import_errors": {relative: _traceback(error)},
-        }  # fmt: skip
+            "type": "DagFileParsingResult",
+            "fileloc": file,
+            "serialized_dags": [],
+            "import_errors": {relative: _format_traceback(error)},
+        }
 
 
-def _traceback(error: BaseException) -> str:
+def _format_traceback(error: BaseException) -> str:
     import traceback
 
     trace = error.__traceback__
-    while trace and trace.tb_frame.f_code.co_filename.startswith(_HERE):
+    while trace and trace.tb_frame.f_code.co_filename.startswith(_SDK_DIRECTORY):
         trace = trace.tb_next  # start in the user's code
     return "".join(traceback.format_exception(type(error), error, trace))
 
 
-def _plan() -> Plan:
-    if not _open:
+def _get_current_plan() -> Plan:
+    if not _plan_stack:
         raise SdkError("tasks must be called in a @dag function; for a stub, use @task(dag_id, task_id)")
-    return _open[-1]
+    return _plan_stack[-1]
 
 
-def _nodes(value: Any) -> Sequence[Node]:
+def _to_nodes(value: Any) -> Sequence[Node]:
     """Return one or more tasks as a list."""
-    found = value if isinstance(value, (list, tuple)) else [value]
-    for each in found:
-        if not isinstance(each, Node):
-            name = getattr(each, "task_id", repr(each))
+    nodes = value if isinstance(value, (list, tuple)) else [value]
+    for node in nodes:
+        if not isinstance(node, Node):
+            name = getattr(node, "task_id", repr(node))
             raise SdkError(f"{name} is not a task of the Dag; if it is a task function, call it")
-    return found
+    return nodes
 
 
-def _json(name: str, value: Any) -> Any:
+def _check_json(name: str, value: Any) -> Any:
     from airflow_handoff_sdk.jsonsafe import check
 
     return check(value, name)
 
 
-def _checked(settings: Body, known: dict[str, tuple[str, str]]) -> Body:
+def _serialize_options(settings: Body, known_options: dict[str, tuple[str, str]]) -> Body:
     """Return options as Airflow stores them."""
-    found = {}
+    serialized = {}
     for name, value in settings.items():
-        if name not in known:
+        if name not in known_options:
             import difflib
 
-            near = difflib.get_close_matches(name, known, 1)
-            raise TypeError(f"unknown option {name!r}{f'; did you mean {near[0]}?' if near else ''}")
-        key, kind = known[name]
+            similar_names = difflib.get_close_matches(name, known_options, 1)
+            hint = f"; did you mean {similar_names[0]}?" if similar_names else ""
+            raise TypeError(f"unknown option {name!r}{hint}")
+        key, kind = known_options[name]
         if value is not None:
-            found[key] = _option(name, kind, value)
-    return found
+            serialized[key] = _serialize_option(name, kind, value)
+    return serialized
 
 
-def _datetime(value: Any) -> Any:
+def _parse_datetime(value: Any) -> Any:
     """Parse a string as a datetime. Anything else, including an invalid string, is returned unchanged."""
     try:
         return (
@@ -497,9 +547,9 @@ def _datetime(value: Any) -> Any:
         return value
 
 
-def _option(name: str, kind: str, value: Any) -> Any:
+def _serialize_option(name: str, kind: str, value: Any) -> Any:
     if kind == "moment":
-        value = _datetime(value)
+        value = _parse_datetime(value)
     expected, types = _KINDS[kind]
     if not isinstance(value, types):
         raise TypeError(f"{name}: expected {expected}, got {value!r}")
@@ -508,24 +558,24 @@ def _option(name: str, kind: str, value: Any) -> Any:
     if isinstance(value, datetime.timedelta):
         return value.total_seconds()
     if kind == "assets":
-        return [stored.asset(getattr(asset, "name", asset)) for asset in value]
+        return [fragments.asset(getattr(asset, "name", asset)) for asset in value]
     if name == "trigger_rule":
-        _one_of(stored.rules(), value, f'invalid trigger_rule "{value}": expected')
+        _check_choice(fragments.trigger_rules(), value, f'invalid trigger_rule "{value}": expected')
     return list(value) if kind == "texts" else value
 
 
-def _one_of(known: Sequence[str], value: str, prefix: str) -> None:
-    if value not in known:
-        raise SdkError(f"{prefix} one of {', '.join(known)}")
+def _check_choice(choices: Sequence[str], value: str, prefix: str) -> None:
+    if value not in choices:
+        raise SdkError(f"{prefix} one of {', '.join(choices)}")
 
 
 def _check_id(name: str) -> str:
-    if not name or not all(each.isalnum() or each in "_.-" for each in name):
+    if not name or not all(character.isalnum() or character in "_.-" for character in name):
         raise SdkError(f'invalid ID "{name}": use only letters, digits, dashes, dots and underscores')
     return name
 
 
-def _partial(option: tuple[str, Any]) -> tuple[str, Any]:
+def _to_partial_kwarg(option: tuple[str, Any]) -> tuple[str, Any]:
     """Convert an option for ``partial_kwargs``, which uses the operator's argument names and types."""
     name, value = option
     if name in ("execution_timeout", "retry_delay", "max_retry_delay"):
@@ -533,13 +583,13 @@ def _partial(option: tuple[str, Any]) -> tuple[str, Any]:
     return name.lstrip("_"), value
 
 
-def _encoded(value: Any) -> Any:
+def _encode_value(value: Any) -> Any:
     """Convert a value to Airflow's Dag serialization format, in which every dict is tagged."""
     if isinstance(value, Node):
-        return stored.result(value.task_id)
+        return fragments.xcom_reference(value.task_id)
     if isinstance(value, dict):
-        return {"__type": "dict", "__var": {key: _encoded(item) for key, item in value.items()}}
-    return [_encoded(item) for item in value] if isinstance(value, (list, tuple)) else value
+        return {"__type": "dict", "__var": {key: _encode_value(item) for key, item in value.items()}}
+    return [_encode_value(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
 def branch(function: Any = None, **settings: Any) -> Any:
@@ -551,9 +601,9 @@ def branch(function: Any = None, **settings: Any) -> Any:
     def choose(*args: Any, **kwargs: Any) -> Any:
         from airflow_handoff_sdk.context import current_context
 
-        found = function(*args, **kwargs)
-        current_context().follow(*([found] if isinstance(found, str) else found or []))
-        return found
+        chosen = function(*args, **kwargs)
+        current_context().follow(*([chosen] if isinstance(chosen, str) else chosen or []))
+        return chosen
 
     return task(choose, **settings)
 

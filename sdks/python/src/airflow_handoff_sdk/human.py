@@ -8,7 +8,7 @@ from airflow_handoff_sdk.context import current_context
 from airflow_handoff_sdk.errors import HumanTimeout
 from airflow_handoff_sdk.jsonsafe import check, revive
 from airflow_handoff_sdk.outcomes import Suspend, iso_duration
-from airflow_handoff_sdk.replay import ASKED
+from airflow_handoff_sdk.replay import ASK_METHOD
 from airflow_handoff_sdk.requests import UNSET, AwaitInputTask, CreateHITLDetailPayload
 
 TYPE_CHECKING = False
@@ -87,14 +87,14 @@ def ask_human(
             body=body,
             defaults=UNSET if defaults is None else list(defaults),
             multiple=multiple,
-            params=check(form(params or {}), "params"),
+            params=check(_expand_form_fields(params or {}), "params"),
             assigned_users=[dict(user) for user in assigned_users or ()],  # type: ignore[misc]
         )
     )
     raise Suspend(
         AwaitInputTask(
-            next_method=ASKED,
-            next_kwargs=replay.resume_kwargs(subject, context.next_method, context.next_kwargs),
+            next_method=ASK_METHOD,
+            next_kwargs=replay.build_resume_kwargs(subject, context.next_method, context.next_kwargs),
             timeout=UNSET if timeout is None else iso_duration(timeout),
         )
     )
@@ -109,11 +109,11 @@ def _check_options(options: list[str], defaults: list[str], multiple: bool) -> N
         )
 
 
-def form(params: dict[str, Any]) -> dict[str, Any]:
+def _expand_form_fields(params: dict[str, Any]) -> dict[str, Any]:
     """Return the form fields in the expanded format that the Airflow UI expects."""
     fields = {}
-    for name, given in params.items():
-        long = isinstance(given, dict) and "schema" in given
-        field = dict(given) if long else {"value": given, "schema": {}}
+    for name, value in params.items():
+        is_expanded = isinstance(value, dict) and "schema" in value
+        field = dict(value) if is_expanded else {"value": value, "schema": {}}
         fields[name] = {"value": None, "description": None, **field}
     return fields

@@ -41,7 +41,7 @@ def _walk(value: Any, path: str, depth: int, visit: Any) -> Any:
     if value is None or isinstance(value, str):
         return value
     if not isinstance(value, (dict, list, tuple)):
-        return _number(value, path)
+        return _check_number(value, path)
     if depth == MAX_DEPTH:
         raise NotJsonSafe(f"{path[:40]}...", f"is nested deeper than {MAX_DEPTH} levels, or contains itself")
     if not isinstance(value, dict):
@@ -52,7 +52,7 @@ def _walk(value: Any, path: str, depth: int, visit: Any) -> Any:
     return {key: visit(item, f"{path}.{key}", depth + 1) for key, item in value.items()}
 
 
-def _number(value: Any, path: str) -> Any:
+def _check_number(value: Any, path: str) -> Any:
     if isinstance(value, int):
         if not -(1 << 63) <= value < 1 << 64:
             raise NotJsonSafe(path, f"is an integer of more than 64 bits: {value}")

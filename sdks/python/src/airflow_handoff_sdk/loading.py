@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 MAGIC = b"AFBNDL01"
-TRAILER = 64
+TRAILER_SIZE = 64
 
 
 def load(target: str) -> Any:
@@ -23,7 +23,7 @@ def load(target: str) -> Any:
         return importlib.import_module(target)
     path = os.path.abspath(target)
     name = os.path.splitext(os.path.basename(path))[0].replace("-", "_").replace(".", "_")
-    if in_standard_library(name):  # A program such as numbers.py must not hide that module.
+    if is_in_standard_library(name):  # A program such as numbers.py must not hide that module.
         name += "_tasks"
         sys.path.append(os.path.dirname(path))
     else:
@@ -41,22 +41,26 @@ def load(target: str) -> Any:
     return module
 
 
-def in_standard_library(name: str) -> bool:
+def is_in_standard_library(name: str) -> bool:
     """Return whether the standard library has a module of this name."""
     path = os.path.join(os.path.dirname(os.__file__), name)
-    known = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # Python 3.10 and later
-    return name in known or os.path.isfile(f"{path}.py") or os.path.isfile(os.path.join(path, "__init__.py"))
+    module_names = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # Python 3.10 and later
+    return (
+        name in module_names
+        or os.path.isfile(f"{path}.py")
+        or os.path.isfile(os.path.join(path, "__init__.py"))
+    )
 
 
-def source_of(data: bytes) -> bytes:
+def extract_source(data: bytes) -> bytes:
     """Return the source region of a bundle.
 
     :raises ValueError: if ``data`` is not a bundle.
     """
-    if len(data) < TRAILER or data[-8:] != MAGIC:
+    if len(data) < TRAILER_SIZE or data[-8:] != MAGIC:
         raise ValueError("the file is neither a Python file nor an AFBNDL01 bundle")
     source_len = int.from_bytes(data[-64:-60], "little")
-    end = len(data) - TRAILER - int.from_bytes(data[-60:-56], "little")
+    end = len(data) - TRAILER_SIZE - int.from_bytes(data[-60:-56], "little")
     if end - source_len < 0:
         raise ValueError("invalid bundle: its trailer declares regions larger than the file")
     return data[end - source_len : end]
@@ -70,14 +74,14 @@ def load_bundle(path: str, name: str) -> ModuleType:
     if os.path.isdir(path):
         sys.path.insert(0, path)
         path = os.path.join(path, "__main__.py")
-        code = compile(read(path), path, "exec")
+        code = compile(read_file(path), path, "exec")
     elif path.endswith(".pyz"):
         from zipimport import zipimporter
 
         sys.path.insert(0, path)
         code = zipimporter(path).get_code("__main__")
     else:
-        code = compile(source_of(read(path)), path, "exec")
+        code = compile(extract_source(read_file(path)), path, "exec")
     module = ModuleType(name)
     module.__file__ = path
     sys.modules[name] = module
@@ -85,7 +89,7 @@ def load_bundle(path: str, name: str) -> ModuleType:
     return module
 
 
-def read(path: str) -> bytes:
+def read_file(path: str) -> bytes:
     """Return the bytes of a file."""
     with open(path, "rb") as file:
         return file.read()

@@ -48,23 +48,23 @@ _RESERVED = frozenset(
 )
 
 
-def thresholds(environ: dict[str, str]) -> tuple[int, dict[str, int]]:
+def read_thresholds(environ: dict[str, str]) -> tuple[int, dict[str, int]]:
     """Return the global log level and the levels of individual loggers.
 
     :param environ: provides ``AIRFLOW__LOGGING__LOGGING_LEVEL`` and ``AIRFLOW__LOGGING__NAMESPACE_LEVELS``.
         Invalid entries are ignored.
     """
-    overall = level_number(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
-    single = {}
+    root_level = parse_level(environ.get("AIRFLOW__LOGGING__LOGGING_LEVEL", ""))
+    logger_levels = {}
     for item in environ.get("AIRFLOW__LOGGING__NAMESPACE_LEVELS", "").replace(",", " ").split():
         name, _, level = item.partition("=")
-        number = level_number(level)
+        number = parse_level(level)
         if name and number is not None:
-            single[name] = number
-    return logging.INFO if overall is None else overall, single
+            logger_levels[name] = number
+    return logging.INFO if root_level is None else root_level, logger_levels
 
 
-def level_number(text: str) -> int | None:
+def parse_level(text: str) -> int | None:
     """Parse a level name or number. Return ``None`` if it is invalid."""
     text = text.strip().lower()
     if text.isdecimal():
@@ -72,10 +72,10 @@ def level_number(text: str) -> int | None:
     return 0 if text == "notset" else _NUMBERS.get(text)
 
 
-def level_name(number: int) -> str:
+def get_level_name(number: int) -> str:
     """Return the nearest level that Airflow knows."""
-    for least, name in _LEVELS:
-        if number >= least:
+    for minimum, name in _LEVELS:
+        if number >= minimum:
             return name
     return "debug"
 
@@ -88,7 +88,7 @@ class WireHandler(logging.Handler):
 
     def __init__(self) -> None:
         super().__init__()
-        self.overall, self.single = thresholds(dict(os.environ))
+        self.root_level, self.logger_levels = read_thresholds(dict(os.environ))
         self._sock: socket.socket | None = None
         #: Pending lines, each with the number of bytes that each call sent.
         self._lines: list[tuple[bytes, list[int]]] = []
@@ -108,33 +108,33 @@ class WireHandler(logging.Handler):
         finally:
             self.release()
 
-    def wants(self, record: logging.LogRecord) -> bool:
+    def is_enabled(self, record: logging.LogRecord) -> bool:
         """Return whether a record's level is enabled for its logger."""
         name = record.name
-        while self.single:
-            if name in self.single:
-                return record.levelno >= self.single[name]
+        while self.logger_levels:
+            if name in self.logger_levels:
+                return record.levelno >= self.logger_levels[name]
             name, dot, _ = name.rpartition(".")
             if not dot:
                 break
-        return record.levelno >= self.overall
+        return record.levelno >= self.root_level
 
     def emit(self, record: logging.LogRecord) -> None:
         """Send or buffer one record."""
         try:
-            if not self.wants(record):
+            if not self.is_enabled(record):
                 return
-            line = to_line(record)
+            line = format_line(record)
             if os.getpid() != self._pid:
                 # On the shared socket, a forked child's output could interleave with its parent's.
-                _to_stderr(line)
+                _write_to_stderr(line)
                 return
             self._lines.append((line, []))
             self._send()
         except Exception:  # a log record never fails the task
             self.handleError(record)
 
-    def give_up(self) -> None:
+    def fall_back_to_stderr(self) -> None:
         """Write buffered and later records to stderr, because the socket is unavailable."""
         self._ended = True
         self.flush()
@@ -172,21 +172,21 @@ class WireHandler(logging.Handler):
                 self._sock = sock = None
                 self._ended = True
         if sock is None:
-            _to_stderr(line)
+            _write_to_stderr(line)
 
 
-def _to_stderr(data: bytes) -> None:
+def _write_to_stderr(data: bytes) -> None:
     sys.stderr.write(data.decode("utf-8", "replace"))
 
 
-def to_line(record: logging.LogRecord) -> bytes:
+def format_line(record: logging.LogRecord) -> bytes:
     """Return the JSON line of a record, its newline included."""
     seconds = int(record.created)
     stamp = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
     micros = int((record.created - seconds) * 1000000)
     fields: dict[str, Any] = {
         "timestamp": f"{stamp}.{micros:06d}Z",
-        "level": level_name(record.levelno),
+        "level": get_level_name(record.levelno),
         "logger": record.name,
         "event": record.getMessage(),
         "filename": record.filename,
@@ -196,22 +196,22 @@ def to_line(record: logging.LogRecord) -> bytes:
         if key not in _STANDARD:
             fields[f"{key}_" if key in _RESERVED else key] = value
     if record.exc_info and record.exc_info[0] is not None:
-        fields["exception"] = exception_chain(record.exc_info[1])
+        fields["exception"] = build_exception_chain(record.exc_info[1])
     if record.stack_info:
         fields["stack"] = record.stack_info
-    return _dump(fields)
+    return _encode_fields(fields)
 
 
-def _dump(fields: dict[str, Any]) -> bytes:
+def _encode_fields(fields: dict[str, Any]) -> bytes:
     try:
         text = json.dumps(fields, ensure_ascii=False, allow_nan=False, default=repr)
     except (ValueError, TypeError, RecursionError):
-        text = json.dumps({k: _plain(v) for k, v in fields.items()}, ensure_ascii=False)
+        text = json.dumps({key: _to_json_value(value) for key, value in fields.items()}, ensure_ascii=False)
     # A lone surrogate would make the line unreadable for the supervisor.
     return text.encode("utf-8", "replace") + b"\n"
 
 
-def _plain(value: Any) -> Any:
+def _to_json_value(value: Any) -> Any:
     try:
         json.dumps(value, allow_nan=False)
     except (ValueError, TypeError, RecursionError):
@@ -219,7 +219,7 @@ def _plain(value: Any) -> Any:
     return value
 
 
-def exception_chain(error: BaseException | None) -> list[dict[str, Any]]:
+def build_exception_chain(error: BaseException | None) -> list[dict[str, Any]]:
     """Return an exception and its causes in the shape that Airflow's log page shows."""
     chain: list[dict[str, Any]] = []
     is_cause = False
@@ -252,7 +252,7 @@ def install() -> WireHandler:
     handler = WireHandler()
     root = logging.getLogger()
     root.addHandler(handler)
-    root.setLevel(handler.overall)
-    for name, level in handler.single.items():
+    root.setLevel(handler.root_level)
+    for name, level in handler.logger_levels.items():
         logging.getLogger(name).setLevel(level)
     return handler

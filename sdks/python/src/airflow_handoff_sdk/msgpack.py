@@ -73,7 +73,7 @@ def _pack(value: Any, put: Callable[[bytes], None], depth: int) -> None:
         if size < 32:
             put(_BYTES[0xA0 | size] + data)
         else:
-            put(b"\xd9" + _BYTES[size] if size < 256 else _head(size, 0xA0, 32, 0xDA))
+            put(b"\xd9" + _BYTES[size] if size < 256 else _pack_header(size, 0xA0, 32, 0xDA))
             put(data)
     elif kind is int:
         if -32 <= value < 128:
@@ -94,12 +94,12 @@ def _pack_container(value: Any, put: Callable[[bytes], None], depth: int) -> Non
     if depth > MAX_DEPTH:
         raise TypeError(f"the value is nested deeper than {MAX_DEPTH} levels, or contains itself")
     if isinstance(value, dict):
-        put(_head(len(value), 0x80, 16, 0xDE))
+        put(_pack_header(len(value), 0x80, 16, 0xDE))
         for key, item in value.items():
             _pack(key, put, depth + 1)
             _pack(item, put, depth + 1)
     elif isinstance(value, (list, tuple)):
-        put(_head(len(value), 0x90, 16, 0xDC))
+        put(_pack_header(len(value), 0x90, 16, 0xDC))
         for item in value:
             _pack(item, put, depth + 1)
     elif isinstance(value, (bytes, bytearray, memoryview)):
@@ -124,7 +124,7 @@ def _pack_rare(value: Any, put: Callable[[bytes], None], depth: int) -> None:
     raise TypeError(f"cannot encode the type {type(value).__name__}: {value!r}")
 
 
-def _head(size: int, fix: int, limit: int, wide: int) -> bytes:
+def _pack_header(size: int, fix: int, limit: int, wide: int) -> bytes:
     if size < limit:
         return _BYTES[fix | size]
     if size <= 0xFFFF:
@@ -198,7 +198,7 @@ def _pack_timestamp(value: datetime) -> bytes:
     return _T96.pack(nanoseconds, seconds)
 
 
-def unpackb(data: bytes, at: int = 0, end: int | None = None) -> Any:
+def unpackb(data: bytes, offset: int = 0, end: int | None = None) -> Any:
     """Decode ``data[at:end]``, which must contain exactly one value.
 
     :raises WireError: with the offset of the invalid data.
@@ -207,12 +207,12 @@ def unpackb(data: bytes, at: int = 0, end: int | None = None) -> Any:
     if _package is not None:
         try:
             return _package.unpackb(
-                memoryview(data)[at:size], ext_hook=Ext, raw=False, strict_map_key=False, timestamp=3
+                memoryview(data)[offset:size], ext_hook=Ext, raw=False, strict_map_key=False, timestamp=3
             )
         except Exception:  # noqa: S110
             pass
     try:
-        value, found = _unpack(data, at, 0)
+        value, found = _unpack(data, offset, 0)
     except (IndexError, StructError) as error:
         raise WireError(f"the MessagePack data is truncated after {size} bytes") from error
     except UnicodeDecodeError as error:
@@ -229,86 +229,88 @@ _NUMBERS = {
 _WIDTHS = {0: (Struct(">B"), 1), 1: (_U16, 2), 2: (_U32, 4)}
 
 
-def _unpack(data: bytes, at: int, depth: int) -> tuple[Any, int]:
+def _unpack(data: bytes, offset: int, depth: int) -> tuple[Any, int]:
     """Return the value at an offset and its end offset, which is beyond the data if it is truncated."""
-    byte = data[at]
-    at += 1
+    byte = data[offset]
+    offset += 1
     if byte < 0x80:
-        return byte, at
+        return byte, offset
     if byte < 0x90:
-        return _map(data, at, byte & 15, depth)
+        return _unpack_map(data, offset, byte & 15, depth)
     if byte < 0xA0:
-        return _array(data, at, byte & 15, depth)
+        return _unpack_array(data, offset, byte & 15, depth)
     if byte < 0xC0:
-        end = at + byte - 0xA0
-        return data[at:end].decode(), end
+        end = offset + byte - 0xA0
+        return data[offset:end].decode(), end
     if byte == 0xC0:
-        return None, at
+        return None, offset
     if byte in _NUMBERS:
         layout, width = _NUMBERS[byte]
-        return layout.unpack_from(data, at)[0], at + width
+        return layout.unpack_from(data, offset)[0], offset + width
     if byte in (0xC2, 0xC3):
-        return byte == 0xC3, at
+        return byte == 0xC3, offset
     if byte >= 0xE0:
-        return byte - 256, at
+        return byte - 256, offset
     if byte == 0xC1:
-        raise WireError(f"invalid marker c1 at offset {at - 1}")
-    return _unpack_sized(data, at, byte, depth)
+        raise WireError(f"invalid marker c1 at offset {offset - 1}")
+    return _unpack_sized(data, offset, byte, depth)
 
 
-def _unpack_sized(data: bytes, at: int, byte: int, depth: int) -> tuple[Any, int]:
+def _unpack_sized(data: bytes, offset: int, byte: int, depth: int) -> tuple[Any, int]:
     if 0xD4 <= byte <= 0xD8:
-        return _ext(data, at, 1 << (byte - 0xD4))
+        return _unpack_ext(data, offset, 1 << (byte - 0xD4))
     base = next(b for b in (0xDE, 0xDC, 0xD9, 0xC7, 0xC4) if byte >= b)
     layout, width = _WIDTHS[byte - base + (1 if base >= 0xDC else 0)]
-    size = layout.unpack_from(data, at)[0]
-    at += width
+    size = layout.unpack_from(data, offset)[0]
+    offset += width
     if base == 0xD9:
-        return data[at : at + size].decode(), at + size
+        return data[offset : offset + size].decode(), offset + size
     if base == 0xC4:
-        return data[at : at + size], at + size
+        return data[offset : offset + size], offset + size
     if base == 0xC7:
-        return _ext(data, at, size)
-    return _map(data, at, size, depth) if base == 0xDE else _array(data, at, size, depth)
+        return _unpack_ext(data, offset, size)
+    return (
+        _unpack_map(data, offset, size, depth) if base == 0xDE else _unpack_array(data, offset, size, depth)
+    )
 
 
-def _array(data: bytes, at: int, size: int, depth: int) -> tuple[list[Any], int]:
+def _unpack_array(data: bytes, offset: int, size: int, depth: int) -> tuple[list[Any], int]:
     if depth > MAX_DEPTH:
-        raise WireError(f"nested deeper than {MAX_DEPTH} levels at offset {at}")
+        raise WireError(f"nested deeper than {MAX_DEPTH} levels at offset {offset}")
     items = []
     for _ in range(size):
-        item, at = _unpack(data, at, depth + 1)
+        item, offset = _unpack(data, offset, depth + 1)
         items.append(item)
-    return items, at
+    return items, offset
 
 
-def _map(data: bytes, at: int, size: int, depth: int) -> tuple[dict[Any, Any], int]:
+def _unpack_map(data: bytes, offset: int, size: int, depth: int) -> tuple[dict[Any, Any], int]:
     if depth > MAX_DEPTH:
-        raise WireError(f"nested deeper than {MAX_DEPTH} levels at offset {at}")
+        raise WireError(f"nested deeper than {MAX_DEPTH} levels at offset {offset}")
     items = {}
     for _ in range(size):
-        start = at
-        byte = data[at]
+        start = offset
+        byte = data[offset]
         if 0xA0 <= byte < 0xC0:  # inlined for speed, because nearly all keys are short strings
-            at += byte - 0x9F
-            key: Any = data[start + 1 : at].decode()
+            offset += byte - 0x9F
+            key: Any = data[start + 1 : offset].decode()
         else:
-            key, at = _unpack(data, at, depth + 1)
-        value, at = _unpack(data, at, depth + 1)
+            key, offset = _unpack(data, offset, depth + 1)
+        value, offset = _unpack(data, offset, depth + 1)
         try:
             items[key] = value
         except TypeError as error:
             raise WireError(f"unhashable map key at offset {start}") from error
-    return items, at
+    return items, offset
 
 
-def _ext(data: bytes, at: int, size: int) -> tuple[Any, int]:
-    code = _I8.unpack_from(data, at)[0]
-    body = data[at + 1 : at + 1 + size]
-    return (_timestamp(body, at) if code == -1 else Ext(code, body)), at + 1 + size
+def _unpack_ext(data: bytes, offset: int, size: int) -> tuple[Any, int]:
+    code = _I8.unpack_from(data, offset)[0]
+    body = data[offset + 1 : offset + 1 + size]
+    return (_unpack_timestamp(body, offset) if code == -1 else Ext(code, body)), offset + 1 + size
 
 
-def _timestamp(body: bytes, at: int) -> datetime:
+def _unpack_timestamp(body: bytes, offset: int) -> datetime:
     from datetime import datetime, timedelta, timezone
 
     if len(body) == 4:
@@ -319,9 +321,9 @@ def _timestamp(body: bytes, at: int) -> datetime:
     elif len(body) == 12:
         nanoseconds, seconds = _T96.unpack(body)
     else:
-        raise WireError(f"invalid timestamp of {len(body)} bytes at offset {at}")
+        raise WireError(f"invalid timestamp of {len(body)} bytes at offset {offset}")
     epoch = datetime(1970, 1, 1, tzinfo=timezone.utc)
     try:
         return epoch + timedelta(seconds=seconds, microseconds=nanoseconds // 1000)
     except OverflowError as error:
-        raise WireError(f"the timestamp at offset {at} is outside the years 1 to 9999") from error
+        raise WireError(f"the timestamp at offset {offset} is outside the years 1 to 9999") from error

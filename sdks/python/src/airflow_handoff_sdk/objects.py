@@ -10,7 +10,7 @@ from typing import Any, Callable, Dict
 from uuid import UUID
 
 
-def _envelope(name: str, version: int, data: Any) -> dict[str, Any]:
+def _build_envelope(name: str, version: int, data: Any) -> dict[str, Any]:
     return {"__classname__": name, "__version__": version, "__data__": data}
 
 
@@ -23,8 +23,8 @@ def _read_datetime(data: Any) -> Any:
 def _write_datetime(value: datetime) -> Any:
     if value.utcoffset() is None:
         raise TypeError("is a datetime without a time zone")
-    utc = _envelope("builtins.tuple", 1, ["UTC", "pendulum.tz.timezone.FixedTimezone", 1, True])
-    return _envelope("datetime.datetime", 2, {"timestamp": value.timestamp(), "tz": utc})
+    utc = _build_envelope("builtins.tuple", 1, ["UTC", "pendulum.tz.timezone.FixedTimezone", 1, True])
+    return _build_envelope("datetime.datetime", 2, {"timestamp": value.timestamp(), "tz": utc})
 
 
 _READERS: dict[str, Callable[[Any], Any]] = {
@@ -41,13 +41,13 @@ _READERS: dict[str, Callable[[Any], Any]] = {
 }
 _WRITERS: dict[type, Callable[[Any], Any]] = {
     datetime: _write_datetime,
-    date: lambda value: _envelope("datetime.date", 2, value.isoformat()),
-    timedelta: lambda value: _envelope("datetime.timedelta", 2, value.total_seconds()),
+    date: lambda value: _build_envelope("datetime.date", 2, value.isoformat()),
+    timedelta: lambda value: _build_envelope("datetime.timedelta", 2, value.total_seconds()),
     # Airflow writes a Decimal as a float but also reads a string, which keeps every digit.
-    Decimal: lambda value: _envelope("decimal.Decimal", 1, str(value)),
-    UUID: lambda value: _envelope("uuid.UUID", 1, str(value)),
-    set: lambda value: _envelope("builtins.set", 1, list(value)),
-    frozenset: lambda value: _envelope("builtins.frozenset", 1, list(value)),
+    Decimal: lambda value: _build_envelope("decimal.Decimal", 1, str(value)),
+    UUID: lambda value: _build_envelope("uuid.UUID", 1, str(value)),
+    set: lambda value: _build_envelope("builtins.set", 1, list(value)),
+    frozenset: lambda value: _build_envelope("builtins.frozenset", 1, list(value)),
     enum.Enum: lambda value: value.value,
 }
 

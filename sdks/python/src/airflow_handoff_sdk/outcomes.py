@@ -102,7 +102,7 @@ def defer(
     raise Suspend(
         DeferTask(
             classpath=trigger,
-            trigger_kwargs=check(_for_trigger(trigger_kwargs or {}), "trigger_kwargs"),
+            trigger_kwargs=check(_encode_for_trigger(trigger_kwargs or {}), "trigger_kwargs"),
             next_method=resume,
             next_kwargs=check(kwargs or {}, "kwargs"),
             trigger_timeout=UNSET if timeout is None else iso_duration(timeout),
@@ -110,12 +110,12 @@ def defer(
     )
 
 
-def _for_trigger(value: Any) -> Any:
+def _encode_for_trigger(value: Any) -> Any:
     """Return a value with its datetimes and timedeltas in the form that Airflow's triggerer reads."""
     if isinstance(value, dict):
-        return {key: _for_trigger(item) for key, item in value.items()}
+        return {key: _encode_for_trigger(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_for_trigger(item) for item in value]
+        return [_encode_for_trigger(item) for item in value]
     if hasattr(value, "total_seconds"):
         return {"__type": "timedelta", "__var": value.total_seconds()}
     if hasattr(value, "utcoffset") and hasattr(value, "timestamp"):
@@ -136,6 +136,8 @@ def reschedule(when: datetime | Duration) -> NoReturn:
 
     from airflow_handoff_sdk.requests import RescheduleTask
 
-    present = now()
-    timestamp: Any = when if hasattr(when, "utcoffset") else present + timedelta(seconds=seconds(when))
-    raise Suspend(RescheduleTask(reschedule_date=iso_timestamp(timestamp), end_date=iso_timestamp(present)))
+    current_time = now()
+    timestamp: Any = when if hasattr(when, "utcoffset") else current_time + timedelta(seconds=seconds(when))
+    raise Suspend(
+        RescheduleTask(reschedule_date=iso_timestamp(timestamp), end_date=iso_timestamp(current_time))
+    )

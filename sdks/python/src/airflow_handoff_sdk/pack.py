@@ -14,16 +14,18 @@ from __future__ import annotations
 import os
 import sys
 
-from airflow_handoff_sdk.loading import MAGIC, load, read
+from airflow_handoff_sdk.loading import MAGIC, load, read_file
 
 ARCHIVE_MANIFEST = "airflow-metadata.yaml"
+#: The oldest schema with native Dags. Airflow 3.4.0 would refuse a bundle that requires a later one.
+_NATIVE_DAG_SCHEMA = "2026-10-30"
 _LAUNCHER = b"""#!/bin/sh
 exec "${AIRFLOW_HANDOFF_PYTHON:-python3}" -m airflow_handoff_sdk.run "$0" "$@"
 exit 127
 """
 
 
-def manifest(source: str) -> str:
+def render_manifest(source: str) -> str:
     """Return the YAML manifest of the tasks that are registered in this process.
 
     :param source: the display name of the source.
@@ -32,10 +34,9 @@ def manifest(source: str) -> str:
 
     from airflow_handoff_sdk import __version__
     from airflow_handoff_sdk.requests import OLDEST_SCHEMA_VERSION, SCHEMA_VERSION
-    from airflow_handoff_sdk.tasks import DAGS, by_dag
+    from airflow_handoff_sdk.tasks import DAGS, group_tasks_by_dag
 
-    # Native Dags require Airflow 3.4, and task arguments require its schema.
-    schema = SCHEMA_VERSION if DAGS else OLDEST_SCHEMA_VERSION
+    schema = _NATIVE_DAG_SCHEMA if DAGS else OLDEST_SCHEMA_VERSION
     lines = [
         'airflow_bundle_metadata_version: "1.0"',
         "sdk:",
@@ -46,15 +47,15 @@ def manifest(source: str) -> str:
         f"source: {json.dumps(source)}",
         *([f"entrypoint_path: {json.dumps(source)}"] if DAGS else []),
         *(["approvals: true"] if any(dag.approvals for dag in DAGS.values()) else []),
-        "dags:" if by_dag() else "dags: {}",
+        "dags:" if group_tasks_by_dag() else "dags: {}",
     ]
-    for dag_id, tasks in by_dag().items():
+    for dag_id, tasks in group_tasks_by_dag().items():
         lines += [f"  {json.dumps(dag_id)}:", "    tasks:"]
         lines += [f"      - {json.dumps(task_id)}" for task_id in tasks]
     return "\n".join(lines) + "\n"
 
 
-def bundle(source: bytes, metadata: str) -> bytes:
+def pack_executable(source: bytes, metadata: str) -> bytes:
     """Return the bytes of an executable bundle; the digests of its parts are recorded in it."""
     from hashlib import sha256
 
@@ -65,27 +66,28 @@ def bundle(source: bytes, metadata: str) -> bytes:
             region = f'offset: 0, length: {len(source)}, sha256: "{digest}"'
             body += f"sources:\n  - {{path: {line[17:]}, {region}}}\n".encode()
     body += b"# manifest-sha256: " + sha256(body).hexdigest().encode() + b"\n"
-    sizes = b"".join(n.to_bytes(4, "little") for n in (len(source), len(body), 1))
+    sizes = b"".join(size.to_bytes(4, "little") for size in (len(source), len(body), 1))
     return _LAUNCHER + source + body + sizes + sha256(_LAUNCHER).digest() + bytes(12) + MAGIC
 
 
-def script(source: bytes, metadata: str) -> bytes:
+def pack_script(source: bytes, metadata: str) -> bytes:
     """Insert the manifest into a source file as a comment, after any shebang and coding line."""
     from base64 import b64encode
 
     # A byte order mark is only allowed in front, and UTF-8 is the default without it.
     lines = source[3:].splitlines(True) if source.startswith(b"\xef\xbb\xbf") else source.splitlines(True)
-    at = 0
-    while at < min(2, len(lines)) and (
-        lines[at].startswith(b"#!") or (lines[at].lstrip().startswith(b"#") and b"coding" in lines[at])
+    position = 0
+    while position < min(2, len(lines)) and (
+        lines[position].startswith(b"#!")
+        or (lines[position].lstrip().startswith(b"#") and b"coding" in lines[position])
     ):
-        at += 1
+        position += 1
     comment = b"# airflowMetadata=" + b64encode(metadata.encode()) + b"\n"
     retained = [line for line in lines if not line.startswith(b"# airflowMetadata=")]
-    return b"".join([*retained[:at], comment, *retained[at:]])
+    return b"".join([*retained[:position], comment, *retained[position:]])
 
 
-def archive(folder: str, metadata: str) -> bytes:
+def pack_archive(folder: str, metadata: str) -> bytes:
     """Return the Python files of a folder, and its manifest, as a zip archive."""
     import io
     from zipfile import ZIP_DEFLATED, ZipFile
@@ -125,11 +127,13 @@ def main(argv: list[str] | None = None) -> int:
             "or call the @dag function\n"
         )
         return 1
-    metadata = manifest(os.path.basename(os.path.normpath(options.tasks)))
+    metadata = render_manifest(os.path.basename(os.path.normpath(options.tasks)))
     if os.path.isdir(options.tasks):
-        data = archive(options.tasks, metadata)
+        data = pack_archive(options.tasks, metadata)
+    elif options.output.endswith(".py"):
+        data = pack_script(read_file(options.tasks), metadata)
     else:
-        data = (script if options.output.endswith(".py") else bundle)(read(options.tasks), metadata)
+        data = pack_executable(read_file(options.tasks), metadata)
     with open(options.output, "wb") as file:
         file.write(data)
     if data.startswith(_LAUNCHER):

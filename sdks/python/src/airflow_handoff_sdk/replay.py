@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 #: The ``next_method`` of a task that is awaiting input.
-ASKED = "handoff_sdk.ask_human"
+ASK_METHOD = "handoff_sdk.ask_human"
 _ANSWERS = "handoff_sdk_answers"
 _SUBJECT = "handoff_sdk_subject"
 _RESUME = "handoff_sdk_resume"
@@ -22,13 +22,13 @@ class Replay:
         self.answers: list[dict[str, Any]] = []
         self.used = 0
         #: The name and arguments of the resume function that asked, if any.
-        self.asker: tuple[str, dict[str, Any]] | None = None
-        if next_method == ASKED and isinstance(next_kwargs, dict):
+        self.asking_function: tuple[str, dict[str, Any]] | None = None
+        if next_method == ASK_METHOD and isinstance(next_kwargs, dict):
             self.answers = list(next_kwargs.get(_ANSWERS) or ())
             event = next_kwargs.get("event") or {}
             self.answers.append({"subject": next_kwargs.get(_SUBJECT), "event": event})
             if _RESUME in next_kwargs:
-                self.asker = (next_kwargs[_RESUME]["name"], next_kwargs[_RESUME]["kwargs"])
+                self.asking_function = (next_kwargs[_RESUME]["name"], next_kwargs[_RESUME]["kwargs"])
 
     def next(self, subject: str) -> dict[str, Any] | None:
         """Return the event of the next answer, or ``None`` if the question is new."""
@@ -43,7 +43,7 @@ class Replay:
         self.used += 1
         return answer["event"]  # type: ignore[no-any-return]
 
-    def resume_kwargs(
+    def build_resume_kwargs(
         self, subject: str, method: str | None, kwargs: dict[str, Any] | None
     ) -> dict[str, Any]:
         """Return the ``next_kwargs`` for a new question.
@@ -51,6 +51,6 @@ class Replay:
         :param method: the resume function that is running with ``kwargs``, if any.
         """
         state: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject}
-        if method is not None and method != ASKED:
+        if method is not None and method != ASK_METHOD:
             state[_RESUME] = {"name": method, "kwargs": kwargs or {}}
         return state

@@ -27,30 +27,33 @@ _SUSPENDING = ("DeferTask", "AwaitInputTask", "RescheduleTask")
 
 def main(argv: list[str] | None = None) -> int:
     """Run one task and return the exit code of the process."""
-    target, options = _arguments(sys.argv[1:] if argv is None else argv)
-    printed = {"airflow-metadata", "airflow-dags"} & set(options)
-    if target is None or not (printed or {"comm", "logs"} <= set(options)):
+    target, options = _parse_arguments(sys.argv[1:] if argv is None else argv)
+    print_options = {"airflow-metadata", "airflow-dags"} & set(options)
+    if target is None or not (print_options or {"comm", "logs"} <= set(options)):
         sys.stderr.write(_USAGE + "\n")
         return 2
     if "airflow-metadata" in options:
-        from airflow_handoff_sdk.pack import manifest
+        from airflow_handoff_sdk.pack import render_manifest
 
         load(target)
-        sys.stdout.write(manifest(os.path.basename(target)))
+        sys.stdout.write(render_manifest(os.path.basename(target)))
         return 0
     if "airflow-dags" in options:
         import json
 
-        from airflow_handoff_sdk.dags import answer
+        from airflow_handoff_sdk.dags import answer_parse_request
 
-        found = answer({"file": target, "bundle_path": os.path.dirname(target)}, _problem(target))
-        sys.stdout.write(json.dumps(found) + "\n")
-        return int("import_errors" in found)
+        result = answer_parse_request(
+            {"file": target, "bundle_path": os.path.dirname(target)}, _try_load(target)
+        )
+        sys.stdout.write(json.dumps(result) + "\n")
+        return int("import_errors" in result)
     return _serve(target, options)
 
 
-def _arguments(argv: list[str]) -> tuple[str | None, dict[str, str]]:
-    target, options = None, {}
+def _parse_arguments(argv: list[str]) -> tuple[str | None, dict[str, str]]:
+    target = None
+    options = {}
     for argument in argv:
         if argument.startswith("--"):
             name, _, value = argument[2:].partition("=")
@@ -79,16 +82,16 @@ def _serve(target: str, options: dict[str, str]) -> int:
         comm = _connect(options["comm"])
         handler.connect(_connect(options["logs"]))
     except (OSError, ValueError) as error:
-        handler.give_up()
+        handler.fall_back_to_stderr()
         sys.stderr.write(
             f"cannot connect to the supervisor at {options['comm']}, {options['logs']}: {error}\n"
         )
         return 1
     # Load the program while the supervisor prepares the first frame.
-    return _work(comm, _problem(target))
+    return _handle_startup(comm, _try_load(target))
 
 
-def _problem(target: str) -> BaseException | None:
+def _try_load(target: str) -> BaseException | None:
     """Load a program and return the error, if any. An invalid Dag does not affect the others."""
     from airflow_handoff_sdk.tasks import ERROR_COLLECTORS
 
@@ -127,19 +130,19 @@ class _CleanupOnSigterm:
             os.kill(os.getpid(), signal.SIGTERM)
 
 
-def _work(comm: socket.socket, problem: BaseException | None) -> int:
+def _handle_startup(comm: socket.socket, load_error: BaseException | None) -> int:
     from airflow_handoff_sdk.client import Client
     from airflow_handoff_sdk.context import Context
-    from airflow_handoff_sdk.execution import fallback_message, log, run_task
+    from airflow_handoff_sdk.execution import build_fallback_message, log, run_task
     from airflow_handoff_sdk.tasks import DAGS, ERROR_COLLECTORS, REGISTRY
 
     client = Client(comm)
     try:
         startup: Any = client.read_startup()
         if startup["type"] == "DagFileParseRequest":
-            from airflow_handoff_sdk.dags import answer
+            from airflow_handoff_sdk.dags import answer_parse_request
 
-            client.request(answer(startup, problem))
+            client.request(answer_parse_request(startup, load_error))
             return 0
         try:
             client.carrier = startup["ti"].get("context_carrier")
@@ -148,12 +151,12 @@ def _work(comm: socket.socket, problem: BaseException | None) -> int:
         except (KeyError, TypeError, AttributeError) as error:
             raise WireError(f"invalid StartupDetails: {type(error).__name__} {error}") from error
         with _CleanupOnSigterm():
-            message = run_task(context, REGISTRY, problem or ERROR_COLLECTORS[-1].get(context.dag_id))
-        client.settle()
+            message = run_task(context, REGISTRY, load_error or ERROR_COLLECTORS[-1].get(context.dag_id))
+        client.release_interrupted_request()
         try:
             client.request(message)
         except (TypeError, OverflowError) as error:  # it cannot be encoded: nothing was sent yet
-            message = fallback_message(error, context)
+            message = build_fallback_message(error, context)
             client.request(message)
     except SdkError:
         log.exception("Cannot report the task's state.")

@@ -72,19 +72,19 @@ def task(
     """
 
     def register(function: Function) -> Task:
-        made = Task(dag_id, task_id or function.__name__, function, retry_policy)
-        key = (made.dag_id, made.task_id)
+        registered_task = Task(dag_id, task_id or function.__name__, function, retry_policy)
+        key = (registered_task.dag_id, registered_task.task_id)
         if key in REGISTRY:
             raise ValueError(f"task {key[0]}.{key[1]} is already registered")
-        REGISTRY[key] = made
-        return made
+        REGISTRY[key] = registered_task
+        return registered_task
 
     return register
 
 
-def by_dag() -> dict[str, list[str]]:
+def group_tasks_by_dag() -> dict[str, list[str]]:
     """Return the task ids of each Dag, in the order of their registration."""
-    found: dict[str, list[str]] = {}
+    task_ids: dict[str, list[str]] = {}
     for dag_id, task_id in REGISTRY:
-        found.setdefault(dag_id, []).append(task_id)
-    return found
+        task_ids.setdefault(dag_id, []).append(task_id)
+    return task_ids

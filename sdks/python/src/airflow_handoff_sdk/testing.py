@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Dict, Mapping
 
 from airflow_handoff_sdk.binding import bind
-from airflow_handoff_sdk.context import Context, _current
+from airflow_handoff_sdk.context import Context, _context_stack
 from airflow_handoff_sdk.errors import SdkError, supervisor_error
 from airflow_handoff_sdk.jsonsafe import revive, serialize
 from airflow_handoff_sdk.msgpack import packb, unpackb
@@ -64,11 +64,11 @@ class TestContext(Context):
         Arguments are converted to their annotations, and ``current_context()`` works during the call.
         """
         function = getattr(task, "function", task)
-        _current.append(self)
+        _context_stack.append(self)
         try:
             return revive(serialize(function(**bind(function, self, revive(serialize(arguments))))))
         finally:
-            _current.pop()
+            _context_stack.pop()
 
 
 class _MemoryClient:

@@ -1,6 +1,7 @@
 why: The task log contains the reason for a failure.
 spec: reference/wire-protocol.md#logs
 proves: task-logging
+tier: SHOULD
 negative: true
 task: fail
 expect:

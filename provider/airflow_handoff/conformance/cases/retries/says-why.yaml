@@ -3,6 +3,7 @@ why: >-
   It sets no map index label.
 spec: reference/messages.md#retrytask
 proves: up_for_retry
+tier: SHOULD
 task: fail
 start:
   should_retry: true

@@ -7,11 +7,11 @@ if TYPE_CHECKING:
     from typing import Any
 
 
-def rules() -> list[str]:
+def trigger_rules() -> list[str]:
     return ["all_success", "all_failed", "all_done", "all_done_min_one_success", "all_done_setup_success", "one_success", "one_failed", "one_done", "none_failed", "none_skipped", "always", "none_failed_min_one_success", "all_skipped"]
 
 
-def presets() -> list[str]:
+def schedule_presets() -> list[str]:
     return ["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"]
 
 
@@ -23,15 +23,15 @@ def task(id: Any, kind: Any, downstream: Any) -> dict[str, Any]:
     return {"task_id": id, "task_type": kind, "_task_module": "airflow_handoff_sdk", "ui_color": "#fff", "ui_fgcolor": "#000", "template_fields": [], "is_stub": True, "_can_skip_downstream": True, "downstream_task_ids": downstream}
 
 
-def mapped(lists: Any, options: Any) -> dict[str, Any]:
+def mapped_task(lists: Any, options: Any) -> dict[str, Any]:
     return {"_is_mapped": True, "_disallow_kwargs_override": False, "_expand_input_attr": "op_kwargs_expand_input", "op_kwargs_expand_input": {"type": "dict-of-lists", "value": lists}, "partial_kwargs": options}
 
 
-def result(id: Any) -> dict[str, Any]:
+def xcom_reference(id: Any) -> dict[str, Any]:
     return {"__type": "xcomref", "__var": {"task_id": id, "key": "return_value"}}
 
 
-def group(id: Any, children: Any) -> dict[str, Any]:
+def task_group(id: Any, children: Any) -> dict[str, Any]:
     return {"_group_id": id, "group_display_name": "", "prefix_group_id": True, "tooltip": "", "ui_color": "CornflowerBlue", "ui_fgcolor": "#000", "children": children, "upstream_group_ids": [], "downstream_group_ids": [], "upstream_task_ids": [], "downstream_task_ids": []}
 
 
@@ -43,29 +43,29 @@ def dependency(source: Any, target: Any, name: Any, key: Any) -> dict[str, Any]:
     return {"source": source, "target": target, "label": name, "dependency_type": "asset", "dependency_id": key}
 
 
-def never() -> dict[str, Any]:
+def null_timetable() -> dict[str, Any]:
     return {"__type": "airflow.timetables.simple.NullTimetable", "__var": {}}
 
 
-def once() -> dict[str, Any]:
+def once_timetable() -> dict[str, Any]:
     return {"__type": "airflow.timetables.simple.OnceTimetable", "__var": {}}
 
 
-def continuous() -> dict[str, Any]:
+def continuous_timetable() -> dict[str, Any]:
     return {"__type": "airflow.timetables.simple.ContinuousTimetable", "__var": {}}
 
 
-def cron(expression: Any, timezone: Any) -> dict[str, Any]:
+def cron_timetable(expression: Any, timezone: Any) -> dict[str, Any]:
     return {"__type": "airflow.timetables.trigger.CronTriggerTimetable", "__var": {"expression": expression, "timezone": timezone, "interval": 0.0, "run_immediately": False}}
 
 
-def every(seconds: Any) -> dict[str, Any]:
+def delta_timetable(seconds: Any) -> dict[str, Any]:
     return {"__type": "airflow.timetables.trigger.DeltaTriggerTimetable", "__var": {"delta": seconds, "interval": 0.0}}
 
 
-def updated(assets: Any) -> dict[str, Any]:
+def asset_timetable(assets: Any) -> dict[str, Any]:
     return {"__type": "airflow.timetables.simple.AssetTriggeredTimetable", "__var": {"asset_condition": {"__type": "asset_all", "objects": assets}, "batch_asset_events": True}}
 
 
-def awaited(name: Any) -> dict[str, Any]:
+def asset_condition(name: Any) -> dict[str, Any]:
     return {"__type": "asset", "name": name, "uri": name, "group": "asset", "extra": {}}

@@ -2,11 +2,11 @@
 use serde::Serialize;
 use serde_json::{json, Value as Json};
 
-pub(crate) fn rules() -> Json {
+pub(crate) fn trigger_rules() -> Json {
     json!(["all_success", "all_failed", "all_done", "all_done_min_one_success", "all_done_setup_success", "one_success", "one_failed", "one_done", "none_failed", "none_skipped", "always", "none_failed_min_one_success", "all_skipped"])
 }
 
-pub(crate) fn presets() -> Json {
+pub(crate) fn schedule_presets() -> Json {
     json!(["@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"])
 }
 
@@ -18,15 +18,15 @@ pub(crate) fn task(id: impl Serialize, kind: impl Serialize, downstream: impl Se
     json!({"task_id": id, "task_type": kind, "_task_module": "airflow_handoff_sdk", "ui_color": "#fff", "ui_fgcolor": "#000", "template_fields": [], "is_stub": true, "_can_skip_downstream": true, "downstream_task_ids": downstream})
 }
 
-pub(crate) fn mapped(lists: impl Serialize, options: impl Serialize) -> Json {
+pub(crate) fn mapped_task(lists: impl Serialize, options: impl Serialize) -> Json {
     json!({"_is_mapped": true, "_disallow_kwargs_override": false, "_expand_input_attr": "op_kwargs_expand_input", "op_kwargs_expand_input": {"type": "dict-of-lists", "value": lists}, "partial_kwargs": options})
 }
 
-pub(crate) fn result(id: impl Serialize) -> Json {
+pub(crate) fn xcom_reference(id: impl Serialize) -> Json {
     json!({"__type": "xcomref", "__var": {"task_id": id, "key": "return_value"}})
 }
 
-pub(crate) fn group(id: impl Serialize, children: impl Serialize) -> Json {
+pub(crate) fn task_group(id: impl Serialize, children: impl Serialize) -> Json {
     json!({"_group_id": id, "group_display_name": "", "prefix_group_id": true, "tooltip": "", "ui_color": "CornflowerBlue", "ui_fgcolor": "#000", "children": children, "upstream_group_ids": [], "downstream_group_ids": [], "upstream_task_ids": [], "downstream_task_ids": []})
 }
 
@@ -38,30 +38,30 @@ pub(crate) fn dependency(source: impl Serialize, target: impl Serialize, name: i
     json!({"source": source, "target": target, "label": name, "dependency_type": "asset", "dependency_id": key})
 }
 
-pub(crate) fn never() -> Json {
+pub(crate) fn null_timetable() -> Json {
     json!({"__type": "airflow.timetables.simple.NullTimetable", "__var": {}})
 }
 
-pub(crate) fn once() -> Json {
+pub(crate) fn once_timetable() -> Json {
     json!({"__type": "airflow.timetables.simple.OnceTimetable", "__var": {}})
 }
 
-pub(crate) fn continuous() -> Json {
+pub(crate) fn continuous_timetable() -> Json {
     json!({"__type": "airflow.timetables.simple.ContinuousTimetable", "__var": {}})
 }
 
-pub(crate) fn cron(expression: impl Serialize, timezone: impl Serialize) -> Json {
+pub(crate) fn cron_timetable(expression: impl Serialize, timezone: impl Serialize) -> Json {
     json!({"__type": "airflow.timetables.trigger.CronTriggerTimetable", "__var": {"expression": expression, "timezone": timezone, "interval": 0.0, "run_immediately": false}})
 }
 
-pub(crate) fn every(seconds: impl Serialize) -> Json {
+pub(crate) fn delta_timetable(seconds: impl Serialize) -> Json {
     json!({"__type": "airflow.timetables.trigger.DeltaTriggerTimetable", "__var": {"delta": seconds, "interval": 0.0}})
 }
 
-pub(crate) fn updated(assets: impl Serialize) -> Json {
+pub(crate) fn asset_timetable(assets: impl Serialize) -> Json {
     json!({"__type": "airflow.timetables.simple.AssetTriggeredTimetable", "__var": {"asset_condition": {"__type": "asset_all", "objects": assets}, "batch_asset_events": true}})
 }
 
-pub(crate) fn awaited(name: impl Serialize) -> Json {
+pub(crate) fn asset_condition(name: impl Serialize) -> Json {
     json!({"__type": "asset", "name": name, "uri": name, "group": "asset", "extra": {}})
 }

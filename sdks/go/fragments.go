@@ -2,66 +2,66 @@
 
 package airflowhandoff
 
-func storedRules() []any {
+func triggerRulesFragment() []any {
 	return []any{"all_success", "all_failed", "all_done", "all_done_min_one_success", "all_done_setup_success", "one_success", "one_failed", "one_done", "none_failed", "none_skipped", "always", "none_failed_min_one_success", "all_skipped"}
 }
 
-func storedPresets() []any {
+func schedulePresetsFragment() []any {
 	return []any{"@once", "@continuous", "@hourly", "@daily", "@weekly", "@monthly", "@quarterly", "@yearly", "@annually", "@midnight"}
 }
 
-func storedParam(value any, description any, schema any) object {
+func paramFragment(value any, description any, schema any) object {
 	return object{"__class": "airflow.sdk.definitions.param.Param", "default": value, "description": description, "schema": schema, "source": nil}
 }
 
-func storedTask(id any, kind any, downstream any) object {
+func taskFragment(id any, kind any, downstream any) object {
 	return object{"task_id": id, "task_type": kind, "_task_module": "airflow_handoff_sdk", "ui_color": "#fff", "ui_fgcolor": "#000", "template_fields": []any{}, "is_stub": true, "_can_skip_downstream": true, "downstream_task_ids": downstream}
 }
 
-func storedMapped(lists any, options any) object {
+func mappedTaskFragment(lists any, options any) object {
 	return object{"_is_mapped": true, "_disallow_kwargs_override": false, "_expand_input_attr": "op_kwargs_expand_input", "op_kwargs_expand_input": object{"type": "dict-of-lists", "value": lists}, "partial_kwargs": options}
 }
 
-func storedResult(id any) object {
+func xcomReferenceFragment(id any) object {
 	return object{"__type": "xcomref", "__var": object{"task_id": id, "key": "return_value"}}
 }
 
-func storedGroup(id any, children any) object {
+func taskGroupFragment(id any, children any) object {
 	return object{"_group_id": id, "group_display_name": "", "prefix_group_id": true, "tooltip": "", "ui_color": "CornflowerBlue", "ui_fgcolor": "#000", "children": children, "upstream_group_ids": []any{}, "downstream_group_ids": []any{}, "upstream_task_ids": []any{}, "downstream_task_ids": []any{}}
 }
 
-func storedAsset(name any) object {
+func assetFragment(name any) object {
 	return object{"__type": "asset", "__var": object{"name": name, "uri": name, "group": "asset", "extra": object{}}}
 }
 
-func storedDependency(source any, target any, name any, key any) object {
+func dependencyFragment(source any, target any, name any, key any) object {
 	return object{"source": source, "target": target, "label": name, "dependency_type": "asset", "dependency_id": key}
 }
 
-func storedNever() object {
+func nullTimetableFragment() object {
 	return object{"__type": "airflow.timetables.simple.NullTimetable", "__var": object{}}
 }
 
-func storedOnce() object {
+func onceTimetableFragment() object {
 	return object{"__type": "airflow.timetables.simple.OnceTimetable", "__var": object{}}
 }
 
-func storedContinuous() object {
+func continuousTimetableFragment() object {
 	return object{"__type": "airflow.timetables.simple.ContinuousTimetable", "__var": object{}}
 }
 
-func storedCron(expression any, timezone any) object {
+func cronTimetableFragment(expression any, timezone any) object {
 	return object{"__type": "airflow.timetables.trigger.CronTriggerTimetable", "__var": object{"expression": expression, "timezone": timezone, "interval": 0.0, "run_immediately": false}}
 }
 
-func storedEvery(seconds any) object {
+func deltaTimetableFragment(seconds any) object {
 	return object{"__type": "airflow.timetables.trigger.DeltaTriggerTimetable", "__var": object{"delta": seconds, "interval": 0.0}}
 }
 
-func storedUpdated(assets any) object {
+func assetTimetableFragment(assets any) object {
 	return object{"__type": "airflow.timetables.simple.AssetTriggeredTimetable", "__var": object{"asset_condition": object{"__type": "asset_all", "objects": assets}, "batch_asset_events": true}}
 }
 
-func storedAwaited(name any) object {
+func assetConditionFragment(name any) object {
 	return object{"__type": "asset", "name": name, "uri": name, "group": "asset", "extra": object{}}
 }
