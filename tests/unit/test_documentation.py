@@ -58,7 +58,9 @@ def test_readme_excerpts_are_current():
     assert set(FENCE.search(section)[2].splitlines()) <= set(manifest.splitlines())
     rows = re.findall(r"^\|.*", section, re.MULTILINE)
     assert rows
-    assert set(rows) <= set((ROOT / "docs/language-sdks/compatibility-matrix.md").read_text().splitlines())
+    matrix = (ROOT / "docs/language-sdks/compatibility-matrix.md").read_text()
+    unpadded_matrix = re.sub(r"-{3,}", "---", re.sub(r" +", " ", matrix))
+    assert set(rows) <= set(unpadded_matrix.splitlines())
 
 
 def shell_lines() -> Iterator[pytest.param]:
