@@ -62,14 +62,19 @@ clean: ## Remove environments, caches and build results
 
 QUICK := -m "not slow and not full"
 WORKERS := -n auto --maxprocesses 4 --dist loadgroup
+REPORTS := build/tests/unit.xml build/tests/dags.xml
 
 demo: $(DEMO_ENV) ## Run the demo on a temporary Airflow (KEEP=1 leaves it running)
 	@$(BIN)/python scripts/demo.py $(if $(KEEP),--keep)
 
-test: unit ## Run the quick tests, and one run on a real Airflow
+test: $(TEST_ENV) ## Run the quick tests, and one run on a real Airflow
+	@rm -f $(REPORTS)
+	@$(MAKE) --no-print-directory unit demo-test; status=$$?; \
+		$(BIN)/python scripts/print_totals.py $(REPORTS); exit $$status
+
+demo-test: $(TEST_ENV)
 	@echo "Running a Dag on a real Airflow"
 	@$(BIN)/python $(PYTEST) -m smoke --junitxml build/tests/dags.xml tests/system/test_demo.py
-	@$(BIN)/python scripts/print_totals.py build/tests/unit.xml build/tests/dags.xml
 
 unit: $(TEST_ENV) ## Run the quick unit tests
 	@echo "Running the unit tests"
@@ -78,7 +83,7 @@ unit: $(TEST_ENV) ## Run the quick unit tests
 smoke: $(TEST_ENV) ## Run one approval on a real Airflow
 	@$(BIN)/python $(PYTEST) -m smoke tests/system/test_demo.py
 
-.PHONY: demo test unit smoke
+.PHONY: demo test demo-test unit smoke
 
 # -- Tier 2: what CI adds
 
@@ -131,8 +136,18 @@ FULL_INPROCESS := $(VERSIONS:%=full-inprocess-%)
 FULL_FAB := $(VERSIONS:%=full-fab-%)
 FULL_MODEL := $(VERSIONS:%=full-model-%)
 
+PARTS := full-postgresql full-sqlite full-celery full-deployments $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) \
+	$(FULL_MODEL) mysql managed browsers newcomer types lint
+RECORDED_PARTS := $(PARTS:%=part-%)
+
 test-full: $(ALL_ENVS) ## Run all tests on all versions, databases and executors
-	@$(MAKE) $(PARALLEL) full-system full-deployments full-unit full-model mysql managed browsers newcomer types lint
+	@$(MAKE) $(PARALLEL) $(RECORDED_PARTS); $(MAKE) --no-print-directory test-summary
+
+$(RECORDED_PARTS): part-%:
+	@"$(PYTHON)" scripts/record_parts.py run $*
+
+test-summary: ## List the latest result and commit of each part of test-full (make part-NAME runs one)
+	@"$(PYTHON)" scripts/record_parts.py summary $(PARTS)
 
 full-unit: $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) ## Run all unit and in-process tests on all versions
 
@@ -190,12 +205,12 @@ managed: $(DEV_ENV) .venv-3.3.1-fab/ready ## Test a configuration like Amazon MW
 newcomer: ## Run make demo and make test in an archive, as an ordinary user, on the newest Python
 	@"$(PYTHON)" scripts/newcomer.py
 
-.PHONY: test-full full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
+.PHONY: test-full $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
 	full-postgresql full-sqlite full-celery full-deployments mysql managed browsers newcomer
 
 # -- Other checks
 
-patch-releases: ## Run one journey on every release of Airflow, and update the manual's table (ARGS="--help")
+patch-releases: ## Run one journey on every release of Airflow, and record the results (ARGS="--help")
 	@"$(PYTHON)" scripts/other_airflows.py $(ARGS)
 
 test-newest: ## Test the newest Airflow on the index, even a pre-release, without constraints

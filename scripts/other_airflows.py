@@ -4,7 +4,7 @@
     python scripts/other_airflows.py 3.2.0 3.3.0     # only these releases
     python scripts/other_airflows.py newest          # the newest release or pre-release, with more tests
 
-Except with `newest`, the results replace their rows in docs/reference/airflow-versions.md. The exit code is 1
+Except with `newest`, the results replace their rows in tests/patch-releases.md. The exit code is 1
 if a release fails, or conflicts with Handoff's requirements.
 """
 
@@ -25,7 +25,7 @@ from scripts.airflow_releases import RELEASE_DAYS, get_resolver_options, resolve
 from scripts.environment import CURRENT_PYTHON, ENVIRONMENTS, NEWEST, read_package_versions
 from scripts.installer import ROOT, InstallError, find_python, run_uv
 
-MANUAL = ROOT / "docs" / "reference" / "airflow-versions.md"
+REPORT = ROOT / "tests" / "patch-releases.md"
 #: All extras except ``mcp``, which needs a newer Starlette than Airflow 3.1 allows.
 EXTRAS = "airflow,apprise,client,holidays,pandas,server,slack,smtp,teams,testing,webhook"
 JOURNEY = (
@@ -42,7 +42,7 @@ NEWEST_TESTS = (
     "tests/model/test_recovery.py",
     "tests/model/test_generated.py",
 )
-#: The packages that have a column in the manual.
+#: The packages that have a column in the report.
 COLUMNS = ("sqlalchemy", "apache-airflow-providers-fab", "pandas")
 PASSED = "passed"
 FAILED = "failed"
@@ -119,11 +119,11 @@ def record_result(installation: Installation, outcome: str, versions: dict[str, 
     cells = [installation.python, *(versions.get(name, "") for name in COLUMNS), outcome]
     row = f"{key} {' | '.join(cells)} |"
     print(row, flush=True)
-    before, table, after = re.split(r"<!-- releases:(?:begin|end) -->", MANUAL.read_text(encoding="utf-8"))
+    before, table, after = re.split(r"<!-- releases:(?:begin|end) -->", REPORT.read_text(encoding="utf-8"))
     heading, separator, *rows = table.strip().splitlines()
     rows = sorted([row, *(other for other in rows if not other.startswith(key))])
     table = "\n".join([heading, separator, *rows])
-    MANUAL.write_text(f"{before}<!-- releases:begin -->\n\n{table}\n\n<!-- releases:end -->{after}", "utf-8")
+    REPORT.write_text(f"{before}<!-- releases:begin -->\n\n{table}\n\n<!-- releases:end -->{after}", "utf-8")
 
 
 def check_newest(wheel: Path) -> str:
