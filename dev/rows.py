@@ -47,9 +47,14 @@ def add_dag(dag_id: str) -> None:
 def add_run(dag_id: str, run_id: str, state: str = "running") -> None:
     """Write a run."""
     values = _required(
-        *(DagRun,), dag_id=dag_id, run_id=run_id, state=state, run_type="manual", logical_date=utcnow(),
+        DagRun,
+        dag_id=dag_id,
+        run_id=run_id,
+        state=state,
+        run_type="manual",
+        logical_date=utcnow(),
         run_after=utcnow(),
-    )  # fmt: skip
+    )
     with create_session() as session:
         session.execute(insert(DagRun.__table__).values(values))
 
@@ -113,20 +118,20 @@ def add_task(
     policy: Rules | None = None,
     votes: tuple[Vote, ...] = (),
     region: Region | None = None,
-    **known_too: Any,
+    **state_fields: Any,
 ) -> str:
     """Write a task instance with its request, and return the attempt ID.
 
     :param age: Seconds since the task was suspended.
     :param region: The loop iteration, from :func:`add_passes`.
     :param row_people: The row's assignees according to the task. Defaults to the question's.
-    :param known_too: Additional fields of the request state.
+    :param state_fields: Additional fields of the request state.
     :param row_age: Seconds since the request was created. Defaults to *age*.
     """
     ti_id, asked = str(uuid7()), asked or question()
     known = RequestState(
         approval_key=approval_key or task_id,
-        kind=known_too.pop("kind", "approval"),
+        kind=state_fields.pop("kind", "approval"),
         question=asked,
         digest=asked.digest,
         ti_id=ti_id,
@@ -135,7 +140,7 @@ def add_task(
         policy=policy,
         votes=votes,
         asked_at=None if policy is None else utcnow() - timedelta(seconds=age),
-        **known_too,
+        **state_fields,
     )
     now = utcnow()
     values = _required(

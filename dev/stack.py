@@ -375,9 +375,9 @@ class Stack(AirflowApi):
         """
         ended_at: list[float] = []
 
-        def reached() -> dict[TaskKey, dict[str, Any]] | None:
+        def find_expected_tasks() -> dict[TaskKey, dict[str, Any]] | None:
             instances = self.task_instances(dag_id, run_id)
-            if found := self.reached(instances, expected):
+            if found := self.match_instances(instances, expected):
                 return found
             if self.has_ended(dag_id, run_id, instances):
                 ended_at.append(time.monotonic())
@@ -388,7 +388,7 @@ class Stack(AirflowApi):
             return None
 
         try:
-            return self.until(f"{dag_id} {run_id} to reach {expected}", reached, timeout=timeout)  # type: ignore[no-any-return]
+            return self.until(f"{dag_id} {run_id} to reach {expected}", find_expected_tasks, timeout=timeout)  # type: ignore[no-any-return]
         except StackError as error:
             raise StackError(f"{error}\n{self.describe(dag_id, run_id)}") from None
 
@@ -398,14 +398,14 @@ class Stack(AirflowApi):
         """Wait until the run is in one of the states, and return which."""
         wanted = set(states)
 
-        def reached() -> str | None:
+        def read_wanted_state() -> str | None:
             state = str(self.run(dag_id, run_id)["state"])
             if state not in wanted and state in RUN_FINISHED:
                 raise StackError(f"{dag_id} {run_id} ended {state}, expected {wanted}")
             return state if state in wanted else None
 
         try:
-            return str(self.until(f"{dag_id} {run_id} to be {wanted}", reached, timeout=timeout))
+            return str(self.until(f"{dag_id} {run_id} to be {wanted}", read_wanted_state, timeout=timeout))
         except StackError as error:
             raise StackError(f"{error}\n{self.describe(dag_id, run_id)}") from None
 
@@ -420,7 +420,7 @@ class Stack(AirflowApi):
 
         return self.until(f"{dag_id} {run_id} to suspend", settled, timeout=timeout)  # type: ignore[no-any-return]
 
-    def reached(
+    def match_instances(
         self, instances: Iterable[dict[str, Any]], expected: Expected
     ) -> dict[TaskKey, dict[str, Any]] | None:
         """Return the given task instances if all are in their expected states."""

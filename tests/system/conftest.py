@@ -211,7 +211,7 @@ class Run:
         instances = self.task_instances()
         if self.until is None and self.stack.is_settled(instances):
             return True
-        if self.until and self.stack.reached(instances, self.until):
+        if self.until and self.stack.match_instances(instances, self.until):
             return True
         ended = self.stack.has_ended(self.dag_id, self.run_id, instances)
         if ended and self.until:
