@@ -21,6 +21,7 @@ from msgspec import inspect
 
 from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.manifest import SCHEMA_FILE, build_json_schema
+from airflow_handoff.compat.settings import BOUNDS
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl import export
 from airflow_handoff.hitl.intake import Intake, TaskPhase, decide_intake
@@ -639,10 +640,11 @@ def operators() -> str:
 
 def settings() -> str:
     """Return the table of settings, from the provider metadata."""
-    rows = ["| Setting | Default | Description |", "|---|---|---|"]
+    rows = ["| Setting | Default | Range | Description |", "|---|---|---|---|"]
     for name, option in get_provider_info()["config"]["handoff"]["options"].items():
         default = f"`{option['default']}`" if option["default"] else ""
-        rows.append(f"| `{name}` | {default} | {option['description']} |")
+        bounds = "{:,} to {:,}".format(*BOUNDS[name]) if name in BOUNDS else ""
+        rows.append(f"| `{name}` | {default} | {bounds} | {option['description']} |")
     return "\n".join(rows) + "\n"
 
 

@@ -1,5 +1,12 @@
 """Human-in-the-loop approvals and non-Python tasks for Apache Airflow.
 
+The package has three parts:
+
+- Human-in-the-loop: ``operators``, ``decorators`` and ``notifications`` for Dags, the rules in ``hitl``, the
+  API server plugin in ``server``, and ``client`` and ``testing``.
+- Non-Python tasks: ``coordinators``, which run the programs in ``bundles`` over the protocol in ``wire``.
+- Capability manifests: ``capabilities`` checks and renders them, and ``conformance`` verifies their claims.
+
 This module imports nothing: Airflow discovers providers very early, and an import cycle here would
 break ``airflow`` itself.
 """
