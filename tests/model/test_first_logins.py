@@ -92,6 +92,21 @@ def test_account_from_another_process_is_recorded_when_it_uses_a_link(airflow, n
     assert airflow.call(None, "GET", link).status_code == 403
 
 
+def test_account_from_another_process_is_noticed_when_the_api_deletes_it(airflow, name):
+    run = ask(airflow, name)
+    (link,) = run.links(name)
+    with mock.patch.object(first_logins, "record_accounts"):
+        log_in(airflow, name)
+    assert airflow.call(name, "GET", "/handoff/inbox").status_code == 200
+    if airflow.call("admin", "DELETE", f"/auth/fab/v1/users/{name}").status_code == 204:
+        del airflow.user_ids[name]
+    else:  # Older FAB providers have this endpoint in a Flask app, which takes no token.
+        delete_account(airflow, name)
+    log_in(airflow, name)
+    page = airflow.call(None, "GET", link)
+    assert (page.status_code, "an earlier account" in page.text) == (403, True)
+
+
 def test_recreated_account_inherits_no_vote(airflow, name):
     run = ask(airflow, name, QUORUM)
     log_in(airflow, name)

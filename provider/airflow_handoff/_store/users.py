@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 from collections.abc import Callable, Collection
 from datetime import datetime
@@ -98,16 +99,22 @@ def read_role_permissions(role: str) -> set[tuple[str, str]]:
         }
 
 
-def listen_for_new_users(on_created: Callable[[list[str]], None]) -> None:
-    """Call *on_created* with the username and email address of each user that this process has committed."""
+def listen_for_user_changes(
+    on_created: Callable[[list[str]], None], on_deleted: Callable[[list[str]], None]
+) -> None:
+    """Report the username and email address of each user whose creation or deletion this process commits."""
     from sqlalchemy import event
     from sqlalchemy.orm import object_session
 
-    def call_after_commit(_mapper: object, _connection: object, user: Any) -> None:
+    def call_after_commit(
+        callback: Callable[[list[str]], None], _mapper: object, _connection: object, user: Any
+    ) -> None:
         names = [user.username, user.email]
-        event.listen(object_session(user), "after_commit", lambda _session: on_created(names), once=True)
+        event.listen(object_session(user), "after_commit", lambda _session: callback(names), once=True)
 
-    event.listen(_import_fab_models().User, "after_insert", call_after_commit)
+    user_model = _import_fab_models().User
+    event.listen(user_model, "after_insert", functools.partial(call_after_commit, on_created))
+    event.listen(user_model, "before_delete", functools.partial(call_after_commit, on_deleted))
 
 
 def _import_fab_models() -> Any:

@@ -51,9 +51,9 @@ def record_accounts(names: Collection[str]) -> None:
 
 @functools.cache
 def watch_new_accounts() -> None:
-    """Record accounts as this process creates them, because one may be deleted before it uses a link."""
+    """Record accounts as this process creates or deletes them, because one may never use its link."""
     if accounts.has_user_directory():
-        users.listen_for_new_users(_record_new_account)
+        users.listen_for_user_changes(on_created=_record_new_account, on_deleted=_record_deleted_account)
 
 
 def _record_new_account(names: list[str]) -> None:
@@ -62,6 +62,24 @@ def _record_new_account(names: list[str]) -> None:
             record_accounts([name for name in names if name.lower() in holders.names])
     except Exception:  # The login must not fail.
         log.exception("Could not record the new account %s", names[0])
+
+
+def _record_deleted_account(names: list[str]) -> None:
+    """Keep the next account from inheriting anything, even if another process created the deleted one."""
+
+    def release_names(text: str | None) -> str:
+        holders = _parse_holders(text)
+        for name in names:
+            if name.lower() in holders.names:
+                holders.names[name.lower()] = Holder(since=datetime.now(timezone.utc), account=None)
+        return holders.model_dump_json()
+
+    try:
+        holders = _read_holders()
+        if holders and any(name.lower() in holders.names for name in names):
+            variables.update_variable(keys.Variable.FIRST_LOGINS, release_names)
+    except Exception:  # The account is already deleted.
+        log.exception("Could not record the deletion of the account %s", names[0])
 
 
 def record_accounts_and_find_stale_references(
