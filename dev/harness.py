@@ -99,6 +99,11 @@ class SupervisorDouble:
             return comms.TICount(count=sum(self.counts.get((t, msg.map_index), 0) for t in msg.task_ids))
         return comms.TICount(count=sum(self.counts.get(task, 1) for task in msg.task_ids))
 
+    def _GetTaskStates(self, msg: Any) -> Any:
+        (task,) = msg.task_ids
+        states = {f"{task}_{index}": "success" for index in range(self.counts.get(task, 1))}
+        return comms.TaskStatesResult(task_states={msg.run_ids[0]: states})
+
     def of(self, kind: str) -> list[Any]:
         """The messages of one type, in order."""
         return [message for message in self.messages if type(message).__name__ == kind]

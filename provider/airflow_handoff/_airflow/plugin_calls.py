@@ -61,6 +61,12 @@ def fetch_attempts(ti: Any) -> AttemptsInfo | None:
     return reply
 
 
+def fetch_states_by_attempt(ti: Any, task_id: str) -> dict[str, str | None] | None:
+    """Return the states of another task's current attempts by their ID, or ``None`` without the plugin."""
+    reply = comms.pull_from_database(ti, Call.CURRENT_ATTEMPTS + encode_json(task_id))
+    return dict(reply["states"]) if reply else None
+
+
 def is_start_check_enabled(ti: Any) -> bool:
     """Return whether the API server runs the start check."""
     return comms.pull_from_database(ti, Call.CHECKS_STARTS) is True

@@ -35,6 +35,8 @@ def record_outcome(
     ti = context["ti"]
     pushed_answer = answer if request_args.do_xcom_push else None
     record = outcomes.build_record(state, outcome, code, pushed_answer, timedout=timedout)
+    if comms.is_task_running(context):
+        record["ti_id"] = str(ti.id)  # Tells a summary whether the task was cleared since.
     record["voters"] = outcomes.list_voters(state, answer)
     if explanation:
         record["explanation"] = explanation

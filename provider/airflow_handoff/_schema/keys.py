@@ -31,6 +31,8 @@ class Event:
     UNKNOWN_ASSIGNEE = "handoff_unknown_assignee"
     ONCE = "handoff_once"
     START_DENIED = "handoff_start_denied"
+    #: A user has tried to change an XCom or a state store entry from which Handoff decides.
+    EDIT_DENIED = "handoff_edit_denied"
     #: A part of a table or an attachment.
     FILE = "handoff_file"
     #: Takes, renews or releases the place of a delayed answer.
@@ -93,6 +95,7 @@ class Call:
     EMAIL_ADDRESSES = "handoff_email_addresses_"
     ROLE_MEMBERS = "handoff_role_members_"
     ATTEMPTS = "handoff_attempts"
+    CURRENT_ATTEMPTS = "handoff_current_attempts_of_"
     CHECKS_STARTS = "handoff_checks_starts"
     SUPERSEDED_BY = "handoff_superseded_"
     EARLIER = "handoff_earlier_for_"

@@ -147,6 +147,13 @@ def _is_mutated_retry(record: RequestRecord, previous: Attempt, attempt: Attempt
     return _is_retry(record, previous, replace(attempt, max_tries=previous.max_tries))
 
 
+def read_current_states(dag_id: str, run_id: str, task_id: str) -> dict[str, str | None]:
+    """Return the state of each instance of a task, by the ID of its current attempt."""
+    query = select(TI.id, TI.state).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
+    with open_read_session() as session:
+        return {str(ti_id): state for ti_id, state in session.execute(query)}
+
+
 def read_run_creation_time(dag_id: str, run_id: str) -> datetime:
     """Return when a Dag run was created. Airflow 3.1 has no column for it."""
     ids: list[Any] = []

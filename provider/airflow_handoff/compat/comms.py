@@ -101,6 +101,23 @@ def count_instances(
     return count
 
 
+def fetch_states_by_index(
+    ti: RuntimeTaskInstanceProtocol, task_id: str, map_index: int | None = None
+) -> dict[int, str | None]:
+    """Return the states of a task's instances in the run of *ti*. In a loop, these are its last iteration.
+
+    :param map_index: Read only this instance.
+    """
+    states_by_run = ti.get_task_states(
+        dag_id=ti.dag_id, run_ids=[ti.run_id], task_ids=[task_id], map_index=map_index
+    )
+    states = {}
+    for name, state in states_by_run.get(ti.run_id, {}).items():
+        index = -1 if name == task_id else int(name.removeprefix(f"{task_id}_"))
+        states[index] = state
+    return states
+
+
 def pull_from_all_indexes(
     ti: RuntimeTaskInstanceProtocol, key: str, task_id: str | None = None, index: int | None = None
 ) -> list[dict[str, Any]]:
@@ -184,6 +201,11 @@ def get_shared_iteration(ti: Any, task: Any) -> int | None:
     if index is None or _find_loop_id(ti.task) != _find_loop_id(task):
         return None
     return index
+
+
+def is_after_loop(task: Any, upstream_task: Any) -> bool:
+    """Return whether *upstream_task* is in a loop that does not contain *task*."""
+    return _find_loop_id(upstream_task) not in (None, _find_loop_id(task))
 
 
 def _find_loop_id(task: Any) -> str | None:

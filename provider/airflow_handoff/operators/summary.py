@@ -7,12 +7,10 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from airflow.sdk import BaseOperator
 
-from airflow_handoff._request import arguments, dagchecks, skipping
+from airflow_handoff._request import arguments, counting, dagchecks, skipping
 from airflow_handoff._request.outcomes import HumanRejected
-from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.hitl.question import APPROVED_OUTCOMES
 from airflow_handoff.operators import mapping
 
 if TYPE_CHECKING:
@@ -28,11 +26,12 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
     """Combine several approvals, such as the instances of a mapped ``ApprovalOperator``.
 
     The task waits for all approvals to finish. An individual rejection does not skip its downstream tasks.
+    Inside a mapped task group, it counts only its own item of the group's approvals.
 
     :param of: The task IDs of the approvals. Defaults to all direct upstream tasks.
     :param require: ``"all"``, ``"majority"`` (more than half), ``"any"``, or the number that must be
-        approved. Undecided requests do not count as approved. If there are no approvals, the outcome is a
-        rejection.
+        approved. Each approval counts at least once. One that is missing, skipped or unfinished is undecided,
+        which does not count as approved. If there are no approvals, the outcome is a rejection.
     :param on_reject: ``"skip"`` the downstream tasks, or ``"fail"`` without retries.
     :returns: The counts ``approved``, ``rejected``, ``undecided`` and ``total``, and the ``outcome``.
     """
@@ -94,15 +93,10 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         task_ids = [dagchecks.resolve_upstream_id(self, name) for name in self.of] or sorted(
             self.upstream_task_ids
         )
-        outcomes = [
-            record.get("outcome")
-            for name in task_ids
-            for record in comms.pull_from_all_indexes(ti, keys.XCom.OUTCOME, name)
-        ]
-        instance_count = comms.count_instances(ti, task_ids) if task_ids else 0
-        total = max(instance_count, len(outcomes))
-        approved = sum(1 for outcome in outcomes if outcome in APPROVED_OUTCOMES)
-        rejected = sum(1 for outcome in outcomes if outcome == "rejected")
+        counts = [counting.count_outcomes(ti, self, self.dag.get_task(name)) for name in task_ids]
+        approved = sum(count.approved for count in counts)
+        rejected = sum(count.rejected for count in counts)
+        total = sum(count.total for count in counts)
         is_approved = total > 0 and approved >= self._count_needed_approvals(total)
         result = {
             "approved": approved,

@@ -18,7 +18,7 @@ from airflow_handoff._airflow.plugin_calls import RequesterInfo
 from airflow_handoff._airflow.supervisor import limits
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Call, XCom
-from airflow_handoff._store import audit_log, dags, notes, records
+from airflow_handoff._store import attempts, audit_log, dags, notes, records
 from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.compat import settings
 from airflow_handoff.hitl.delivery.revocations import decode_users_key
@@ -68,6 +68,9 @@ _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
     Call.ONCE_RESULTS: lambda record, argument: (
         argument.isdecimal() and recovery.read_once_results(record, int(argument))
     ),
+    Call.CURRENT_ATTEMPTS: lambda record, argument: {
+        "states": attempts.read_current_states(record.dag_id, record.run_id, decode_json(argument))
+    },
     Call.EMAIL_ADDRESSES: lambda _, argument: [
         [name, account.email] for name, account in accounts.find_accounts(decode_json(argument)).items()
     ],
