@@ -208,7 +208,8 @@ def get_provider_info() -> dict[str, Any]:
                         "description": (
                             "Set this to False during an incident to turn off ``start_check``, "
                             "``guard_mark_success``, ``guard_partial_clears`` and ``guard_airflow_api`` at "
-                            "once. Any user who can edit task instances can then bypass an approval."
+                            "once, and the protection of XComs and the task state store. Any user who can "
+                            "edit task instances can then bypass an approval."
                         ),
                         "version_added": "0.3.0",
                         "type": "boolean",

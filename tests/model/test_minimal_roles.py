@@ -105,6 +105,24 @@ def test_auditor_exports_everything(airflow):
     assert "Incomplete" not in dict(sheets["About"])
 
 
+def test_backup_follows_airflows_rule_for_entries_without_a_dag(airflow):
+    run = Run(airflow, APPROVAL)
+    run.delegate("ada", "bob")
+    latest = {"event": "handoff_delegation", "order_by": "-id", "limit": 1}
+    (entry,) = airflow.call("admin", "GET", "/api/v2/eventLogs", params=latest).json()["event_logs"]
+    for user in ("auditor", "admin"):
+        is_shown = airflow.call(user, "GET", "/api/v2/eventLogs", params=latest).json()["event_logs"] == [
+            entry
+        ]
+        query = {"cursor": entry["event_log_id"] - 1}
+        page = airflow.call(user, "GET", "/handoff/v1/audit/entries", params=query).json()
+        events = [one["event"] for one in page["entries"]]
+        assert ("handoff_delegation" in events, "AUDIT_LOGS_ALL" in str(page["incomplete"])) == (
+            is_shown,
+            not is_shown,
+        )
+
+
 def test_roles_allow_nothing_else(airflow):
     run = Run(airflow, APPROVAL, assigned_users=None, signed_links=False)
     run.advance()

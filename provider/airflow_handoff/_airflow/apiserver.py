@@ -7,7 +7,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Literal
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff.compat.versions import HAS_DISPLAY_NAMES, HITL_READ_NEEDS_TASK_ACCESS
+from airflow_handoff.compat.versions import HAS_AUDIT_LOGS_ALL, HAS_DISPLAY_NAMES, HITL_READ_NEEDS_TASK_ACCESS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -20,7 +20,7 @@ log = logging.getLogger(__name__)
 _USERS_SCOPE_KEY = "airflow_handoff.users"
 #: The names of Airflow's ``DagAccessEntity``.
 Entity = Literal["HITL_DETAIL", "RUN", "XCOM", "AUDIT_LOG", "TASK_INSTANCE"]
-Method = Literal["GET", "PUT", "POST"]
+Method = Literal["GET", "PUT", "POST", "DELETE"]
 
 
 def get_user_dependency() -> Callable[..., Any]:
@@ -117,6 +117,36 @@ def may_access(user: BaseUser, method: Method, entity: Entity, dag_id: str | Non
     )
 
 
+def may_access_in_any_team(user: BaseUser, method: Method, entity: Entity) -> bool:
+    """Return whether *user* may access an entity of Dags without a team, or of the Dags of some team."""
+    from airflow.api_fastapi.app import get_auth_manager
+    from airflow.api_fastapi.auth.managers.models.resource_details import DagAccessEntity, DagDetails
+
+    from airflow_handoff._store import dags
+
+    if may_access(user, method, entity, dag_id=None):
+        return True
+    return any(
+        get_auth_manager().is_authorized_dag(
+            method=method,
+            access_entity=DagAccessEntity[entity],
+            details=DagDetails(team_name=name),
+            user=user,
+        )
+        for name in dags.read_team_names()
+    )
+
+
+def may_read_entries_without_dag(user: BaseUser) -> bool:
+    """Return whether a reader of the audit log may also read the entries that belong to no Dag."""
+    from airflow.api_fastapi.app import get_auth_manager
+    from airflow.api_fastapi.auth.managers.models.resource_details import AccessView
+
+    if not HAS_AUDIT_LOGS_ALL:
+        return True
+    return bool(get_auth_manager().authorize_view(access_view=AccessView.AUDIT_LOGS_ALL, user=user))
+
+
 def is_authorized_assignee(user: BaseUser, assigned_ids: Collection[Any]) -> bool:
     """Ask the auth manager whether *user* may answer a request that is assigned to these IDs.
 
@@ -165,13 +195,21 @@ def get_base_url() -> str:
     return str(conf.get("api", "base_url", fallback="") or "")
 
 
-def may_edit_variable(user: BaseUser, name: str) -> bool:
-    """Return whether *user* may edit a global Variable."""
+def may_edit_variable(user: BaseUser, name: str, dag_id: str | None = None) -> bool:
+    """Return whether *user* may edit a global Variable, or a Variable of the team that owns *dag_id*."""
     from airflow.api_fastapi.app import get_auth_manager
     from airflow.api_fastapi.auth.managers.models.resource_details import VariableDetails
 
-    details = VariableDetails(key=name)
-    return bool(get_auth_manager().is_authorized_variable(method="PUT", details=details, user=user))
+    from airflow_handoff._store import dags
+
+    manager = get_auth_manager()
+    if manager.is_authorized_variable(method="PUT", details=VariableDetails(key=name), user=user):
+        return True
+    team_name = dags.read_teams([dag_id]).get(dag_id) if dag_id else None
+    if team_name is None:
+        return False
+    details = VariableDetails(key=name, team_name=team_name)
+    return bool(manager.is_authorized_variable(method="PUT", details=details, user=user))
 
 
 async def authenticate_request(scope: Any) -> Any:

@@ -72,8 +72,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         Patch(
             "new-accounts",
             ("_store.users",),
-            "With FAB, adds SQLAlchemy listeners for new users. If logins create accounts, each new one "
-            "reads a Variable.",
+            "With FAB, adds SQLAlchemy listeners for new and deleted users, which read a Variable.",
             "Prevents a deleted and recreated account from inheriting links and delegations.",
             requires=("airflow.api_fastapi.app:get_auth_manager",),
             reach="shared",
@@ -104,6 +103,15 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             setting="guard_partial_clears",
             routes=(f"POST {DAG}/clearTaskInstances", f"POST {RUN}/clear"),
             requires=("airflow.models.taskinstance:TaskInstance.state",),
+            reach="shared",
+        ),
+        Patch(
+            "protected-records",
+            ("server.middleware.records",),
+            "Looks up the task of each REST request that changes an XCom or the task state store.",
+            "Requires permission to edit Variables to change the records from which Handoff decides.",
+            setting="guards",
+            routes=(f"POST {TASK}/xcomEntries", f"PATCH {TASK}/xcomEntries/{{xcom_key}}"),
             reach="shared",
         ),
         Patch(

@@ -25,8 +25,9 @@ def _expand_routes(methods: str, *paths: str) -> set[str]:
     return {f"{method} {path}" for method in methods.split() for path in paths}
 
 
-#: These can create a run, or mark, clear or delete task instances. The guards wrap them.
+#: The guards wrap these.
 GUARDED_ROUTES = frozenset().union(
+    # They can create a run, or mark, clear or delete task instances.
     _expand_routes("POST", "/api/v2/backfills", f"{_ASSET}/materialize", f"{DAG}/dagRuns", f"{RUN}/clear"),
     _expand_routes("POST", f"{DAG}/clearDagRuns", f"{DAG}/clearPartitions", f"{DAG}/clearTaskInstances"),
     _expand_routes(
@@ -35,8 +36,13 @@ GUARDED_ROUTES = frozenset().union(
     _expand_routes("PATCH", f"{TASK}/{{map_index}}"),
     _expand_routes("PATCH DELETE", RUN, TASK),
     _expand_routes("PUT", f"{_BACKFILL}/cancel"),
+    # They can change the XComs of a decision, or the results of once().
+    _expand_routes("POST", f"{TASK}/xcomEntries"),
+    _expand_routes("PATCH DELETE", f"{TASK}/xcomEntries/{{xcom_key}}"),
+    _expand_routes("DELETE", f"{TASK}/state-store"),
+    _expand_routes("PUT PATCH DELETE", f"{TASK}/state-store/{{key}}"),
 )
-#: These need no guard against marks and clears.
+#: These need no guard.
 UNGUARDED_ROUTES = frozenset().union(
     # The answer service replaces it.
     _expand_routes("PATCH", REQUEST),
@@ -52,13 +58,11 @@ UNGUARDED_ROUTES = frozenset().union(
     _expand_routes("PUT", f"{_BACKFILL}/pause", f"{_BACKFILL}/unpause", "/api/v2/parseDagFile/{file_token}"),
     _expand_routes("DELETE", f"{_ASSET}/queuedEvents", f"{DAG}/assets/queuedEvents"),
     _expand_routes("DELETE", f"{DAG}/assets/{{asset_id}}/queuedEvents"),
-    # No decision is read from a state store.
-    _expand_routes("DELETE", f"{_ASSET}/state-store", f"{TASK}/state-store"),
+    # Handoff stores nothing with assets.
+    _expand_routes("DELETE", f"{_ASSET}/state-store"),
     _expand_routes("PUT DELETE", f"{_ASSET}/state-store/{{key}}"),
-    _expand_routes("PUT PATCH DELETE", f"{TASK}/state-store/{{key}}"),
-    # They require the Op role, which the guards exempt.
-    _expand_routes("POST", f"{TASK}/xcomEntries"),
-    _expand_routes("PATCH DELETE", f"{TASK}/xcomEntries/{{xcom_key}}", "/api/v2/connections/{connection_id}"),
+    # They require the Op role with FAB, the simple auth manager and Keycloak.
+    _expand_routes("PATCH DELETE", "/api/v2/connections/{connection_id}"),
     _expand_routes("PATCH DELETE", "/api/v2/pools/{pool_name}", "/api/v2/variables/{variable_key}"),
     _expand_routes("POST PATCH", "/api/v2/connections", "/api/v2/pools", "/api/v2/variables"),
     _expand_routes("POST", *(f"/api/v2/connections/{name}" for name in ("defaults", "enqueue-test", "test"))),

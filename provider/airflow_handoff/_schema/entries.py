@@ -374,6 +374,21 @@ class StartDenied(Details):
     approval: str
 
 
+class EditDenied(Details):
+    """A user has tried to change a record from which Handoff decides.
+
+    :param store: ``xcom`` or ``state_store``.
+    :param key: The key of the record, or ``None`` for all of the task's records.
+    """
+
+    event = Event.EDIT_DENIED
+
+    detail: str
+    method: str
+    store: str
+    key: str | None = None
+
+
 class RunTriggered(Details):
     """A user has created or reconfigured a Dag run."""
 

@@ -289,8 +289,13 @@ def _match_tasks_in_batches(
         yield or_(*task_conditions) & is_wanted
 
 
-def read_raw_entries(dag_id: str | None, after_id: int, limit: int) -> list[Mapping[str, Any]]:
-    """Read the columns of all of Handoff's entries and Airflow's entries for answers, in the order of IDs."""
+def read_raw_entries(
+    dag_id: str | None, after_id: int, limit: int, *, requires_dag: bool = False
+) -> list[Mapping[str, Any]]:
+    """Read the columns of all of Handoff's entries and Airflow's entries for answers, in the order of IDs.
+
+    :param requires_dag: Whether to omit the entries that belong to no Dag.
+    """
     task = (Log.dag_id, Log.run_id, Log.task_id, Log.map_index, Log.try_number)
     query = select(
         Log.id, Log.dttm.label("when"), Log.event, Log.owner, Log.owner_display_name, *task, Log.extra
@@ -300,6 +305,8 @@ def read_raw_entries(dag_id: str | None, after_id: int, limit: int) -> list[Mapp
     query = query.where(is_wanted, Log.id > after_id)
     if dag_id is not None:
         query = query.where(match_exactly(Log.dag_id, dag_id))
+    if requires_dag:
+        query = query.where(Log.dag_id.is_not(None))
     return [row._mapping for row in fetch_rows(query.order_by(Log.id).limit(limit))]
 
 

@@ -125,6 +125,13 @@ def read_all_tasks() -> list[Any]:
         ]
 
 
+def read_any_instance(dag_id: str, run_id: str, task_id: str) -> Any:
+    """Return ``dag_id``, ``run_id``, ``task_id`` and ``dag_version_id`` of a task's instance, or ``None``."""
+    query = select(TI.dag_id, TI.run_id, TI.task_id, TI.dag_version_id)
+    rows = fetch_rows(query.where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id).limit(1))
+    return rows[0] if rows else None
+
+
 def has_matching_instance(dag_id: str, run_id: str, task_id: str, matches: Callable[[Any], bool]) -> bool:
     """Return whether any instance of a task in a Dag run matches. This does not need the HITL models."""
     query = select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
@@ -151,6 +158,13 @@ def read_teams(dag_ids: Collection[str]) -> dict[str, str | None]:
     query = select(DagModel.dag_id, Team.name).select_from(DagModel).where(DagModel.dag_id.in_(dag_ids))
     query = query.join(DagBundleModel, DagBundleModel.name == DagModel.bundle_name)
     return {dag_id: team for dag_id, team in fetch_rows(query.outerjoin(DagBundleModel.teams))}
+
+
+def read_team_names() -> list[str]:
+    """Return the names of all teams."""
+    from airflow.models.team import Team
+
+    return [name for (name,) in fetch_rows(select(Team.name))]
 
 
 def filter_existing_dags(dag_ids: Collection[str]) -> set[str]:

@@ -128,6 +128,7 @@ class _BackupWriter:
                 raise RequestNotFound(text, status=404) from None
             entries = require_field(page, "entries", list)
             yield from entries
+            self._warnings += [text for text in page.get("incomplete", ()) if text not in self._warnings]
             self._counts["entries"] += len(entries)
             self._show_progress()
             query["cursor"] = page.get("next_cursor")

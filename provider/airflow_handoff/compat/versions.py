@@ -71,10 +71,14 @@ HAS_EARLY_RESUME = _VERSION >= (3, 4)
 HAS_REPLACED_QUESTIONS = _VERSION >= (3, 4)
 #: Audit log entries are written without blocking the API server's event loop (3.4 and later).
 HAS_ASYNC_AUDIT = _VERSION >= (3, 4)
+#: Audit log entries without a Dag need their own permission (3.4 and later).
+HAS_AUDIT_LOGS_ALL = _VERSION >= (3, 4)
 #: Airflow runs non-Python tasks through coordinators (3.3 and later).
 HAS_COORDINATORS = _VERSION >= (3, 3)
 #: A Dag run can belong to one partition of an asset (3.2 and later).
 HAS_PARTITIONS = _VERSION >= (3, 2)
+#: Tasks have a state store, which the REST API can edit (3.3 and later).
+HAS_TASK_STATE_STORE = _VERSION >= (3, 3)
 #: Skipping leaves running and finished task instances alone (3.2 and later).
 HAS_SAFE_SKIP = _VERSION >= (3, 2)
 #: The scheduler waits for the reschedule date of every task, not only of sensors (3.2 and later).

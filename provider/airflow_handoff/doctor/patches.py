@@ -28,6 +28,7 @@ from airflow_handoff.hitl.guards.start_check import StartCheck
 _UPGRADE_ADVICE = "upgrade Handoff, or use a supported Airflow version"
 #: What is possible while each setting is off.
 _RISKS_BY_SETTING = {
+    "guards": "a user who can edit XComs or the task state store can change a decision or its result",
     "start_check": "a user can get past an approval by marking the next task as successful",
     "guard_partial_clears": "a user can change the input of an approval and keep its votes",
     "guard_mark_success": "any user who can edit task instances can mark an approval as successful",
@@ -82,7 +83,7 @@ def check_guards() -> Iterator[Finding]:
 def check_guards_work() -> Iterator[Finding]:
     """Load the guards, and check that a small Dag that this Airflow serializes would be guarded."""
     try:
-        for name in ("middleware.marks", "services.tasks.starts"):
+        for name in ("middleware.marks", "middleware.records", "services.tasks.starts"):
             importlib.import_module(f"airflow_handoff.server.{name}")
         from airflow_handoff._airflow.supervisor.serialization import dump_dag
 

@@ -93,6 +93,18 @@ async def transform_response(
     await app(scope, receive_and_record, buffer_response(send_transformed, statuses, send))
 
 
+def replay_body(body: bytes, request: Request) -> Receive:
+    """Return a ``receive`` that delivers *body* in place of the body that was read from *request*."""
+    messages: list[Message] = [{"type": "http.request", "body": body}]
+
+    async def receive() -> Message:
+        if messages:
+            return messages.pop()
+        return await request.receive()
+
+    return receive
+
+
 def buffer_response(
     on_response: Callable[[BufferedResponse], Awaitable[None]],
     statuses: Container[int] = ALL_STATUSES,

@@ -437,6 +437,9 @@ class StoredEntries(BaseModel):
 
     entries: list[StoredEntry]
     next_cursor: int | None = Field(description="Null on the last page.")
+    incomplete: list[str] = Field(
+        default_factory=list, description="The entries that the caller may not read."
+    )
 
 
 class Requests(BaseModel):

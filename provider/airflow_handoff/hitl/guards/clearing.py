@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterator
 from datetime import datetime
 from typing import NamedTuple
@@ -60,6 +61,26 @@ def find_tasks_to_clear(
                     if not _will_run_again(source, graph.nodes[task_id], affected, cleared_set):
                         task_ids_to_clear.add(task_id)
     return task_ids_to_clear
+
+
+def find_undeletable_tasks(
+    graph: Graph, deleted: Collection[Instance], remaining_task_ids: Collection[str]
+) -> set[str]:
+    """Return the deciding tasks that would seem to have fewer instances than they had.
+
+    The remaining instances would count as all of them, and a summary counts a missing approval only once.
+    """
+    summaries = [
+        node for node in graph.nodes.values() if node.kind == "summary" and node.task_id in remaining_task_ids
+    ]
+    task_ids = set()
+    for task_id, count in Counter(instance.task_id for instance in deleted).items():
+        if task_id not in graph.nodes or not graph.nodes[task_id].kind:
+            continue
+        is_summarized = any(task_id in graph.upstream_deciders[summary.task_id] for summary in summaries)
+        if task_id in remaining_task_ids or (is_summarized and count > 1):
+            task_ids.add(task_id)
+    return task_ids
 
 
 def _is_exempt(source: Node) -> bool:

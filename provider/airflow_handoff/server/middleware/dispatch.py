@@ -33,6 +33,10 @@ _UPSERT_PATH = re.compile(r"/execution/hitlDetails/[^/]*\Z")
 _NEW_RUN_PATH = re.compile(r"/api/v2/(dags/[^/]+/dagRuns|backfills|assets/[^/]+/materialize)$")
 _TASK_START_PATH = re.compile(r"/execution/task-instances/[^/]+/run$")
 _TASK_CHANGE_PATH = re.compile(r"/api/v2/(dags/[^/]+/|backfills)")
+_RECORD_PATH = re.compile(
+    r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)/taskInstances/([^/]+)/(xcomEntries|state-store)(?:/(.*))?$",
+    re.DOTALL,
+)
 _INTERCEPTED_XCOMS = (XCom.RUN_NOTE, XCom.ONCE, XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 
 
@@ -42,6 +46,7 @@ class HandoffMiddleware:
     * ``PATCH /api/v2/.../hitlDetails`` for a Handoff task goes to the answer service.
     * ``GET /api/v2/.../hitlDetails`` from a browser is extended; see :mod:`.airflow_ui`.
     * Requests that mark, clear or delete task instances are guarded; see :mod:`.marks`.
+    * So are changes to XComs and to the task state store; see :mod:`.records`.
     * ``PATCH /execution/task-instances/{ti_id}/run`` checks approvals; see :mod:`.start_check`.
     * ``GET /execution/handoff-start-check`` tells the doctor that this check is active.
     * ``POST /execution/hitlDetails/{ti_id}`` updates the stored question.
@@ -92,7 +97,10 @@ class HandoffMiddleware:
 
     async def _route_public_api(self, path: str, scope: Scope, receive: Receive, send: Send) -> None:
         method = scope["method"]
-        if method == "PATCH" and _ANSWER_PATH.match(path):
+        is_change = method not in ("GET", "HEAD", "OPTIONS")
+        if is_change and (record_match := _RECORD_PATH.match(path)):
+            await self._serve_record_change(record_match, scope, receive, send)
+        elif method == "PATCH" and _ANSWER_PATH.match(path):
             await self._route_answer(scope, receive, send)
         elif (
             method == "GET"
@@ -107,7 +115,7 @@ class HandoffMiddleware:
             and (requester := _try_import("middleware.requester"))
         ):
             await requester.record_requester(self._serve_with_guards, scope, receive, send)
-        elif method not in ("GET", "HEAD", "OPTIONS") and _TASK_CHANGE_PATH.match(path):
+        elif is_change and _TASK_CHANGE_PATH.match(path):
             await self._serve_with_guards(scope, receive, send)
         else:
             await self.app(scope, receive, send)
@@ -121,6 +129,17 @@ class HandoffMiddleware:
             await guards.guard_state_changes(
                 self.app, scope, receive, send, marks=guards_marks, partial_clears=guards_clears
             )
+        else:
+            await self._serve_fallback(scope, receive, send)
+
+    async def _serve_record_change(
+        self, match: re.Match[str], scope: Scope, receive: Receive, send: Send
+    ) -> None:
+        if not self._is_setting_enabled("guards"):
+            await self.app(scope, receive, send)
+        elif records := _try_import("middleware.records"):
+            path = records.RecordPath(*match.groups())
+            await records.guard_record_changes(self.app, path, scope, receive, send)
         else:
             await self._serve_fallback(scope, receive, send)
 

@@ -7,33 +7,29 @@ unrelated requests too, so it loads as little as possible and identifies the use
 
 from __future__ import annotations
 
-import contextlib
-import functools
 import json
 import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from anyio import from_thread
 from fastapi import HTTPException
 from starlette.concurrency import run_in_threadpool
 from starlette.requests import Request
 from starlette.responses import JSONResponse
-from starlette.types import ASGIApp, Message, Receive, Scope, Send
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from airflow_handoff._airflow import apiserver
-from airflow_handoff._schema import entries, keys
+from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, dags, records, task_changes
 from airflow_handoff.hitl.guards import clearing
-from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
-from airflow_handoff.server.exchanges import BufferedResponse, buffer_response
+from airflow_handoff.hitl.guards.graph import Graph
+from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
 from airflow_handoff.server.known_dags import KNOWN_DAGS
+from airflow_handoff.server.middleware.guarded_call import GuardedCall
 from airflow_handoff.server.services.lists import approval_keys
 
 if TYPE_CHECKING:
     from uuid import UUID
-
-    from airflow_handoff._store.airflow_types import BaseUser
 
 _BULK_RUNS_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns$")
 _RUN_PATH = re.compile(r"/api/v2/dags/([^/]+)/dagRuns/([^/]+)$")
@@ -53,13 +49,13 @@ async def guard_state_changes(
     dag_id = scope["path"].partition("/api/v2/dags/")[2].partition("/")[0]
     if (guard.guards_marks or partial_clears) and dag_id in KNOWN_DAGS:
         # The auth manager may need a connection, which it should not wait for while Airflow holds one.
-        await run_in_threadpool(lambda: guard.is_exempt)
+        await run_in_threadpool(guard.is_op, dag_id)
     with task_changes.observe_changes(guard):
         if bulk_match:
             receive, send = await _remove_denied_runs(guard, bulk_match[1], Request(scope, receive), send)
         elif guard.guards_marks and (run_match := _RUN_PATH.search(scope["path"])):
             request = Request(scope, receive)
-            receive = _replay_body(await request.body(), request)
+            receive = replay_body(await request.body(), request)
             # Airflow 3.3.1 commits the tasks that it skips before it marks the ones that the guard protects.
             if await _marks_success(request):
                 reason = await run_in_threadpool(guard.find_run_denial, run_match[1], run_match[2])
@@ -79,83 +75,26 @@ async def _marks_success(request: Request) -> bool:
     return isinstance(content, dict) and content.get("state") == "success" and (not mask or "state" in mask)
 
 
-def _replay_body(body: bytes, request: Request) -> Receive:
-    """Return a ``receive`` that delivers *body* in place of the body that was read from *request*."""
-    messages: list[Message] = [{"type": "http.request", "body": body}]
-
-    async def receive() -> Message:
-        if messages:
-            return messages.pop()
-        return await request.receive()
-
-    return receive
-
-
-class _Guard:
+class _Guard(GuardedCall):
     """The checks for one HTTP request. They run in the thread of Airflow's endpoint.
 
     :param is_atomic: Whether a denial also prevents the commit. Bulk endpoints catch errors, and then commit.
     """
 
     def __init__(self, scope: Scope, *, marks: bool, partial_clears: bool, is_atomic: bool) -> None:
-        self.scope = {**scope}
+        super().__init__(scope)
         self.guards_marks = marks
         self.guards_partial_clears = partial_clears
         self.is_atomic = is_atomic
         self._denial = ""
         self._has_marked = False
-        #: Marking a run asks for each of its task instances.
-        self._read_latest_version = functools.cache(dags.read_latest_version)
-        self._is_pinned = functools.cache(dags.is_run_pinned)
-        self._read_cached_graph = functools.cache(self._read_graph)
-
-    @functools.cached_property
-    def user(self) -> BaseUser | None:
-        """The caller, or ``None`` if they cannot be identified."""
-        user: BaseUser | None = None
-        with contextlib.suppress(RuntimeError):  # An endpoint that runs in the event loop cannot wait.
-            user = from_thread.run(apiserver.authenticate_request, self.scope)
-        return user
-
-    @functools.cached_property
-    def is_exempt(self) -> bool:
-        """Whether the user may edit Variables."""
-        return self.user is not None and apiserver.may_edit_variable(self.user, keys.Variable.DELEGATIONS)
-
-    def read_run_graph(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> Graph | None:
-        """Return the structure of the Dag that a run uses. A task instance can name an earlier version."""
-        latest_version_id = self._read_latest_version(dag_id)
-        if dag_version_id != latest_version_id and self._is_pinned(dag_id, run_id):
-            return self._read_cached_graph(dag_id, dag_version_id)
-        return self._read_cached_graph(dag_id, latest_version_id)
-
-    def _read_graph(self, dag_id: str, dag_version_id: UUID | str | None) -> Graph | None:
-        """Return the structure of a Dag version, or of the latest one if that is missing.
-
-        :raises HTTPException: 409 if neither is stored and the Dag is known to use Handoff, or 503 if its
-            approvals cannot be read.
-        """
-        try:
-            for version in (dag_version_id, None):
-                with contextlib.suppress(approval_keys.DagVersionNotFound):
-                    return approval_keys.read_graph(dag_id, version)
-        except UnreadableDag as error:
-            if not self.is_exempt:
-                raise HTTPException(503, f"{error} Upgrade Handoff.") from error
-        if dag_id not in KNOWN_DAGS or self.is_exempt:
-            return None
-        raise HTTPException(
-            409,
-            f"Dag {dag_id} has no serialized version, so its approvals cannot be checked. Wait until it is "
-            "parsed again, or ask a user with permission to edit Variables.",
-        )
 
     def should_check_clears(self, dag_id: str, run_id: str, dag_version_id: UUID | str | None) -> bool:
         """Return whether the user's clears in this run are checked."""
         has_approvals = (
             self.guards_partial_clears and self.read_run_graph(dag_id, run_id, dag_version_id) is not None
         )
-        return has_approvals and not self.is_exempt
+        return has_approvals and not self.is_op(dag_id)
 
     def check_success(self, ti: Any) -> None:
         """Raise 403 if the user may not mark a task instance as successful."""
@@ -179,7 +118,7 @@ class _Guard:
         kind = self._get_task_kind(ti)
         # The start check detects a summary or loop gate that is marked before it has started.
         is_guarded = kind == "decision" or (kind and ti.pid is not None) or approval_keys.is_handoff_task(ti)
-        if not is_guarded or self.is_exempt:
+        if not is_guarded or self.is_op(ti.dag_id):
             return None
         return (
             f"Marking {ti.task_id} as successful would run its downstream tasks without an answer. "
@@ -244,7 +183,7 @@ async def _remove_denied_runs(
             errors.clear()
         return json.dumps(content).encode() if errors else body
 
-    receive = _replay_body(await run_in_threadpool(filter_body), request)
+    receive = replay_body(await run_in_threadpool(filter_body), request)
 
     async def add_errors(reply: BufferedResponse) -> None:
         content = reply.parse_json()
@@ -264,16 +203,12 @@ def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
     instances = {key: clearing.Instance(*fields) for key, fields in run.instances_before.items()}
     kept_instances = [instance for key, instance in instances.items() if key not in changed_keys]
     cleared_instances = [instance for key, instance in instances.items() if key in changed_keys]
-    # The remaining instances of a mapped approval would count as all of them.
+    deleted_instances = [instance for key, instance in instances.items() if key in run.deleted_keys]
     remaining_tasks = {instance.task_id for key, instance in instances.items() if key not in run.deleted_keys}
-    partly_deleted_tasks = {
-        instances[key].task_id for key in run.deleted_keys & instances.keys()
-    } & remaining_tasks
-    names = sorted(name for name in partly_deleted_tasks if name in graph.nodes and graph.nodes[name].kind)
-    if names:
+    if names := sorted(clearing.find_undeletable_tasks(graph, deleted_instances, remaining_tasks)):
         raise HTTPException(
             409,
-            f"Deleting only some instances of {', '.join(names)} in run {run.run_id} would let "
+            f"Deleting these instances of {', '.join(names)} in run {run.run_id} would let "
             "downstream tasks run without their answers. Clear them or mark them as failed instead.",
         )
     if names := sorted(clearing.find_tasks_to_clear(graph, cleared_instances, kept_instances)):

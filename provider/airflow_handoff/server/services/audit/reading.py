@@ -138,9 +138,10 @@ def read_answers(user: BaseUser, query: AuditQuery) -> Audit:
 def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int) -> StoredEntries:
     """List entries of every kind as they are stored, for a backup.
 
-    :raises ApiError: If the user may not read one of them, because the backup would be incomplete.
+    :raises ApiError: If the user may not read those of a Dag, because the backup would lack decisions.
     """
-    rows = audit_log.read_raw_entries(dag_id, cursor, limit + 1)
+    requires_dag = dag_id is None and not apiserver.may_read_entries_without_dag(user)
+    rows = audit_log.read_raw_entries(dag_id, cursor, limit + 1, requires_dag=requires_dag)
     page = rows[:limit]
     # Unlike ``filter_permitted_dags``, this also covers deleted Dags.
     for checked_dag_id in {dag_id, *(row["dag_id"] for row in page)}:
@@ -148,7 +149,14 @@ def read_backup_page(user: BaseUser, dag_id: str | None, cursor: int, limit: int
             scope = "all Dags" if dag_id is None else f"the Dag {dag_id}"
             raise ApiError(403, f"A backup requires permission to read the audit log of {scope}.")
     next_cursor = page[-1]["id"] if len(rows) > limit else None
-    return StoredEntries(entries=[StoredEntry(**row) for row in page], next_cursor=next_cursor)
+    incomplete = []
+    if requires_dag:
+        incomplete.append(
+            "Entries that belong to no Dag, such as delegations and link revocations, are missing. They "
+            "require Airflow's AUDIT_LOGS_ALL permission, which FAB calls All Audit Logs."
+        )
+    stored_entries = [StoredEntry(**row) for row in page]
+    return StoredEntries(entries=stored_entries, next_cursor=next_cursor, incomplete=incomplete)
 
 
 def read_visible_page(

@@ -212,7 +212,7 @@ def list_reassignable_assignees(
         own_assignments = [access.on_behalf_of]
     else:
         own_assignments = [assignee for assignee in assignees if access.respondent.is_same_as(assignee)]
-    if not apiserver.may_edit_variable(user, delegation.VARIABLE):
+    if not apiserver.may_edit_variable(user, delegation.VARIABLE, request.record.dag_id):
         return own_assignments, []
     return own_assignments, [assignee for assignee in assignees if assignee not in own_assignments]
 
@@ -306,7 +306,11 @@ def may_delegate(user: BaseUser) -> bool:
 
 def _may_answer(account: BaseUser | None, dag_id: str | None) -> bool:
     """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
-    return account is None or apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
+    if account is None:
+        return True
+    if dag_id is None:
+        return apiserver.may_access_in_any_team(account, "PUT", "HITL_DETAIL")
+    return apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
 
 
 def _resolve_delegator(user: BaseUser, delegator: str | None) -> tuple[str, str | None]:
