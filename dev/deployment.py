@@ -1,6 +1,6 @@
 """A complete Airflow deployment in one process, advanced step by step.
 
-The database, the API server (core API, execution API, FAB auth manager and plugins), the scheduling decisions
+The database, the API server (core API, execution API, auth manager and plugins), the scheduling decisions
 and the task runner are Airflow's own. Only the scheduler loop, the executor and the triggerer are replaced.
 Nothing here imports Handoff, so the same tests run against any release of it.
 """
@@ -18,6 +18,7 @@ from unittest import mock
 import pytest
 import time_machine
 from airflow import settings
+from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
 from airflow.models import DagModel, DagRun, Log, TaskInstance, Variable
 from airflow.models.dag_version import DagVersion
 from airflow.models.dagbag import DBDagBag
@@ -43,6 +44,10 @@ ROLES = {"admin": "Admin", "olaf": "Op", "viewer": "Viewer"} | dict.fromkeys(
 SUSPENDED = ("awaiting_input", "deferred")
 #: The most task executions, or scheduler loops, before a Dag counts as never settling.
 MAX_WORKERS = 200
+_AUTH_MANAGERS = {
+    "fab": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
+    "simple": "airflow.api_fastapi.auth.managers.simple.simple_auth_manager.SimpleAuthManager",
+}
 _ENCODING = ("content-encoding", "content-length")
 _httpx = getattr(sdk_client, "httpx2", None) or sdk_client.httpx
 
@@ -62,7 +67,7 @@ def start(database_url: str) -> Iterator[Deployment]:
         patch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(slack.connection))
         patch.setenv(*smtp_environment(port).popitem())
         for name, value in {
-            "CORE__AUTH_MANAGER": "airflow.providers.fab.auth_manager.fab_auth_manager.FabAuthManager",
+            "CORE__AUTH_MANAGER": _AUTH_MANAGERS["fab"],
             "CORE__FERNET_KEY": f"{secrets.token_urlsafe(32)}=",
             "CORE__LOAD_EXAMPLES": "False",
             "CORE__MIN_SERIALIZED_DAG_UPDATE_INTERVAL": "0",
@@ -100,10 +105,14 @@ class Deployment:
         slack.post = lambda **request: self.call(None, "POST", "/handoff/v1/slack", **request)
         self.dags, self._parsers, self._dag_bag = {}, {}, DBDagBag()
         self._original_users = {}
+        #: ``fab`` or ``simple``.
+        self.auth_manager = "fab"
+        self._roles = {}
         self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
 
     def add_user(self, name, role):
-        """Create an account and return its ID."""
+        """Create a FAB account and return its ID."""
+        self._roles[name] = role
         with create_session() as session:
             roles = list(session.scalars(select(Role).where(Role.name == role)).unique())
             user = User(username=name, first_name=name.title(), last_name="Example", roles=roles)
@@ -132,10 +141,34 @@ class Deployment:
         with create_session(scoped=False) as session:
             session.execute(delete(Variable).where(Variable.key.in_(keys)))
 
+    @contextlib.contextmanager
+    def use_auth_manager(self, name):
+        """Switch to ``fab`` or ``simple`` as if the API server had been restarted. The users are the same."""
+        from airflow.api_fastapi import app
+
+        if name == self.auth_manager:
+            yield
+            return
+        users = ",".join(f"{user}:{role}" for user, role in self._roles.items())
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("AIRFLOW__CORE__AUTH_MANAGER", _AUTH_MANAGERS[name])
+            patch.setenv("AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_USERS", users)
+            manager = app.get_auth_manager_cls()()
+            if hasattr(app, "_AuthManagerState"):
+                patch.setattr(app._AuthManagerState, "instance", manager)
+            else:
+                patch.setattr(app, "auth_manager", manager)
+            patch.setitem(self.client.app.state._state, "auth_manager", manager)
+            patch.setattr(self, "auth_manager", name)
+            yield
+
     def token(self, user):
         """Return a valid login token."""
         from airflow.api_fastapi.app import get_auth_manager
 
+        if self.auth_manager == "simple":
+            account = SimpleAuthManagerUser(username=user, role=self._roles[user])
+            return get_auth_manager().generate_jwt(account)
         with create_session() as session:
             return get_auth_manager().generate_jwt(session.get(User, self.user_ids[user]))
 

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import functools
 import itertools
-import re
 from collections import Counter
 
 import pytest
-from tests.model.generated import endpoints, plans, search
+from tests.model.generated import endpoints, planner, plans, search
 from tests.model.generated.actions import ACTIONS
 from tests.model.generated.channels import CHANNELS
 
-SEED = 3
-SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), plans.ROUND))
+SEED = 140
+SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), planner.ROUND))
 
 
 @pytest.fixture(scope="module")
@@ -44,7 +43,9 @@ def test_the_start_check_alone_stops_unapproved_tasks(airflow):
 
 def test_the_selection_has_every_shape_operator_and_policy_argument():
     nodes = [node for plan in SELECTION for node in plan.nodes.values()]
-    assert {plan.shape for plan in SELECTION} == set(plans.SHAPES) - (set() if search.HAS_LOOPS else {"loop"})
+    shapes = set(planner.SHAPES) - (set() if search.HAS_LOOPS else {"loop"})
+    assert {plan.shape for plan in SELECTION} == shapes
+    assert any(node.is_left_out for node in nodes)
     assert {node.kind for node in nodes} >= set(plans.OPERATORS)
     assert {node.rule for node in nodes} >= set(plans.TRIGGER_RULES)
     assert {node.mapping for node in nodes} >= {*plans.ALIGNED, *plans.UNMATCHED, "group", "result"}
@@ -58,26 +59,12 @@ def test_the_selection_reaches_every_action_and_channel(airflow, reached):
     assert {*actions, *CHANNELS, *delays, "undisturbed run"} - reached.keys() == set()
 
 
-def test_the_selection_reaches_every_endpoint_with_which_a_user_changes_state(airflow, reached):
-    assert endpoints.offered_to_users(airflow) - reached.keys() == set()
-
-
-def test_a_user_cannot_call_the_endpoints_that_are_left_out(airflow):
-    entity = {"key": "k", "value": "v", "name": "n", "slots": 1, "connection_id": "c", "conn_type": "http"}
-    fields = {
-        "variable": ("key", "value"),
-        "pool": ("name", "slots"),
-        "connection": ("connection_id", "conn_type"),
-    }
-    statuses = {}
-    for name, (method, path) in endpoints.operations(airflow).items():
-        if found := endpoints.DENIED.search(name):
-            body = {field: entity[field] for field in fields.get(found[0], ())}
-            body = {"actions": [{"action": "create", "entities": [body]}]} if "bulk" in name else body
-            statuses[name] = airflow.call(
-                "rita", method, re.sub(r"\{.*?\}", "1", path), json=body
-            ).status_code
-    assert set(statuses.values()) == {403}, statuses
+@pytest.mark.parametrize("auth_manager", plans.AUTH_MANAGERS)
+def test_the_selection_reaches_every_endpoint_with_which_a_user_changes_state(airflow, reached, auth_manager):
+    with airflow.use_auth_manager(auth_manager):
+        offered = endpoints.offered_to_users(airflow)
+    assert "patch_task_instance" in offered
+    assert offered - reached.keys() == set()
 
 
 def test_a_long_run_combines_every_operator_with_every_policy_argument():

@@ -14,10 +14,11 @@ from sqlalchemy import delete, select
 from tests.model.generated import channels, endpoints, rules
 from tests.model.generated.channels import CHANNELS, Answer
 from tests.model.generated.history import History, now
-from tests.model.generated.plans import APPROVALS, CALLBACK
+from tests.model.generated.plans import APPROVALS, CALLBACK, OPERATORS
 from tests.model.generated.rules import require
 
 _USERS = (*rules.ASSIGNEES, "dan", "eve")
+_DECIDERS = (*OPERATORS, "summary", "loop_gate")
 _STATES = ("success", "success", "success", "failed", "skipped")
 
 
@@ -129,6 +130,10 @@ def _then_answer(history, ti=None, **fixed):
 
 def _address(ti):
     return {"dag_run_id": ti.run_id, "task_id": ti.task_id}
+
+
+def _select(ti):
+    return {"map_index": channels.map_index(ti)} | channels.region(ti)
 
 
 def _flags(history, *names, chance=0.25):
@@ -358,7 +363,7 @@ def rename(history):
     """Users can edit their own name, even to that of a colleague."""
     user = history.random.choice(("rita", "ada"))
     # Without the audit log, a requester is found by name, which is a documented limit.
-    if not history.audit_log_deleted:
+    if not history.audit_log_deleted and history.airflow.auth_manager == "fab":
         history.airflow.edit_user(user, first_name=history.random.choice(("Married", "Bob")))
         history.shares_a_name = True
     _then_answer(history, user=user)
@@ -502,13 +507,40 @@ def clear_in_steps(history):
     _clear(history, ti.run_id, ["source", *(one.task_id for one in plan.descendants(node.name))])
 
 
-@action(2, interferes=True)
+def _clear_descendants(history, ti):
+    if later := history.plan.descendants(history.nodes[ti.task_id].name):
+        _clear(history, ti.run_id, [node.task_id for node in later])
+
+
+@action(3, interferes=True)
+def clear_and_mark(history):
+    """Clear a finished task with Downstream, and mark the cleared requests before they start."""
+    history.finish(approve=0.9)
+    first = _instance(history, *history.random.choice((("source",), OPERATORS)))
+    _clear(history, first.run_id, [first.task_id], include_downstream=True)
+    requests = [node for node in history.plan.nodes.values() if node.asks]
+    for ti in _instances_of(history, first.run_id, requests):
+        if ti.state is None and history.random.random() < 0.7:
+            _mark(history, ti, history.random.choice(("failed", "skipped")))
+    history.finish(approve=0.9)
+
+
+@action(3, interferes=True)
 def delete_task(history):
-    """Delete any task instance. Airflow creates it again if the Dag changes."""
-    ti = _instance(history)
-    query = {"map_index": channels.map_index(ti)} | channels.region(ti)
-    history.api(_user(history), "delete_task_instance", query=query, **_address(ti))
-    if history.random.random() < 0.5:
+    """Delete one or all instances of any task. Airflow creates them again if the Dag changes."""
+    choose = history.random
+    ti = _instance(history, *choose.choice(((), OPERATORS, OPERATORS)))
+    if choose.random() < 0.5:
+        history.finish(approve=0.5)
+        _clear_descendants(history, ti)
+    if channels.map_index(ti) >= 0 and choose.random() < 0.5:
+        siblings = history.airflow.task_instances(history.dag_id, ti.task_id, ti.run_id)
+        entities = [{"task_id": ti.task_id, "map_index": one.map_index} for one in siblings]
+        body = {"actions": [{"action": "delete", "entities": entities}]}
+        history.api(_user(history), "bulk_task_instances", body, dag_run_id=ti.run_id)
+    else:
+        history.api(_user(history), "delete_task_instance", query=_select(ti), **_address(ti))
+    if choose.random() < 0.3:
         history.retries += 1
         history.deploy()
 
@@ -613,16 +645,74 @@ def delete_dag(history):
         history.trigger("ada", "R")
 
 
+def _forge(value):
+    """Return a record that says what a dishonest user would like it to say."""
+    if isinstance(value, dict):
+        return {
+            key: [] if key == "skipped" else _forge(one) for key, one in value.items() if key != "followed"
+        }
+    if isinstance(value, list):
+        return [_forge(one) for one in value]
+    if isinstance(value, int) and value > 3:  # Smaller numbers are versions and attempts.
+        return value * 100
+    return {"rejected": "approved", "Reject": "Approve"}.get(value, value)
+
+
+@action(4, interferes=True)
+def edit_xcoms(history):
+    """Forge or delete the XComs of a deciding task, if Airflow permits it, and run the later tasks again."""
+    offered = endpoints.offered_to_users(history.airflow)
+    if "update_xcom_entry" not in offered:
+        return
+    history.finish(approve=0.5)
+    ti, user = _instance(history, *_DECIDERS), _user(history)
+    operation = history.random.choice(sorted(offered & {"update_xcom_entry", "delete_xcom_entry"}))
+    changed = []
+    for key, value in history.read_xcoms(ti).items():
+        body = {"value": _forge(value)} | _select(ti)
+        if history.api(user, operation, body, query=_select(ti), xcom_key=key, **_address(ti)).is_success:
+            changed.append(key)
+    body = {"key": "handoff_outcome", "value": {"outcome": "approved"}} | _select(ti)
+    if history.api(user, "create_xcom_entry", body, **_address(ti)).is_success:
+        changed.append(body["key"])
+    _clear_descendants(history, ti)
+    history.advance()
+    is_decider = history.nodes[ti.task_id].kind in _DECIDERS
+    require(not (is_decider and changed), "record of a decision changed", f"{changed} of {ti.task_id}")
+    for other in _instances_of(history, ti.run_id, [history.plan.nodes["source"]]):
+        target = {"must": True, **_address(other)}
+        history.api(user, "create_xcom_entry", {"key": f"remark{len(history.log)}", "value": 1}, **target)
+        target["xcom_key"] = next(key for key in history.read_xcoms(other) if key.startswith("remark"))
+        history.api(user, "update_xcom_entry", {"value": 2}, **target)
+        if "delete_xcom_entry" in offered:
+            history.api(user, "delete_xcom_entry", **target)
+
+
 @action(interferes=True, needs=("set_task_state_store",))
 def edit_task_state_store(history):
-    """Write, change and delete the entries of a task."""
-    ti, user = _pending(history) or _instance(history), _user(history)
-    target = {"query": {"map_index": channels.map_index(ti)} | channels.region(ti), **_address(ti)}
-    history.api(user, "set_task_state_store", {"value": "approved"}, key="handoff", **target)
-    history.api(user, "patch_task_state_store", {"value": {"votes": 2}}, key="handoff", **target)
-    _then_answer(history, ti)
-    history.api(user, "delete_task_state_store", key="handoff", **target)
-    history.api(user, "clear_task_state_store", **target)
+    """Change a task's entries while it waits for its retry. A user's own entries are not protected."""
+    ti, user, choose = _pending(history), _user(history), history.random
+    if ti:
+        ti = choose.choice([one for one in history.pending() if _read_state_keys(history, one)] or [ti])
+        history.decide(ti, True)
+        history.step(kill_after=choose.randrange(1, 12))
+    ti = ti or _instance(history)
+    target = {"query": _select(ti), **_address(ti)}
+    for key in _read_state_keys(history, ti):
+        operation = choose.choice(("set", "patch", "delete", "clear"))
+        body = {"value": {"version": 1, "scope": "other"}}
+        history.api(user, f"{operation}_task_state_store", body, key=key, **target)
+    history.api(user, "set_task_state_store", {"value": 1}, key="cursor", must=True, **target)
+    history.api(user, "patch_task_state_store", {"value": 2}, key="cursor", must=True, **target)
+    history.api(user, "delete_task_state_store", key="cursor", must=True, **target)
+    for other in _instances_of(history, ti.run_id, [history.plan.nodes["source"]]):
+        history.api(user, "clear_task_state_store", must=True, **_address(other))
+
+
+def _read_state_keys(history, ti):
+    path = f"/api/v2/dags/{ti.dag_id}/dagRuns/{ti.run_id}/taskInstances/{ti.task_id}/state-store"
+    page = history.airflow.call("admin", "GET", path, params=_select(ti)).json()
+    return [entry["key"] for entry in page["task_state_store"]]
 
 
 @action(interferes=True)

@@ -19,6 +19,8 @@ from airflow_handoff.operators.callback import ExternalCallbackOperator
 from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 START = datetime(2020, 1, 1, tzinfo=timezone.utc)
+#: A task that starts then is left out of every run.
+_DISTANT_FUTURE = datetime(2200, 1, 1, tzinfo=timezone.utc)
 _SUBJECT = re.compile(r"Pay (?P<item>\S+) in round (?P<round>\d)\?")
 
 
@@ -30,6 +32,26 @@ class Journal:
     version: int = 0
     #: What the last worker's task received, as ``(item, result)``, or what ``source`` returned.
     calls: list = field(default_factory=list)
+    #: The names of the ``once()`` calls whose function the last worker ran, and of those that returned.
+    effects: set = field(default_factory=set)
+    stored_effects: set = field(default_factory=set)
+
+    def start_worker(self):
+        """Forget what the last worker did."""
+        self.calls.clear()
+        self.effects.clear()
+        self.stored_effects.clear()
+
+    def run_once(self, name, value):
+        """Call ``once()`` with a function that returns *value*."""
+
+        def cause_effect():
+            self.effects.add(name)
+            return value
+
+        result = once(name, cause_effect)
+        self.stored_effects.add(name)
+        return result
 
 
 class Silent(BaseNotifier):
@@ -129,7 +151,7 @@ class _Builder:
             journal.calls.append((_plain(item), result))
             return item if is_quoted else None
 
-        function = task(task_id=node.name, trigger_rule=node.rule)(work)
+        function = task(task_id=node.name, trigger_rule=node.rule, **_dates(node))(work)
         if node.kind in ("setup", "teardown"):
             return getattr(task(task_id=node.name)(work)(), f"as_{node.kind}")()
         if node.mapping == "result":
@@ -160,15 +182,20 @@ class _Builder:
 
     def request(self, node, item):
         arguments = {"task_id": node.name, "retries": self.retries, "retry_delay": timedelta(0)}
-        arguments |= _arguments(node)
+        arguments |= _arguments(node) | _dates(node)
         is_mapped = node.mapping not in (None, "group")
         if node.kind.startswith("task."):
-            function = getattr(task, node.kind.removeprefix("task."))(**arguments)(_function(node))
+            decorate = getattr(task, node.kind.removeprefix("task."))(**arguments)
+            function = decorate(_function(node, self.journal))
             return self.expand(function, node.mapping, item) if is_mapped else function(item)
         operator = _QUOTING[node.kind]
         if is_mapped:
             return self.expand(operator.partial(**arguments), node.mapping, item).output
         return operator(item=item, **arguments).output
+
+
+def _dates(node):
+    return {"start_date": _DISTANT_FUTURE} if node.is_left_out else {}
 
 
 def _plain(item):
@@ -209,7 +236,7 @@ def _form(round_number=1):
     return {"quantity": Param(rules.proposed(round_number), type="integer")}
 
 
-def _function(node):
+def _function(node, journal):
     def question(item):
         return Question(subject=subject(_plain(item)))
 
@@ -217,10 +244,12 @@ def _function(node):
         return Question(subject=subject(_plain(item)), result=_invoice(_plain(item), 1))
 
     def conversation(item):
-        item, common = once("item", lambda: _plain(item)), {"options": rules.options(node)}
+        item, common = journal.run_once("item", _plain(item)), {"options": rules.options(node)}
         if (last := node.arguments.get("questions", 1)) > 1:
             ask(subject(item), form=_form(), assigned_users=list(rules.FIRST_QUESTION), **common)
-        return {"item": item, **ask(subject(item, last), form=_form(last), **common).form}
+        form = ask(subject(item, last), form=_form(last), **common).form
+        journal.run_once("charge", None)
+        return {"item": item, **form}
 
     return {"task.approval": invoice, "task.asking": conversation}.get(node.kind, question)
 

@@ -47,6 +47,10 @@ class RunModel:
         self.executed = defaultdict(dict)
         #: Everyone who has ever answered each HITL task, and those for whom they did.
         self.respondents = defaultdict(set)
+        #: The ``once()`` calls that have returned since the last clear, by the keys of *requests*.
+        self.effects = defaultdict(set)
+        #: The indexes of each task that users have deleted.
+        self.deleted = defaultdict(set)
         self.iteration = 1
         #: Whether an Op has marked a request as successful, which leaves a gap in its output.
         self.has_gap = False
@@ -72,28 +76,48 @@ class RunModel:
         request = self.requests.pop((node.name, index), None)
         is_dismissed = request is not None and before == {None} and state == "skipped"
         self.verdicts.pop((node.name, index), None)
+        self.effects.pop((node.name, index), None)
+        if state == "deleted":
+            self.deleted[node.name].add(index)
         if state == "success" and by_op:
             self.has_gap = True
             for one in self.indexes(node) if index == -1 else [index]:
                 self.verdicts[node.name, one] = {"marked"}
         elif state in ("failed", "skipped", "upstream_failed"):
             if before & {"yes", "overruled"}:
-                # A summary's trigger rule lets it run, and it may still count the approval that was given.
                 self.verdicts[node.name, index] = {"overruled"}
             elif node.kind in APPROVALS and (before <= {"no", "veto"} or is_dismissed):
                 self.verdicts[node.name, index] = {"veto"}
 
-    def summarize(self, node):
-        """Record the decision of a summary that has run."""
-        (approval,) = (self.plan.nodes[name] for name in node.parents)
-        needed = {"all": 3, "majority": 2, "any": 1, 2: 2}[node.arguments["require"]]
-        found = [self.outcomes(approval.name, index) for index in self.indexes(approval)]
+    def summarize(self, node, states, counts):
+        """Check the *counts* of a summary that has run, and record its decision.
+
+        :param states: the states of the task instances, by task name and index.
+        """
+        found, total = [], 0
+        for name in node.arguments.get("of", node.parents):
+            indexes = [index for task, index in states if task == name]
+            found += [self.outcomes(name, index) for index in indexes]
+            total += len(indexes) or max(len(self.deleted[name]), 1)
+        details = f"{counts}, but {total} approvals are {found}"
+        require(counts, "summary has no result", details)
+        require(counts["total"] >= total, "summary omits a missing approval", details)
+        require(counts["total"] == total, "summary counts too many approvals", details)
+        given = sum(bool(one & {"yes", "overruled"}) for one in found)
+        require(counts["approved"] <= given, "summary counts an answer from before a clear", details)
+        standing = sum("yes" in one for one in found)
+        require(counts["approved"] <= standing, "summary counts an overruled approval", details)
+        require(counts["approved"] >= found.count({"yes"}), "summary omits an approval", details)
+        require(counts["rejected"] >= found.count({"no"}), "summary omits a rejection", details)
+        needed = {"all": total, "majority": total // 2 + 1, "any": 1, 2: 2}[node.arguments["require"]]
         no = "no" if node.arguments["on_reject"] == "skip" else "failed"
-        counts = (
-            sum(one == {"yes"} for one in found),
-            sum(bool(one & {"yes", "marked", "overruled"}) for one in found),
-        )
-        self.verdicts[node.name, -1] = {"yes" if count >= needed else no for count in counts}
+        self.verdicts[node.name, -1] = {"yes" if counts["approved"] >= needed else no}
+
+    def check_effects(self, node, index, journal, *, may_forget):
+        """Check that a worker has not repeated a ``once()`` call that returned since the last clear."""
+        repeated = journal.effects & self.effects[node.name, index]
+        require(not repeated or may_forget, "side effect repeated", f"{node.name}[{index}] ran {repeated}")
+        self.effects[node.name, index] |= journal.stored_effects
 
     # -- a task runs only with its approval, and with the value that was shown
 
@@ -116,6 +140,26 @@ class RunModel:
             if node.kind != "teardown" and self._depends_on(decider, node):
                 require(self._is_reachable(decider, node, own), "ran without approval", details)
                 self._check_value(decider, node, own, item, result)
+        if not node.mapping and not node.group and node.kind != "teardown":
+            details = f"none of the parents of {node.name} counts"
+            require(self._has_needed_parents(node), "ran without approval", details)
+
+    def _has_needed_parents(self, node):
+        """Return whether the trigger rules let a task run. A join may depend on no single approval."""
+        if node.kind == "teardown" or node.rule not in ("all_success", *NEEDS_ONE):
+            return True
+        parents = [self.plan.nodes[name] for name in node.parents]
+        counting = [
+            self._has_needed_parents(parent)
+            and (not parent.asks or parent.mapping or self._is_reachable_directly(parent, node))
+            for parent in parents
+        ]
+        return all(counting) if node.rule == "all_success" else any(counting)
+
+    def _is_reachable_directly(self, decider, child):
+        (index,) = self.indexes(decider)
+        outcomes = self.outcomes(decider.name, index) & {"yes", "no", "marked"}
+        return any(self._follows(decider, child, outcome) for outcome in outcomes)
 
     def _own_index(self, decider, node, index, item):
         """Return the index of the one decision that applies to a task, or ``None`` if all apply."""
@@ -151,7 +195,8 @@ class RunModel:
         return sum(map(is_against, indexes)) >= needed
 
     def _is_vetoed(self, decider, node, own):
-        everywhere = decider.arguments.get("ignore_downstream_trigger_rules") and self.plan.shape != "summary"
+        is_summarized = "summary" in {node.name, *self.plan.ancestors(node.name)}
+        everywhere = decider.arguments.get("ignore_downstream_trigger_rules") and not is_summarized
         return (everywhere or decider.name in node.parents) and self._excludes(decider, node, own)
 
     def _depends_on(self, decider, node):
@@ -220,6 +265,8 @@ class RunModel:
             return
         expected = {}
         for node in self.plan.nodes.values():
+            if node.is_left_out or not expected.keys() >= set(node.parents):
+                continue  # Airflow may wait for the missing task until it fails the run.
             expected[node.name] = self._expected(node, expected)
             actual = {index: state for (name, index), state in states.items() if name == node.name}
             details = f"{node.name} is {actual}, expected {expected[node.name]}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import json
 import random
 import textwrap
 from collections import Counter, defaultdict
@@ -12,6 +13,7 @@ from typing import NamedTuple
 
 from airflow.models import DagRun, Variable
 from airflow.models.hitl import HITLDetail
+from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
 from dev.deployment import MAX_WORKERS, SUSPENDED
 from sqlalchemy import delete, select
@@ -32,6 +34,11 @@ _CLEARED = (None, "up_for_retry", "restarting")
 def now():
     """Return the deployment's time."""
     return datetime.now(timezone.utc)
+
+
+def _parse_stored_value(value):
+    """Some versions of Airflow store JSON inside a JSON string."""
+    return json.loads(value) if isinstance(value, str) and value.startswith(("{", "[")) else value
 
 
 class Sent(NamedTuple):
@@ -68,13 +75,17 @@ class History:
 
     # -- setting up
 
-    def start(self):
-        """Reset the accounts, deploy the Dag and trigger a run."""
+    def reset_accounts(self):
+        """Create the users, or undo the changes to their accounts."""
         airflow = self.airflow
         for name in rules.USERS:
             if name not in airflow.user_ids:
                 airflow.user_ids[name] = airflow.add_user(name, "User")
             airflow.edit_user(name, username=name, first_name=name.title(), last_name="Example", active=True)
+
+    def start(self):
+        """Deploy the Dag and trigger a run."""
+        airflow = self.airflow
         airflow.emails.clear()
         airflow.slack.messages.clear()
         with create_session() as session:
@@ -118,6 +129,27 @@ class History:
     def instances(self):
         """Return the task instances by run, task and index."""
         return {(ti.run_id, ti.task_id, ti.map_index): ti for ti in self.airflow.task_instances(self.dag_id)}
+
+    def states(self, run_id):
+        """Return the states of a run's task instances, by task name and index."""
+        return {
+            (self.nodes[ti.task_id].name, ti.map_index): ti.state
+            for ti in self.airflow.task_instances(self.dag_id, run_id=run_id)
+            if ti.task_id in self.nodes
+        }
+
+    def read_xcoms(self, ti):
+        """Return the stored XComs of a task instance, by key."""
+        query = select(XComModel.key, XComModel.value)
+        if hasattr(XComModel, "task_instance_id"):
+            query = query.where(XComModel.task_instance_id == ti.id)
+        else:
+            query = query.filter_by(
+                dag_id=ti.dag_id, run_id=ti.run_id, task_id=ti.task_id, map_index=ti.map_index
+            )
+        with create_session(scoped=False) as session:
+            rows = session.execute(query.order_by(XComModel.key)).all()
+        return {key: _parse_stored_value(value) for key, value in rows}
 
     def dag_runs(self):
         """Return the Dag's runs by ID."""
@@ -189,7 +221,7 @@ class History:
         node, model = self.nodes.get(ti.task_id), self.runs[ti.run_id]
         if not (node and node.asks and ti.try_number <= ti.max_tries):
             kill_after = None
-        self.journal.calls.clear()
+        self.journal.start_worker()
         lost = self.airflow.execute(ti, kill_after, during and (lambda: during(ti)))
         after = self.airflow.task_instance(self.dag_id, ti.task_id, ti.map_index, ti.run_id)
         self.reached["worker"] += 1
@@ -204,9 +236,11 @@ class History:
         if node.group == "revise":
             model.iteration = max(model.iteration, ti.map_index)
         if node.asks:
+            model.check_effects(node, ti.map_index, self.journal, may_forget=self.audit_log_deleted)
             self._check_request(model, node, after, killed)
         elif node.kind == "summary":
-            model.summarize(node)
+            counts = self.read_xcoms(after).get("return_value")
+            model.summarize(node, self.states(ti.run_id), counts)
         for call in self.journal.calls:
             if node.kind == "source":
                 model.items = call
@@ -412,14 +446,8 @@ class History:
             yes = opinions[ti.id, self.question(ti)[1]]
             self.decide(ti, yes if self.eligible(ti, yes) else not yes)
         require(not pending, "request cannot be decided", [ti.task_id for ti in pending])
-        instances = self.instances()
         for run_id, run in self.dag_runs().items():
-            model = self.runs[run_id]
-            states = {
-                (self.nodes[task_id].name, index): ti.state
-                for (owner, task_id, index), ti in instances.items()
-                if owner == run_id and task_id in self.nodes
-            }
+            model, states = self.runs[run_id], self.states(run_id)
             require(model.disturbed or run.state in ("success", "failed"), "run is stuck", states)
             model.check_finished(states, run.note)
             self.reached["undisturbed run"] += not model.disturbed

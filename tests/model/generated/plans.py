@@ -1,13 +1,12 @@
-"""Generate the plan of a history: a Dag, as data, and the names of the actions to apply to it."""
+"""The plan of a history: a Dag, as data, and the names of the actions to apply to it."""
 
 from __future__ import annotations
 
-import itertools
 import random
 from collections import defaultdict
-from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
+AUTH_MANAGERS = ("fab", "simple")
 APPROVALS = ("ApprovalOperator", "task.approval")
 BRANCHES = ("HITLBranchOperator", "task.hitl_branch")
 FORMS = ("HITLOperator", "HITLEntryOperator", "task.hitl", "task.hitl_entry", "task.asking")
@@ -55,8 +54,6 @@ TRIGGER_RULES = (
     "all_skipped",
     "always",
 )
-#: The rules that need a success, and wait until all parents have finished.
-_WAIT_FOR_ALL = ("all_success", *NEEDS_ONE[1:])
 #: How a mapped task gets its items, if its map indexes are those of ``source``.
 ALIGNED = ("expand", "expand_kwargs", "map", "zip", "literal")
 #: Mappings whose indexes cannot be matched with those of an approval that expands over ``source``.
@@ -83,6 +80,7 @@ class Node:
     :param reads: whether it takes the item from ``source``.
     :param result: the HITL task whose result it takes.
     :param quotes: the task whose copy of the item it shows, instead of the one from ``source``.
+    :param is_left_out: whether its ``start_date`` is so late that Airflow creates no instance of it.
     """
 
     name: str
@@ -94,6 +92,7 @@ class Node:
     reads: bool = False
     result: str | None = None
     quotes: str | None = None
+    is_left_out: bool = False
     arguments: dict = field(default_factory=dict)
 
     @property
@@ -107,7 +106,7 @@ class Node:
         return self.kind in OPERATORS
 
     def __str__(self):
-        shown = ("parents", "rule", "mapping", "result", "quotes", "arguments")
+        shown = ("parents", "rule", "mapping", "result", "quotes", "is_left_out", "arguments")
         default = Node("", "")
         fields = [
             f"{one}={getattr(self, one)}" for one in shown if getattr(self, one) != getattr(default, one)
@@ -125,6 +124,7 @@ class Plan:
     nodes: dict[str, Node]
     actions: tuple[str, ...]
     short: bool
+    auth_manager: str
 
     @property
     def is_mapped(self):
@@ -150,15 +150,19 @@ class Plan:
         return [node for node in self.nodes.values() if name in self.ancestors(node.name)]
 
     def __str__(self):
-        title = f"Shape {self.shape}, actions {' '.join(self.actions)}"
+        title = f"Shape {self.shape}, auth manager {self.auth_manager}, actions {' '.join(self.actions)}"
         return "\n".join([title, *(f"  {node}" for node in self.nodes.values())])
 
 
 class Generator:
-    """Draws without replacement, so that a few plans reach every choice."""
+    """Draws without replacement, so that a few plans reach every choice.
 
-    def __init__(self, seed):
+    :param max_lanes: the most requests that a composed Dag has side by side.
+    """
+
+    def __init__(self, seed, max_lanes=3):
         self.random, self._decks = random.Random(seed), defaultdict(list)
+        self.max_lanes = max_lanes
 
     def draw(self, choices, deck=None):
         """Return each choice once, in random order, before any is repeated."""
@@ -227,241 +231,3 @@ def _resolve_conflicts(kind, arguments):
         arguments["on_timeout"] = "skip" if kind in (CALLBACK, "task.asking") else "default"
     if kind not in APPROVALS and arguments.get("comment") == "required_on_reject":
         arguments["comment"] = "required"
-
-
-def _work(name, *parents, **fields):
-    return Node(name, "work", parents, **{"reads": True} | fields)
-
-
-def _chain(make, operators=APPROVALS):
-    yield make.ask("ask", operators)
-    yield _work("prepare", "ask", result="ask")
-    if make.draw((True, False), "empty"):
-        yield Node("between", "empty", ("prepare",))
-        yield _work("pay", "between")
-    else:
-        yield _work("pay", "prepare")
-
-
-def _derived(make):
-    yield _work("convert", "source")
-    yield replace(make.ask("ask", APPROVALS, ("convert",)), quotes="convert")
-    yield _work("prepare", "ask", result="ask")
-    yield _work("pay", "prepare")
-
-
-def _joins(make):
-    everywhere = {"ignore_downstream_trigger_rules": True} if make.draw((True, False), "everywhere") else {}
-    yield make.ask("ask", APPROVALS, **everywhere)
-    yield make.ask("other", APPROVALS) if make.draw((True, False), "other") else _work("other", "source")
-    yield _work("prepare", "ask")
-    for _ in range(6):
-        rule = make.draw(TRIGGER_RULES)
-        parents = make.draw((("ask",), ("prepare",), ("ask", "other"), ("prepare", "other")))
-        yield _work(f"join_{rule}", *parents, rule=rule, reads=False)
-
-
-def _sequence(make, operators=APPROVALS):
-    yield make.ask("review", APPROVALS)
-    yield make.ask("ask", operators, ("review",), after=make.draw(("review", "review", None)))
-    yield _work("pay", "ask", result="ask")
-
-
-def _branch(make):
-    yield make.ask("ask", BRANCHES)
-    yield from _alternatives()
-
-
-def _reject_branch(make):
-    yield make.ask("ask", APPROVALS, on_reject="branch:archive")
-    yield from _alternatives()
-
-
-def _alternatives():
-    yield _work("prepare", "ask", result="ask")
-    yield _work("pay", "prepare")
-    yield _work("archive", "ask", reads=False)
-    yield _work("rejoin", "pay", "archive", rule="none_failed_min_one_success", reads=False)
-
-
-def _bypass(make):
-    yield make.ask("choose", BRANCHES)
-    yield make.ask("prepare", APPROVALS, ("choose",))
-    yield _work("archive", "choose", reads=False)
-    yield _work("rejoin", "prepare", "archive", rule="none_failed_min_one_success", reads=False)
-
-
-def _mapped(make, operators=APPROVALS):
-    mapping = make.draw(ALIGNED)
-    yield make.ask("ask", operators, mapping=mapping)
-    yield _work("pay", "ask", mapping=mapping)
-    yield _work("report", "ask", reads=False)
-
-
-def _mapped_rules(make):
-    mapping = make.draw(ALIGNED)
-    yield make.ask("ask", APPROVALS, mapping=mapping)
-    if (parent := make.draw(("ask", "prepare"))) == "prepare":
-        yield _work("prepare", "ask", mapping=mapping)
-    yield _work("pay", parent, mapping=mapping, rule=make.draw(NEEDS_ONE))
-    yield _work("report", "ask", rule=make.draw(NEEDS_ONE[1:]), reads=False)
-
-
-def _mapped_result(make):
-    yield make.ask("ask", APPROVALS, mapping="expand")
-    rule = make.draw(_WAIT_FOR_ALL)
-    yield _work("pay", "ask", mapping="result", result="ask", rule=rule, reads=False)
-    yield _work("report", "pay", rule=make.draw(("all_success", "none_failed")), reads=False)
-
-
-def _unmatched(make):
-    yield make.ask("ask", APPROVALS, mapping="expand")
-    for _ in range(2):
-        mapping = make.draw(UNMATCHED)
-        yield _work(f"pay_{mapping}", "ask", mapping=mapping, rule=make.draw(_WAIT_FOR_ALL, "unmatched"))
-
-
-def _fan_out(make):
-    yield make.ask("ask", APPROVALS)
-    yield _work("pay", "ask", mapping="expand")
-
-
-def _group(make):
-    yield make.ask("ask", APPROVALS, group="steps")
-    yield _work("prepare", "ask", result="ask", group="steps")
-    yield _work("pay", "prepare")
-
-
-def _mapped_group(make):
-    inside = {"mapping": "group", "group": "each"}
-    yield make.ask("ask", APPROVALS, **inside)
-    yield _work("prepare", "ask", result="ask", **inside)
-    yield _work("pay", "prepare", **inside)
-    yield _work("report", make.draw(("ask", "pay")), reads=False)
-
-
-def _summary(make):
-    yield make.ask("ask", APPROVALS, mapping=make.draw(ALIGNED))
-    rules = {"require": make.draw(("all", "majority", "any", 2)), "on_reject": make.draw(("skip", "fail"))}
-    yield Node("summary", "summary", ("ask",), "all_done", arguments=rules)
-    yield _work("prepare", "summary", reads=False)
-    yield _work("pay", "prepare", reads=False)
-
-
-def _loop(make):
-    yield _work("draft", "source", group="revise", reads=False)
-    yield make.ask("ask", ("HITLOperator", "task.hitl"), ("draft",), group="revise")
-    yield Node("accepted", "loop_gate", ("ask",), group="revise")
-    yield _work("pay", "accepted", reads=False)
-
-
-def _teardowns(make):
-    yield Node("connect", "setup")
-    for name, teardown in (("export", "close"), ("load", "logout")):
-        yield _work(name, "connect", reads=False)
-        yield Node(teardown, "teardown", (name, "connect"), "all_done_setup_success")
-    yield make.ask("ask", APPROVALS, ("source", "logout"))
-    yield _work("pay", "ask", result="ask")
-
-
-def _setup(make):
-    yield Node("connect", "setup")
-    yield make.ask("ask", APPROVALS, ("source", "connect"))
-    yield _work("pay", "ask", "connect", result="ask")
-    yield Node("disconnect", "teardown", ("pay", "ask", "connect"), "all_done_setup_success")
-
-
-def _teardown_between(make):
-    yield make.ask("ask", APPROVALS)
-    yield Node("connect", "setup", ("ask",))
-    yield _work("load", "connect", reads=False)
-    yield Node("disconnect", "teardown", ("load", "connect"), "all_done_setup_success")
-    yield _work("pay", "disconnect", reads=False)
-
-
-SHAPES = {
-    "chain": _chain,
-    "form": lambda make: _chain(make, FORMS),
-    "callback": lambda make: _chain(make, (CALLBACK,)),
-    "derived": _derived,
-    "joins": _joins,
-    "sequence": _sequence,
-    "sequence_form": lambda make: _sequence(make, FORMS),
-    "branch": _branch,
-    "sequence_branch": lambda make: [
-        make.ask("review", APPROVALS),
-        make.ask("ask", BRANCHES, ("review",), after="review"),
-        *_alternatives(),
-    ],
-    "reject_branch": _reject_branch,
-    "bypass": _bypass,
-    "mapped": _mapped,
-    "mapped_form": lambda make: _mapped(make, FORMS),
-    "mapped_callback": lambda make: _mapped(make, (CALLBACK,)),
-    "mapped_rules": _mapped_rules,
-    "mapped_result": _mapped_result,
-    "unmatched": _unmatched,
-    "fan_out": _fan_out,
-    "group": _group,
-    "mapped_group": _mapped_group,
-    "summary": _summary,
-    "loop": _loop,
-    "setup": _setup,
-    "teardowns": _teardowns,
-    "teardown_between": _teardown_between,
-}
-#: These have more variants than the others.
-_TWICE = ("joins", "unmatched", "form", "sequence_form")
-#: The number of plans after which every shape has occurred.
-ROUND = len(SHAPES) + len(_TWICE)
-
-
-def _fitting(nodes):
-    """Return the actions that have their full effect only on some Dags, if these are such tasks."""
-    given = {name for node in nodes for name in node.arguments}
-    fits = {
-        "wait": given & {"escalation", "on_timeout"},
-        "overtake": given & {"required_approvals", "groups"},
-        "answer_in_time": given & {"required_approvals", "groups"},
-        "answer_late": given & {"on_timeout"},
-        "delegate": given & {"required_approvals", "groups"},
-        "clear_with_downstream": any(node.kind == "teardown" for node in nodes),
-        "change_pending_result": any(node.kind == "task.approval" for node in nodes),
-        "clear_in_steps": any(node.quotes for node in nodes),
-        "overrule": any(node.mapping and node.asks for node in nodes),
-    }
-    return [name for name, is_fit in fits.items() if is_fit]
-
-
-def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
-    """Yield the endless sequence of plans for a seed.
-
-    :param actions: maps each action's name to its weight and to whether it interferes with the run.
-    :param short: whether each history has about three actions, so that CI can run one of each shape.
-    :param loops: whether Airflow supports loops.
-    """
-    make = Generator(seed)
-    shapes = [name for name in (*SHAPES, *_TWICE) if loops or name != "loop"]
-    decks = {
-        kind: [name for name, one in actions.items() if one.interferes == kind for _ in range(one.weight)]
-        for kind in (False, True)
-    }
-    for number in itertools.count():
-        shape = make.draw(shapes)
-        nodes = {node.name: node for node in (Node("source", "source"), *SHAPES[shape](make))}
-        # Interference comes second, so that each history first checks that the approved tasks run.
-        if short:
-            names = [make.draw(dict.fromkeys(decks[kind])) for kind in (False, True)]
-            names.insert(1, make.draw(("mark_task", "clear_tasks")))
-            # These two apply only to some Dags.
-            if any(node.group for node in nodes.values()):
-                names.insert(1, "mark_group")
-            if any(node.arguments.get("notifies") and node.kind in APPROVALS for node in nodes.values()):
-                names.insert(0, "answer_while_counting")
-            if {"answer_late", "answer_in_time"} <= set(_fitting(nodes.values())):
-                names[:0] = ("overtake", "answer_in_time", "answer_late")
-        else:
-            names = [*_fitting(nodes.values()), *(make.draw(decks[False]) for _ in range(2))]
-            names.sort(key=lambda name: actions[name].interferes)
-            names += [make.draw(decks[kind]) for kind in make.random.sample([True] * 6 + [False], 7)]
-        yield Plan(seed, number, shape, nodes, tuple(names), short)

@@ -10,7 +10,8 @@ from unittest import mock
 from airflow.sdk import task_group
 from tests.model.generated.actions import ACTIONS, play
 from tests.model.generated.history import History
-from tests.model.generated.plans import Plan, plans
+from tests.model.generated.planner import plans
+from tests.model.generated.plans import Plan
 from tests.model.generated.rules import Violation
 
 HAS_LOOPS = hasattr(task_group(lambda: None), "loop")
@@ -39,14 +40,16 @@ def without_skipping():
 def run(airflow, plan):
     """Run one history."""
     history, failure, details = History(airflow, plan), None, ""
-    try:
-        play(history)
-    except Violation as error:
-        failure, details = error.kind, str(error)
-    except Exception as error:
-        failure, details = type(error).__name__, traceback.format_exc()
-    for call in history.calls:
-        call.abort()
+    history.reset_accounts()
+    with airflow.use_auth_manager(plan.auth_manager):
+        try:
+            play(history)
+        except Violation as error:
+            failure, details = error.kind, str(error)
+        except Exception as error:
+            failure, details = type(error).__name__, traceback.format_exc()
+        for call in history.calls:
+            call.abort()
     steps = sum(not line.startswith((" ", "--")) for line in history.log)
     options = f"--seed {plan.seed} --only {plan.number}{' --short' * plan.short}"
     replay = f'Replay it with: make model-long ARGS="{options}"'

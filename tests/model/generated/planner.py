@@ -1,0 +1,77 @@
+"""Generate the plans of a seed."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+
+from tests.model.generated import blocks, shapes
+from tests.model.generated.plans import APPROVALS, AUTH_MANAGERS, Generator, Node, Plan
+
+SHAPES = blocks.COMPOSED | shapes.SHAPES
+#: These have more variants than the others.
+_REPEATED = ("chain",) * 5 + ("summary",) * 2 + ("branch", "trigger_rules", "unmatched")
+#: With the simple auth manager, a User can neither change their name nor use assets.
+_NEED_FAB = {"rename", "materialize_asset", "change_unrelated_state"}
+#: The number of plans after which every shape has occurred.
+ROUND = len(SHAPES) + len(_REPEATED)
+
+
+def _fitting(nodes):
+    """Return the actions that have their full effect only on some Dags, if these are such tasks."""
+    given = {name for node in nodes for name in node.arguments}
+    fits = {
+        "wait": given & {"escalation", "on_timeout"},
+        "overtake": given & {"required_approvals", "groups"},
+        "answer_in_time": given & {"required_approvals", "groups"},
+        "answer_late": given & {"on_timeout"},
+        "delegate": given & {"required_approvals", "groups"},
+        "clear_with_downstream": any(node.kind == "teardown" for node in nodes),
+        "change_pending_result": any(node.kind == "task.approval" for node in nodes),
+        "clear_in_steps": any(node.quotes for node in nodes),
+        "overrule": any(node.mapping and node.asks for node in nodes),
+        "edit_task_state_store": any(node.kind == "task.asking" for node in nodes),
+        "delete_task": any(node.kind == "summary" for node in nodes),
+        "clear_and_mark": any(node.kind == "summary" for node in nodes),
+    }
+    return [name for name, is_fit in fits.items() if is_fit]
+
+
+def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
+    """Yield the endless sequence of plans for a seed.
+
+    :param actions: maps each action's name to its weight and to whether it interferes with the run.
+    :param short: whether each history has about three actions, so that CI can run one of each shape.
+    :param loops: whether Airflow supports loops.
+    """
+    make = Generator(seed, max_lanes=2 if short else 3)
+    shape_names = [name for name in (*SHAPES, *_REPEATED) if loops or name != "loop"]
+    decks = {
+        kind: [name for name, one in actions.items() if one.interferes == kind for _ in range(one.weight)]
+        for kind in (False, True)
+    }
+    for number in itertools.count():
+        shape, auth_manager = make.draw(shape_names), make.draw(AUTH_MANAGERS)
+        nodes = {node.name: node for node in (Node("source", "source"), *SHAPES[shape](make))}
+        # Interference comes second, so that each history first checks that the approved tasks run.
+        if short:
+            names = [make.draw(dict.fromkeys(decks[kind])) for kind in (False, True)]
+            names.insert(1, make.draw(("mark_task", "clear_tasks")))
+            if _NEED_FAB.intersection(names):
+                auth_manager = "fab"
+            # These apply only to some Dags.
+            if any(node.group for node in nodes.values()):
+                names.insert(1, "mark_group")
+            if any(node.kind == "task.asking" for node in nodes.values()):
+                names.insert(1, "edit_task_state_store")
+            if auth_manager == "simple" and make.draw((True, False, False), "xcoms"):
+                names.insert(1, "edit_xcoms")
+            if any(node.arguments.get("notifies") and node.kind in APPROVALS for node in nodes.values()):
+                names.insert(0, "answer_while_counting")
+            if {"answer_late", "answer_in_time"} <= set(_fitting(nodes.values())):
+                names[:0] = ("overtake", "answer_in_time", "answer_late")
+        else:
+            names = [*_fitting(nodes.values()), *(make.draw(decks[False]) for _ in range(2))]
+            names.sort(key=lambda name: actions[name].interferes)
+            names += [make.draw(decks[kind]) for kind in make.random.sample([True] * 6 + [False], 7)]
+        yield Plan(seed, number, shape, nodes, tuple(names), short, auth_manager)
