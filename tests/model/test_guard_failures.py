@@ -128,7 +128,7 @@ def test_one_setting_turns_off_the_guards_but_not_the_calls_of_workers(airflow, 
     run.answer("ask", "Approve")
     assert "approved by" in run.run_note()
     findings = airflow.call("admin", "GET", "/handoff/v1/health").json()["findings"]
-    assert sum(finding["check"] == "guard-off" for finding in findings) == 4
+    assert sum(finding["check"] == "guard-off" for finding in findings) == 5
 
 
 def test_users_are_authenticated_again_only_for_handoff_tasks(airflow, monkeypatch, configure):

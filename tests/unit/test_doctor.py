@@ -474,7 +474,7 @@ def test_documented_codes_exist():
         ("guard_partial_clears", ["partial-clears"]),
         ("guard_mark_success", ["mark-success"]),
         ("guard_airflow_api", ["answer-endpoint", "mark-success"]),
-        ("guards", ["answer-endpoint", "mark-success", "partial-clears", "start-check"]),
+        ("guards", ["answer-endpoint", "mark-success", "partial-clears", "protected-records", "start-check"]),
     ],
 )
 def test_disabled_guard_is_a_warning(monkeypatch, setting, subjects):

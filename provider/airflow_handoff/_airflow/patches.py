@@ -107,7 +107,7 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "protected-records",
-            ("server.middleware.records",),
+            ("server.middleware.records", "server.middleware.guarded_call"),
             "Looks up the task of each REST request that changes an XCom or the task state store.",
             "Requires permission to edit Variables to change the records from which Handoff decides.",
             setting="guards",

@@ -85,6 +85,7 @@ async def test_guards_wrap_the_routes_that_need_them(monkeypatch: pytest.MonkeyP
     """The middleware selects requests by path."""
     guard, app = mock.AsyncMock(), mock.AsyncMock()
     monkeypatch.setattr("airflow_handoff.server.middleware.marks.guard_state_changes", guard)
+    monkeypatch.setattr("airflow_handoff.server.middleware.records.guard_record_changes", guard)
     monkeypatch.setattr(
         "airflow_handoff._airflow.apiserver.authenticate_request", mock.AsyncMock(return_value=None)
     )

@@ -542,6 +542,7 @@ def test_without_a_policy_nothing_changes(driver: Driver) -> None:
         "digest",
         "kind",
         "outcome",
+        "ti_id",
         "timedout",
         "try_number",
         "voters",
