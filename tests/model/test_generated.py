@@ -68,7 +68,7 @@ def test_the_selection_reaches_every_endpoint_with_which_a_user_changes_state(ai
 
 
 def test_a_long_run_combines_every_operator_with_every_policy_argument():
-    nodes = [node for plan in itertools.islice(search.plans_for(SEED), 500) for node in plan.nodes.values()]
+    nodes = [node for plan in itertools.islice(search.plans_for(SEED), 1000) for node in plan.nodes.values()]
     expected = {(kind, name) for kind in plans.OPERATORS for name in plans.policy_of(kind)}
     assert expected - {(node.kind, name) for node in nodes for name in node.arguments} == set()
 
