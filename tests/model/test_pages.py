@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 from airflow.sdk import Param
 from tests.model.run import Forms, Run
 from tests.model.scenarios import QUORUM, Scenario
-
-from airflow_handoff._store import records
-from airflow_handoff.server.services.request import StoredRequest
 
 APPROVAL = Scenario("ApprovalOperator", "Approve", "Reject")
 
@@ -81,21 +77,6 @@ def test_login_returns_to_the_page_from_the_home_page(airflow):
     assert (
         airflow.call("ada", "GET", home.headers["location"]).headers["location"] == "/handoff/inbox?view=all"
     )
-
-
-def test_page_waits_for_a_correction_that_is_being_stored(airflow, monkeypatch):
-    """The first read finds the task running with its previous state, and the vote already cleared."""
-    run = Run(airflow, QUORUM)
-    run.advance()
-    before = StoredRequest.from_record(records.read_attempt(str(airflow.task_instance(run.dag_id, "ask").id)))
-    run.answer("ada", quantity=5)
-    run.advance()
-    action, values = Forms(page(run, "bob")).forms[0]
-    stale, read = [StoredRequest(replace(before.record, state="running"), before.state)], StoredRequest.load
-    monkeypatch.setattr(StoredRequest, "load", lambda *where: stale.pop() if stale else read(*where))
-    assert airflow.call("bob", "POST", action, data=values | {"option": "Approve"}).status_code == 303
-    run.advance()
-    assert run.received == [{"quantity": 5}]
 
 
 @pytest.mark.parametrize("scenario", [APPROVAL, QUORUM], ids=repr)

@@ -66,7 +66,7 @@ def test_expired_link_can_retry_only_its_delayed_answer(airflow):
     airflow.clock.shift(11 * MINUTE)
     run.advance()
     assert send_again(airflow, None, page, option=["Reject"]).status_code == 410
-    assert "Answer saved." in send_again(airflow, None, page).text
+    assert "Answer saved" in send_again(airflow, None, page).text
     run.advance()
     assert len(run.received) == 1
 
@@ -131,7 +131,7 @@ def test_retry_keeps_the_draft_of_a_table(airflow):
     airflow.call("ada", "POST", f"{run.api}/answer/review", json={"options": ["Approve"]})
     page = summary.press("Approve")
     assert ("not saved yet" in page.text, "25" in page.text) == (True, True), page.text
-    assert "Answer saved." in page.press("Send again").text
+    assert "Answer saved" in page.press("Send again").text
     airflow.advance(run.dag_id)
     run.approve("ada")
     assert run.paid == [[rows[0], {"id": "b", "amount": 25}]]

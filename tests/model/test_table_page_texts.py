@@ -73,7 +73,7 @@ def test_a_name_that_matches_two_suppliers_is_pointed_out(airflow):
     assert len(filtered.press("All").table()) == 9
     summary = filtered.enter("New value of Amount", "1").press("Set Amount").press("Approve")
     assert (
-        "6 rows of Müller GmbH and Müller GmbH & Co. KG Before: Amount 63.00 After: Amount 6.00"
+        "6 rows (3 of Müller GmbH, 3 of Müller GmbH & Co. KG) Before: Amount 63.00 After: Amount 6.00"
         in summary.text
     )
 
@@ -99,7 +99,7 @@ def test_the_page_after_another_request_says_who_is_next_and_links_back(airflow)
     run = Review(airflow, "Office chairs", **TWO)
     url = find_link(run.open("ada", f"/handoff/inbox?dag={run.dag_id}"), "Approve the payment")
     page = run.open("ada", url).press("Approve")
-    assert "You approved “Approve the payment run of 4 January”. Waiting for Bob" in page.text
+    assert "you approved “Approve the payment run of 4 January”; waiting for Bob" in page.text
     assert "Office chairs" in run.open("ada", find_link(page, "View that request")).text
 
 
@@ -107,7 +107,7 @@ def test_a_link_says_that_its_own_correction_has_counted(airflow):
     run = Review(airflow, ROWS, signed_links=True, **TABLE, **TWO)
     url = link(run, "ada")
     summary = run.open(None, url).enter("Exclude N0", True).press("Approve").give_reasons("Paid")
-    assert "You approved 8 of 9 rows. Waiting for Bob" in summary.press("Approve").text
+    assert re.search("you approved 8 of 9 rows of [^.]*; waiting for Bob", summary.press("Approve").text)
     assert "Your approval has counted, with your corrections. Waiting for Bob" in run.open(None, url).text
 
 
@@ -198,10 +198,9 @@ def test_a_branch_without_a_default_highlights_no_option(airflow):
 def test_equal_titles_are_told_apart_and_the_badge_follows_the_inbox(airflow):
     run = Review(airflow, "Office chairs")
     inbox = f"/handoff/inbox?dag={run.dag_id}"
-    assert "Run started" not in run.open("ada", inbox).text
     airflow.call("ada", "GET", "/handoff/badge.svg")
     run.call("rita", "POST", run.path.removesuffix("/R"), dag_run_id="S", logical_date=None)
-    assert run.open("ada", inbox).text.count("Run started") == 2
+    assert re.findall(rf"{run.dag_id} · (\w)", run.open("ada", inbox).text) == ["R", "S"]
     count = re.search(r"For me (\d+)", run.open("ada", "/handoff/inbox").text)[1]
     assert f">{count} waiting" in airflow.call("ada", "GET", "/handoff/badge.svg?fresh=1").text
 
@@ -212,3 +211,13 @@ def test_excluded_change_shows_the_amount_that_is_released(airflow):
     run = Review(airflow, question, row_key="id", allow_exclude=True)
     summary = run.open("ada").enter("Exclude the change to N0", True).press("Approve")
     assert "N0 Holm AG keeps 3.30" in summary.text
+
+
+def test_exclusions_are_counted_beside_the_sum_and_repeating_them_takes_one_line(airflow):
+    run = Review(airflow, ROWS, **TABLE, **TWO)
+    summary = run.open("bob").enter("Exclude N0", True).enter("Exclude N1", True).press("Approve")
+    run.approve("ada", excluded_rows={"N0": "Paid", "N1": "Paid"})
+    page = summary.give_reasons("Paid").press("Approve")
+    assert "2 rows that you excluded are already excluded. Review it again." in page.text
+    assert "notice bad" not in page.response.text
+    assert "7 of 9 rows Amount" in page.press("Back to table").text

@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 #: The scope key through which the authenticator returns the user.
 _USERS_SCOPE_KEY = "airflow_handoff.users"
 #: The names of Airflow's ``DagAccessEntity``.
-Entity = Literal["HITL_DETAIL", "RUN", "XCOM", "AUDIT_LOG", "TASK_INSTANCE"]
+Entity = Literal["HITL_DETAIL", "RUN", "XCOM", "AUDIT_LOG", "TASK", "TASK_INSTANCE"]
 Method = Literal["GET", "PUT", "POST", "DELETE"]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -12,7 +13,7 @@ from airflow.models.serialized_dag import SerializedDagModel
 from airflow.models.taskinstance import TaskInstance as TI
 from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
-from sqlalchemy import Text, and_, case, cast, func, or_, select
+from sqlalchemy import Text, and_, bindparam, case, cast, func, or_, select
 
 from airflow_handoff._schema.entries import Details, StartDenied, parse_details
 from airflow_handoff._schema.envelopes import strip_envelopes
@@ -24,7 +25,7 @@ from airflow_handoff._store.records import (
     build_map_index_column,
     to_id_column_type,
 )
-from airflow_handoff._store.sql import fetch_rows, parse_json
+from airflow_handoff._store.sql import fetch_rows, open_read_session, parse_json
 from airflow_handoff.compat.versions import HAS_REGIONS
 
 if TYPE_CHECKING:
@@ -159,14 +160,21 @@ def read_effective_dag_version(ti_id: str) -> tuple[str, str, Any, str | None] |
     Without a versioned bundle, that is the latest one. The instance itself can name an earlier version: after
     a clear, and on Airflow 3.2 and 3.3 if it had no state when the Dag was edited.
     """
+    with open_read_session() as session:
+        parameters = {"ti_id": to_id_column_type(TI.id, ti_id)}
+        row = session.execute(_select_effective_version(), parameters).first()
+    return None if row is None else tuple(row)
+
+
+@functools.cache  # Building this query takes longer than running it.
+def _select_effective_version() -> Any:
     versions = select(DagVersion.id).where(DagVersion.dag_id == TI.dag_id).correlate(TI)
     latest = versions.order_by(DagVersion.version_number.desc()).limit(1).scalar_subquery()
     version = case((DagRun.bundle_version.is_(None), latest), else_=TI.dag_version_id)
     query = select(TI.dag_id, TI.task_id, version, SerializedDagModel.dag_hash).select_from(TI)
     query = query.join(DagRun, and_(DagRun.dag_id == TI.dag_id, DagRun.run_id == TI.run_id))
     query = query.outerjoin(SerializedDagModel, SerializedDagModel.dag_version_id == version)
-    rows = fetch_rows(query.where(TI.id == to_id_column_type(TI.id, ti_id)))
-    return tuple(rows[0]) if rows else None
+    return query.where(TI.id == bindparam("ti_id"))
 
 
 def read_latest_iteration(dag_id: str, run_id: str, task_ids: list[str]) -> int | None:

@@ -6,6 +6,7 @@ result keys. All additional arguments are optional.
 
 from __future__ import annotations
 
+import json
 import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -197,6 +198,21 @@ class HITLOperator(BaseOperator):
         super().__init_subclass__(**kwargs)
         if missing := [name for name in cls._read_by_server if name not in cls.template_fields]:
             cls.template_fields = (*cls.template_fields, *missing)
+
+    @classmethod
+    def get_serialized_fields(cls) -> frozenset[str]:
+        """Add the arguments from which the request page tells what each answer does."""
+        fields: frozenset[str] = super().get_serialized_fields()  # type: ignore[no-untyped-call]
+        return fields | {"_handoff_routing"}
+
+    @property
+    def _handoff_routing(self) -> str:
+        """The arguments as JSON, because Airflow cannot deserialize a dictionary in a custom field."""
+        routing = {
+            "fail_on_reject": bool(getattr(self, "fail_on_reject", False)),
+            "options_mapping": getattr(self, "options_mapping", None),
+        }
+        return json.dumps(routing, skipkeys=True, default=lambda _: None)
 
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Record the task's own params, because Airflow 3.1 merges in the Dag's before ``__init__``.

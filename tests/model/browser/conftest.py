@@ -47,6 +47,7 @@ def site(running_site, browser, monkeypatch):
         return False
 
     running_site.latency = 0
+    running_site.delivers_forms.set()
     browser.until("other page", leave_page)
     with running_site.lock:
         running_site.reset()

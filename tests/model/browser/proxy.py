@@ -20,6 +20,9 @@ class Site(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         #: The deployment does one thing at a time. A test holds this lock to use it while a page is open.
         self.lock = threading.Lock()
+        #: While a test clears these, all forms or only confirmed answers are on their way to the server.
+        self.delivers_forms = threading.Event()
+        self.delivers_answers = threading.Event()
         self.reset()
 
     def reset(self):
@@ -27,6 +30,9 @@ class Site(ThreadingHTTPServer):
         self.user = "ada"
         self.latency = 0
         self.allows_scripts = True
+        self.delivers_forms.set()
+        self.delivers_answers.set()
+        self.requested_paths = []
 
 
 @contextlib.contextmanager
@@ -49,11 +55,15 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self):
         time.sleep(self.server.latency)
+        self.server.delivers_forms.wait(60)
         self._forward()
 
     def _forward(self):
         site = self.server
+        site.requested_paths.append(self.path)
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        if b"confirmed=" in body:
+            site.delivers_answers.wait(60)
         headers = {name.lower(): value for name, value in self.headers.items()}
         headers["accept-encoding"] = "identity"
         with site.lock:

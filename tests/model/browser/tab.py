@@ -36,6 +36,15 @@ _TYPE_WHILE_LOADING = """
   if (document.activeElement !== control) return false;
   control.select();
   return document.execCommand('insertText', false, text)"""
+# The same applies to Escape. The browser's own reaction, to stop loading, can be prevented.
+_ESCAPE_WHILE_WAITING = """
+  const [button, done] = arguments;
+  button.click();
+  setTimeout(() => {
+    const escape = new KeyboardEvent('keydown', {key: 'Escape', bubbles: true, cancelable: true});
+    if (document.body.dispatchEvent(escape)) stop();
+    done({isLocked: document.querySelector('main').inert, text: document.body.innerText});
+  }, 0)"""
 
 
 def by_label(label):
@@ -138,3 +147,19 @@ class Tab:
         """Press a button and type at once. Return whether the page has accepted the text."""
         with self.expect_page():
             return self.browser.run(_TYPE_WHILE_LOADING, *map(self.browser.find, (button, control)), text)
+
+    def escape_while_waiting(self, button):
+        """Press a button and then Escape. Return whether the page is still locked, and its text."""
+        page = self.browser.run_async(_ESCAPE_WHILE_WAITING, self.browser.find(button))
+        return page["isLocked"], page["text"]
+
+    @contextlib.contextmanager
+    def open_second_tab(self):
+        """Open the request in another tab for the block, and then close that."""
+        first = self.browser.tab()
+        self.browser.new_tab()
+        self.leave()
+        self.open()
+        yield
+        self.browser.driver.close()
+        self.browser.switch(first)

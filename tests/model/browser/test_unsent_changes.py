@@ -101,3 +101,54 @@ def test_a_download_has_the_unsent_changes(airflow, running_site):
         browser.open(f"{running_site.url}/handoff/history?dag=none")
         tab.click(".export")
         assert browser.downloaded("decisions-*.xlsx").startswith(b"PK")
+
+
+def test_escape_does_not_hide_an_answer_that_was_sent(tab, site):
+    tab.type(AMOUNT, "4444")
+    tab.submit(APPROVE)
+    site.latency = 1
+    with tab.expect_page():
+        is_locked, text = tab.escape_while_waiting(APPROVE)
+    assert (is_locked, "Nothing is saved" in text, "cannot be taken back" in text) == (True, False, True)
+    assert "Answer saved" in tab.browser.text()
+
+
+def test_a_reload_does_not_call_an_answer_on_its_way_unsent(tab, site, browser):
+    tab.type(AMOUNT, "4444")
+    tab.submit(APPROVE)
+    site.delivers_answers.clear()
+    script = "arguments[0].click(); setTimeout(() => location.assign(arguments[1]), 500)"
+    with tab.expect_page():
+        browser.run(script, browser.find(APPROVE), tab.url)
+    text = browser.text()
+    assert ("It may still be saved" in text, "unsent" in text, "Not sent" in text) == (True, False, False)
+    site.delivers_answers.set()
+    browser.until("real state", lambda: "being validated" in browser.text())
+
+
+def test_two_tabs_keep_both_changes_or_say_that_one_is_lost(tab, browser):
+    first = browser.tab()
+    with tab.open_second_tab():
+        second = browser.tab()
+        browser.switch(first)
+        tab.click(by_label("Exclude N11"))
+        browser.switch(second)
+        tab.type(AMOUNT, "7.50")
+        assert "Another tab has different unsent changes" in browser.text()
+        browser.switch(first)
+        tab.reload()
+        assert (tab.read_value(AMOUNT), browser.find(by_label("Exclude N11")).is_selected()) == ("7.50", True)
+        assert "tab" not in browser.text().split()
+        tab.type(AMOUNT, "8.50")
+        browser.switch(second)
+        tab.type(AMOUNT, "9.50")
+    tab.reload()
+    assert (tab.read_value(AMOUNT), "have replaced those in another" in browser.text()) == ("9.50", True)
+
+
+def test_escape_resets_a_filter(tab, browser):
+    tab.click("button" + by_label("Filter Supplier"))
+    tab.type(by_label("Filter value for Supplier"), "Nobody")
+    browser.press(Keys.ESCAPE)
+    tab.submit(SEARCH)
+    assert not tab.has(".chip")

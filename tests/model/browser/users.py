@@ -48,6 +48,7 @@ class User:
         steps = [self.edit_cell, self.edit_cell, self.toggle_row, self.visit_summary]
         if self.has_scripts:
             steps += [self.tab.reload, self.tab.go_back, self.tab.reopen, self.edit_while_loading]
+            steps += [self.escape_while_loading, self.edit_in_second_tab]
         return steps
 
     def submit(self, selector):
@@ -80,9 +81,33 @@ class User:
         if self.tab.type_while_loading(self.harmless_button, self.locate_cell(key, "amount"), str(value)):
             self.intentions.change(key, "amount", value)
 
+    def escape_while_loading(self):
+        """Stop waiting for a page that saves nothing, and go on with the current one."""
+        self.give_up_on(self.harmless_button)
+
+    def give_up_on(self, button):
+        """Press a button whose page is slow, and then Escape."""
+        self.tab.site.delivers_forms.clear()
+        is_locked, _ = self.tab.escape_while_waiting(button)
+        self.tab.site.delivers_forms.set()
+        assert not is_locked
+
+    def edit_in_second_tab(self):
+        """Make a change in another tab, and then load it in this one."""
+        with self.tab.open_second_tab():
+            self.edit_cell()
+        self.tab.browser.until("warning", lambda: self.tab.has("#other-tab:not([hidden])"))
+        self.edit_after_second_tab()
+        self.tab.reload()
+
+    def edit_after_second_tab(self):
+        """Do nothing, because the changes to a list without a key cannot be combined."""
+
     def visit_summary(self):
         """Check the summary, and return in any way."""
         self.open_summary()
+        if self.has_scripts and self.random.random() < 0.3:
+            self.give_up_on(".actions [value=back]")
         if self.has_scripts and self.random.random() < 0.5:
             self.random.choice((self.tab.reload, self.tab.go_back))()
         if self.tab.has("[name=confirmed]"):
@@ -91,7 +116,13 @@ class User:
     def approve(self):
         """Check the summary, and confirm it."""
         self.open_summary()
-        self.submit(APPROVE)
+        if not (self.has_scripts and self.random.random() < 0.5):
+            self.submit(APPROVE)
+            return
+        with self.tab.expect_page():
+            is_locked, text = self.tab.escape_while_waiting(APPROVE)
+        assert is_locked
+        assert "Nothing is saved" not in text
 
 
 class TableUser(User):
@@ -122,6 +153,16 @@ class TableUser(User):
             super().press_enter_in_cell()
         else:
             self.tab.press_enter()
+
+    def escape_while_loading(self):
+        """Also give up on the summary."""
+        self.give_up_on(self.random.choice((SEARCH, APPROVE)))
+
+    def edit_after_second_tab(self):
+        """Change this tab without loading the other's change, and perhaps go to another page."""
+        self.toggle_row()
+        if self.random.random() < 0.5:
+            self.browse()
 
     def toggle_row(self):
         """Exclude a row, or include it again. A double click changes nothing."""

@@ -25,7 +25,7 @@ from airflow_handoff._text import decode_unpadded_base64
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.server.caller import Client, LoopIteration, User
 from airflow_handoff.server.errors import ApiError, register_database_error_handlers
-from airflow_handoff.server.pages import failures, forms, link, out_of_office, users
+from airflow_handoff.server.pages import failures, forms, link, out_of_office, progress, users
 from airflow_handoff.server.pages.drafts import browser_storage, form_input
 from airflow_handoff.server.pages.html import SecurityHeaders, build_page_url, get_base_path, render_page
 from airflow_handoff.server.pages.inbox import export, history, lists
@@ -67,10 +67,14 @@ async def _parse_task_key(
 TaskKeyParam = Annotated[TaskKey, Depends(_parse_task_key)]
 
 
-async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredRequest:
-    """Return the request at *task_key*, if *user* may read it."""
+async def _require_read_access(task_key: TaskKey, user: BaseUser) -> None:
     if not await run_in_threadpool(apiserver.may_access, user, "GET", "HITL_DETAIL", task_key.dag_id):
         raise ApiError(403, f"You may not read requests of the Dag {task_key.dag_id}.")
+
+
+async def _load_readable_request(task_key: TaskKey, user: BaseUser) -> StoredRequest:
+    """Return the request at *task_key*, if *user* may read it."""
+    await _require_read_access(task_key, user)
     return await run_in_threadpool(StoredRequest.load, task_key)
 
 
@@ -86,6 +90,11 @@ def _render_request_page(
         stored_request, user, formats, action=action, mark=csrf_token, navigation=navigation, **content
     )
     page |= view.build_account_content(page, user)
+    page["is_answered"] = answered_request is not None
+    if answered_request and not (page.get("notice") or {}).get("back"):
+        page["follow"] = progress.build_follow_links(
+            request, user, page.get("notice"), navigation.get("list")
+        )
     return render_page(
         request,
         view.choose_template(page),
@@ -98,14 +107,15 @@ def _render_request_page(
 @router.get("/answer")
 async def answer_page(request: Request, task_key: TaskKeyParam, user: User, sent: str = "") -> Response:
     """Show a request and its form. *sent* is the signed confirmation of the user's previous action."""
-    if await run_in_threadpool(records.read_request, *task_key) is None:
+    record = await run_in_threadpool(records.read_request, *task_key)
+    if record is None:
         return await run_in_threadpool(history.render_record_page, request, task_key, user)
+    await _require_read_access(task_key, user)
+    stored_request = await run_in_threadpool(StoredRequest.from_record, record)
     notice = forms.read_notice(sent, user)
-    if notice and notice.get("back"):
-        notice["lines"] = [("The next request is shown below.", "")]
-    return await run_in_threadpool(
-        _render_request_page, request, await _load_readable_request(task_key, user), user, notice=notice
-    )
+    if notice and notice.get("back") == build_page_url(request, stored_request.record):
+        notice["back"] = ""
+    return await run_in_threadpool(_render_request_page, request, stored_request, user, notice=notice)
 
 
 @router.get("/record")
@@ -202,14 +212,14 @@ def _redirect_after_answer(request: Request, stored_request: StoredRequest, answ
     page_url = build_page_url(request, stored_request.record)
     position = lists.build_navigation(request).get("list")
     draft_key = browser_storage.build_storage_key(stored_request.record, answer.user)
+    run = (stored_request.record.dag_id, stored_request.record.run_id)
     if stored_request.state and stored_request.state.table:
-        notice = forms.build_notice_query(answer.user, "Answer saved.", forget=draft_key)
+        notice = forms.build_notice_query(answer.user, "Answer saved.", forget=draft_key, run=run)
         return RedirectResponse("&".join(filter(None, (page_url, position, notice))), 303)
     text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
+    notice = forms.build_notice_query(answer.user, "Answer saved:", text, draft_key, page_url, run)
     if position:
-        notice = forms.build_notice_query(answer.user, "Answer saved.", text, draft_key, back=page_url)
         return RedirectResponse(f"{get_base_path(request)}/next?{position}&{notice}", 303)
-    notice = forms.build_notice_query(answer.user, "Answer saved.", text, draft_key)
     return RedirectResponse(f"{page_url}&{notice}", 303)
 
 
@@ -337,7 +347,14 @@ def build_pages_app() -> ASGIApp:
     app.add_exception_handler(HandoffError, _handle_unreadable_request)
     app.add_exception_handler(RequestValidationError, _handle_invalid_url)
     app.add_exception_handler(Exception, failures.render_unexpected_error)
-    for page_router in (router, link.router, lists.router, export.router, out_of_office.router):
+    for page_router in (
+        router,
+        link.router,
+        lists.router,
+        export.router,
+        out_of_office.router,
+        progress.router,
+    ):
         app.include_router(page_router)
     app.mount("/static", StaticFiles(directory=Path(__file__).parent / "static"))
     return SecurityHeaders(app)

@@ -45,14 +45,20 @@ async def read_form_data(request: Request) -> FormData:
 
 
 def build_notice_query(
-    user: BaseUser | SignedUser, title: str, text: str = "", forget: str = "", back: str = ""
+    user: BaseUser | SignedUser,
+    title: str,
+    text: str = "",
+    forget: str = "",
+    back: str = "",
+    run: tuple[str, str] | None = None,
 ) -> str:
     """Return the query parameter that shows a confirmation on the next page.
 
     :param forget: The storage key of the changes that were sent, which that page removes from the browser.
     :param back: The URL of the answered request, if the next page shows something else.
+    :param run: The Dag ID and the run ID of the answered request, for a page that waits for the next one.
     """
-    signed_notice = sign_value([title, text, forget, back], f"notice:{user.get_id()}")
+    signed_notice = sign_value([title, text, forget, back, run], f"notice:{user.get_id()}")
     return f"sent={signed_notice}"
 
 
@@ -61,7 +67,7 @@ def read_notice(parameter: str, user: BaseUser | SignedUser) -> dict[str, Any] |
     fields = read_signed_value(parameter, f"notice:{user.get_id()}")
     if not fields:
         return None
-    return {"kind": "good", **dict(zip(("title", "text", "forget", "back"), fields, strict=False))}
+    return {"kind": "good", **dict(zip(("title", "text", "forget", "back", "run"), fields, strict=False))}
 
 
 def create_csrf_token(audience: str) -> str:

@@ -19,6 +19,7 @@ from airflow_handoff.hitl.fields.temporal import format_datetime
 from airflow_handoff.hitl.presentation.markdown import MAX_CHARS, render_html
 from airflow_handoff.server.pages.localization import (
     format_deadline,
+    format_recent_time,
     format_relative_time,
     read_browser_formats,
 )
@@ -41,7 +42,11 @@ def _get_jinja_environment() -> jinja2.Environment:
     loader = jinja2.PackageLoader("airflow_handoff.server.pages")
     environment = jinja2.Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
     environment.filters.update(
-        relative=format_relative_time, due=format_deadline, datetime=format_datetime, number=_format_count
+        relative=format_relative_time,
+        recent=format_recent_time,
+        due=format_deadline,
+        datetime=format_datetime,
+        number=_format_count,
     )
     return environment
 

@@ -372,6 +372,6 @@ def _render_confirmation(
     if record is not None:
         current_request = StoredRequest.from_record_ignoring_errors(record)
     text = receipt.confirm_answer(stored_request, answer, read_browser_formats(request))
-    notice = {"kind": "good", "title": "Answer saved.", "text": text}
+    notice = {"kind": "good", "title": "Answer saved:", "text": text}
     notice["forget"] = browser_storage.build_storage_key(stored_request.record, link.user)
     return _render_outcome_page(request, current_request, link, 200, notice=notice)

@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import date, datetime, time, timezone, tzinfo
 
 from babel import Locale, UnknownLocaleError
-from babel.dates import format_date
+from babel.dates import format_date, format_time
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
@@ -79,6 +79,15 @@ def format_relative_time(timestamp: datetime, now: datetime | None = None) -> st
         if number >= 2:
             return f"in {number} {unit}" if seconds > 0 else f"{number} {unit} ago"
     return "in a moment" if seconds > 0 else "just now"
+
+
+def format_recent_time(timestamp: datetime, formats: Formats) -> str:
+    """Return the time of day if it is today, and otherwise the date."""
+    local = timestamp.astimezone(formats.zone)
+    locale = formats.locale or "en"
+    if local.date() == datetime.now(formats.zone).date():
+        return format_time(local.time(), "short", locale=locale)
+    return format_date(local.date(), locale=locale)
 
 
 def format_deadline(timestamp: datetime, formats: Formats, now: datetime | None = None) -> str:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.fields import Formats, display
+from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.presentation.result import get_correction_field_names, list_oversized_fields
 from airflow_handoff.hitl.question import COMMENT, REJECT, FormField, Question
 from airflow_handoff.hitl.tables.review import Patch, Review
@@ -46,6 +47,7 @@ class FormInput:
     :param is_current: Whether the user has seen the current question.
     :param is_kept: Whether the input in *form* belongs to it, or to an earlier version of its values.
     :param conflicts: The changes that could not be kept.
+    :param repeated_exclusions: The number of the user's exclusions that the request already has.
     """
 
     request: StoredRequest
@@ -56,6 +58,7 @@ class FormInput:
     is_current: bool = True
     is_kept: bool = True
     conflicts: list[str] = field(default_factory=list)
+    repeated_exclusions: int = 0
 
     @classmethod
     def from_request(cls, request: StoredRequest, formats: Formats) -> FormInput:
@@ -135,6 +138,7 @@ class FormInput:
             if displayed_question:
                 displayed_values = display.get_default_values(displayed_question.form)
             earlier_patch = Patch.from_form_values(displayed_values)
+            self.repeated_exclusions = draft.drop_repeated_exclusions(self.current_patch)
             self.conflicts += draft.drop_conflicts(self.review, earlier_patch, self.current_patch, formats)
 
     def to_browser_draft(self, owner: str) -> BrowserDraft | None:
@@ -160,6 +164,15 @@ class FormInput:
             excluded=self.draft.excluded,
             included=self.draft.included,
             fields={name: inputs.get(name, []) for name in edited_names},
+        )
+
+    def describe_repeated_exclusions(self) -> str:
+        """Return a sentence about the exclusions that already apply, or an empty string."""
+        if not self.repeated_exclusions:
+            return ""
+        rows = format_row_count(self.repeated_exclusions, self.form.formats)
+        return (
+            f"{rows} that you excluded {'is' if self.repeated_exclusions == 1 else 'are'} already excluded."
         )
 
     @property

@@ -245,6 +245,13 @@ class Draft:
     def __bool__(self) -> bool:
         return bool(self.cells or self.excluded or self.included)
 
+    def drop_repeated_exclusions(self, current_patch: Patch) -> int:
+        """Remove the exclusions that already apply, and return their number."""
+        repeated_keys = self.excluded.keys() & current_patch.excluded.keys()
+        for key in repeated_keys:
+            del self.excluded[key]
+        return len(repeated_keys)
+
     def drop_conflicts(
         self, review: Review, earlier_patch: Patch, current_patch: Patch, formats: Formats
     ) -> list[str]:
@@ -276,10 +283,7 @@ class Draft:
                     )
                 self.edit_cell(key, column, displayed_texts, displayed_texts)
         for key in list(self.excluded):
-            if key in current_patch.excluded:
-                conflicts.append(f"{reveal_invisible(key)} is already excluded.")
-                del self.excluded[key]
-            elif not review.can_exclude(key):
+            if not review.can_exclude(key):
                 conflicts.append(f"{reveal_invisible(key)} can no longer be excluded.")
                 del self.excluded[key]
         self.included = [key for key in self.included if key in current_patch.excluded]

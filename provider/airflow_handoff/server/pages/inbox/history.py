@@ -53,6 +53,7 @@ def iter_history_rows(
         row = _summarize_attempt(attempt, names) | {"notes": list(_iter_notes(attempt, names))}
         task_key = attempt.task_key
         stored_request = attempt.request
+        row["partition_key"] = stored_request and stored_request.record.partition_key
         if stored_request and stored_request.record.row:
             record = stored_request.record
             row["subject"] = stored_request.record.row.subject
@@ -91,6 +92,7 @@ def render_record_page(request: Request, task_key: TaskKey, user: BaseUser) -> R
         "record.html",
         **users.build_header_context(user),
         task_key=task_key,
+        partition_key=current_record and current_record.partition_key,
         names=names,
         sections=[
             _summarize_attempt(attempt, names)

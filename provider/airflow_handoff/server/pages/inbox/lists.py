@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import TYPE_CHECKING, Any
@@ -32,7 +33,7 @@ from airflow_handoff.hitl.tables import authors
 from airflow_handoff.hitl.values import shorten_text
 from airflow_handoff.server.caller import Client, User
 from airflow_handoff.server.errors import ApiError
-from airflow_handoff.server.pages import forms, users
+from airflow_handoff.server.pages import forms, progress, users
 from airflow_handoff.server.pages.html import (
     build_page_url,
     get_base_path,
@@ -41,6 +42,7 @@ from airflow_handoff.server.pages.html import (
     render_template,
 )
 from airflow_handoff.server.pages.inbox import batch
+from airflow_handoff.server.pages.inbox.columns import choose_columns
 from airflow_handoff.server.pages.inbox.history import iter_history_rows as history_rows
 from airflow_handoff.server.pages.localization import parse_date_range, read_browser_formats
 from airflow_handoff.server.pages.request.retry import Retry
@@ -67,7 +69,7 @@ TITLES: Mapping[inbox.View, str] = {
     "mine": "For me",
     "votes": "Partly approved",
     "all": "All",
-    "asked": "My requests",
+    "asked": "From my runs",
     "history": "History",
 }
 _ORDERS: Mapping[Order, str] = {
@@ -80,6 +82,8 @@ _ORDERS: Mapping[Order, str] = {
 _SEARCH_FIELDS = ("dag", "run_id", "text", "approver")
 #: Searching older requests is slow on a large database, so users widen the range themselves.
 _HISTORY_DAYS = 30
+#: A page that polls sends the version that it shows, and gets no content if that is current.
+_VERSION_HEADER = "Handoff-List-Version"
 #: Deadlines within this time are highlighted.
 _URGENCY_WINDOW = timedelta(days=1)
 
@@ -136,9 +140,12 @@ async def to_the_inbox(request: Request) -> Response:
 @router.get("/inbox")
 def show_inbox(request: Request, user: User, sent: str = "", results: str = "") -> Response:
     """Show the pending requests, and the result of the user's previous action."""
+    query = _parse_list_query(request.query_params)
     summary = forms.read_signed_value(results, _get_batch_audience(user)) if results else None
-    content = {"notice": forms.read_notice(sent, user), "results": summary and batch.BatchSummary(*summary)}
-    return _render_list(request, user, _parse_list_query(request.query_params), **content)
+    notice = forms.read_notice(sent, user)
+    follow = progress.build_follow_links(request, user, notice, query.encode_position(1))
+    batch_summary = summary and batch.BatchSummary(*summary)
+    return _render_list(request, user, query, notice=notice, follow=follow, results=batch_summary)
 
 
 @router.get("/history")
@@ -218,7 +225,11 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
     if query.view == "history":
         content |= _build_history_content(request, user, query)
     else:
-        content |= _build_inbox_content(request, user, query)
+        page = _load_request_page(user, query)
+        content["list_version"] = _hash_request_page(page)
+        if request.headers.get(_VERSION_HEADER) == content["list_version"]:
+            return Response(status_code=204)
+        content |= _build_inbox_content(request, user, query, page)
     status = 400 if content.get("invalid") else 200
     return render_page(
         request,
@@ -228,8 +239,7 @@ def _render_list(request: Request, user: BaseUser, query: ListQuery, **content: 
         titles=TITLES,
         orders=_ORDERS,
         query=query,
-        title_counts=Counter(row["subject"] for row in content["rows"]),
-        run_counts=_count_runs_by_title(content["rows"]),
+        columns=choose_columns(content["rows"], query.view),
         first=query.offset + 1,
         mark=forms.create_csrf_token(_get_batch_audience(user)),
         **content,
@@ -250,8 +260,23 @@ def _build_history_content(request: Request, user: BaseUser, query: ListQuery) -
     }
 
 
-def _build_inbox_content(request: Request, user: BaseUser, query: ListQuery) -> dict[str, Any]:
-    page = _load_request_page(user, query)
+def _hash_request_page(page: inbox.RequestPage) -> str:
+    """Return a value that changes with the listed requests, their questions and their votes."""
+    versions = [
+        (
+            request.record.ti_id,
+            request.digest,
+            request.status.name,
+            request.state and len(request.state.votes),
+        )
+        for request in map(StoredRequest.copy_with_vote_counted, page.requests)
+    ]
+    return hashlib.sha256(ascii((page.total, versions)).encode()).hexdigest()[:16]
+
+
+def _build_inbox_content(
+    request: Request, user: BaseUser, query: ListQuery, page: inbox.RequestPage
+) -> dict[str, Any]:
     first_position = query.offset + 1
     is_selectable = query.view != "asked"
     formats = read_browser_formats(request)
@@ -299,7 +324,9 @@ def _build_row(
     row = {
         "subject": request.question.subject,
         "task_key": request.task_key,
-        "started_at": request.record.started_at,
+        "key": request.record.ti_id,
+        "partition_key": request.record.partition_key,
+        "asked_at": (state and state.asked_at) or (request.record.row and request.record.row.created_at),
         "status": status,
     }
     if status.kind != "pending":
@@ -414,9 +441,3 @@ def badge(user: User, fresh: str = "") -> Response:
     """Render the navigation icon with the number of requests waiting for the user."""
     number = inbox.count_answerable_requests(user, is_fresh=bool(fresh))
     return Response(render_template("badge.svg", number=number), media_type="image/svg+xml")
-
-
-def _count_runs_by_title(rows: Sequence[Mapping[str, Any]]) -> Counter[str]:
-    """Count the runs of each title. The run distinguishes equal titles only if there are several."""
-    titles_and_runs = {(row["subject"], row["task_key"].run_id) for row in rows}
-    return Counter(title for title, _ in titles_and_runs)

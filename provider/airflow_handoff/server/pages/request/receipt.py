@@ -81,23 +81,30 @@ def describe_answer(request: StoredRequest, options: Sequence[str]) -> str:
 
 
 def confirm_answer(request: StoredRequest, answer: Submission, formats: Formats) -> str:
-    """Describe an answer that was just saved, for a page that may not show its request.
+    """Complete the sentence "Answer saved:", for a page that may not show the request.
 
     :param request: The request before that answer.
     """
-    sentences = [describe_answer(request, answer.chosen_options).removesuffix(".") + "."]
+    options = answer.chosen_options
+    subject = f"“{shorten_text(request.question.subject, 120)}”"
     table = request.state.table if request.state else None
-    if table and APPROVE in answer.chosen_options and (rows := index.load_table(request.record, table)):
-        released_rows = describe_released_rows(
-            rows.review, Patch.from_form_values(answer.params_input), formats
-        )
-        sentences.append(f"You approved {released_rows}.")
+    if table and APPROVE in options and (rows := index.load_table(request.record, table)):
+        patch = Patch.from_form_values(answer.params_input)
+        subject = f"{describe_released_rows(rows.review, patch, formats)} of {subject}"
+    action = shorten_text(describe_choice(options), 100)
+    if classify_answer(options) == "answered":
+        action += " for"
+    sentence = f"you {action} {subject}"
+    if APPROVE in options and needs_validation(request, options):
+        sentence += ", which counts if its values are valid"
     record = records.read_attempt(request.record.ti_id)
     if record is not None:
         current_request = StoredRequest.from_record_ignoring_errors(record)
-        if has_answered(current_request, answer.user):
-            sentences.append(describe_next_approvers(current_request))
-    return " ".join(sentences).strip()
+        if has_answered(current_request, answer.user) and (
+            waiting := describe_next_approvers(current_request)
+        ):
+            return f"{sentence}; {waiting[0].lower()}{waiting[1:]}"
+    return f"{sentence}."
 
 
 def build_receipt(
@@ -121,7 +128,7 @@ def build_receipt(
     if not (status.kind == "approved" or is_unchecked or has_approved):
         return None
     released_rows = describe_released_rows(rows.review, rows.patch, formats)
-    totals = sums.format_sums(rows.index, sums.sum_released_rows(rows, range(len(rows.index.keys))), formats)
+    totals = sums.format_sums(rows, sums.sum_released_rows(rows, range(len(rows.index.keys))), formats)
     if status.kind == "approved":
         action = "Released" if request.record.state == "success" else "Approved"
         return Receipt(f"{action} {released_rows}.", totals=totals)

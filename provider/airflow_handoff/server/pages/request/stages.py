@@ -5,23 +5,26 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._schema.keys import Event
-from airflow_handoff._store import inbox, stages, xcoms
-from airflow_handoff._store.records import RequestRecord, TaskKey
-from airflow_handoff.hitl.fields import Formats
+from airflow_handoff._store import inbox, records, stages, xcoms
+from airflow_handoff._store.records import RequestRecord, RequestRow, TaskKey
+from airflow_handoff._text import format_count_with_noun
+from airflow_handoff.hitl import PATCH_FIELDS
+from airflow_handoff.hitl.fields import Formats, display, rendering, resolve_field_type
+from airflow_handoff.hitl.fields.numbers import format_row_count
 from airflow_handoff.hitl.guards.graph import UnreadableDag
 from airflow_handoff.hitl.presentation.result import ENGLISH
 from airflow_handoff.hitl.presentation.text import truncate_at_word
-from airflow_handoff.hitl.question import Respondent
+from airflow_handoff.hitl.question import COMMENT, Respondent
 from airflow_handoff.server.pages.html import build_page_query
 from airflow_handoff.server.pages.request import timeline
 from airflow_handoff.server.pages.status import Status, read_final_status, read_status
 from airflow_handoff.server.pages.users import DisplayNames
-from airflow_handoff.server.services.audit import reading
+from airflow_handoff.server.services.audit import masking, reading
 from airflow_handoff.server.services.lists import approval_keys
 from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.tasks import starts
@@ -35,16 +38,35 @@ if TYPE_CHECKING:
 MAX_STAGES = 5
 #: The number of corrections per stage that an email lists.
 _MAX_CHANGES = 10
+_MAX_ANSWER_CHARS = 160
+_MAX_VALUE_CHARS = 80
 
 
 class Stage(NamedTuple):
-    """An earlier request, with the query string of its page."""
+    """An earlier request, with the query string of its page.
+
+    :param answer: The choice and the values, in one line.
+    :param respondent: Who answered, unless *answer* names them.
+    """
 
     subject: str
     query: str
     status: Status
     entries: Sequence[timeline.TimelineEntry]
     task_key: TaskKey
+    answer: str
+    respondent: str
+    answered_at: datetime | None
+
+    @property
+    def details_label(self) -> str:
+        """Counts what one line cannot show. It is empty for a single answer without any of that."""
+        comments = sum(bool(entry.comment) for entry in self.entries)
+        # The line has the values of an ordinary form, but an approver's corrections deserve their own.
+        changes = sum(len(entry.changes) for entry in self.entries if self.status.kind != "answered")
+        counts = {"answer": len(self.entries) if len(self.entries) > 1 else 0, "comment": comments}
+        counts["change"] = changes
+        return ", ".join(format_count_with_noun(count, noun) for noun, count in counts.items() if count)
 
 
 class Stages(NamedTuple):
@@ -94,6 +116,23 @@ def read_earlier_stages(
     return Stages(
         [_build_stage(earlier_request, formats, names) for earlier_request in earlier_requests], len(finished)
     )
+
+
+def list_earlier_answers(task_key: TaskKey, user: BaseUser) -> list[dict[str, Any]]:
+    """Describe the earlier requests for the REST API."""
+    record = records.read_request(*task_key)
+    if record is None:
+        return []
+    return [
+        {
+            "request": str(stage.task_key),
+            "subject": stage.subject,
+            "answer": stage.answer,
+            "by": stage.respondent or None,
+            "at": stage.answered_at,
+        }
+        for stage in read_earlier_stages(StoredRequest(record, state=None), user, ENGLISH).shown
+    ]
 
 
 def describe_earlier_stages(record: RequestRecord, recipient: Respondent) -> list[str]:
@@ -171,4 +210,43 @@ def _build_stage(request: StoredRequest, formats: Formats, names: DisplayNames) 
     query = build_page_query(request.record)
     status = read_final_status(request, read_status(request, names), names)
     answers, _ = timeline.build_answer_timeline(request, formats)
-    return Stage(request.question.subject, query, status, answers, request.task_key)
+    row = request.record.row
+    answered_at = row.responded_at if row else None
+    parts = [status.text]
+    respondent = ""
+    if row and status.kind in ("answered", "approved"):
+        values = _describe_values(request, row, formats)
+        if status.kind == "answered":
+            respondent = _name_respondent(row, answers, names)
+            # The only button of a form says nothing.
+            parts = [] if values and len(row.options) == 1 else [", ".join(row.chosen_options)]
+        parts += values
+    answer = truncate_at_word("; ".join(parts), _MAX_ANSWER_CHARS)
+    return Stage(
+        request.question.subject, query, status, answers, request.task_key, answer, respondent, answered_at
+    )
+
+
+def _name_respondent(row: RequestRow, answers: Sequence[timeline.TimelineEntry], names: DisplayNames) -> str:
+    if row.responded_by is None:
+        return "on timeout"
+    delegators = [name for entry in answers[-1:] for _, name in entry.other_users]
+    return names.format_with_delegator(row.responded_by["name"], delegators[0] if delegators else None)
+
+
+def _describe_values(request: StoredRequest, row: RequestRow, formats: Formats) -> list[str]:
+    """Describe each value that the form passed on, whether it was entered or is the default."""
+    form = request.question.form
+    values = masking.mask_values(display.get_default_values(form) | row.params_input)
+    descriptions = []
+    for name, field in form.items():
+        value = values.get(name)
+        if name in (COMMENT, *PATCH_FIELDS) or value in (None, "", [], {}):
+            continue
+        kind = resolve_field_type(field)
+        if isinstance(value, list) and isinstance(value[0], dict):
+            text = format_row_count(len(value), formats)
+        else:
+            text = rendering.format_cell(kind, value, formats)
+        descriptions.append(f"{kind.format_label(name)}: {truncate_at_word(text, _MAX_VALUE_CHARS)}")
+    return descriptions

@@ -34,7 +34,7 @@ from airflow_handoff.server.pages.drafts.form_input import (
 )
 from airflow_handoff.server.pages.drafts.table_draft import Draft
 from airflow_handoff.server.pages.html import build_page_query, render_markdown
-from airflow_handoff.server.pages.request import attachments, content, receipt, stages, timeline
+from airflow_handoff.server.pages.request import attachments, content, next_steps, receipt, stages, timeline
 from airflow_handoff.server.pages.request.retry import Retry
 from airflow_handoff.server.pages.status import (
     Status,
@@ -62,6 +62,7 @@ if TYPE_CHECKING:
 
 #: More options than this are shown as radio buttons.
 MAX_BUTTONS = 6
+_ONE_LINE_WIDGETS = ("text", "code", "number", "duration", "date", "time", "datetime-local")
 
 
 def build_page(
@@ -104,6 +105,8 @@ def build_page(
         page["details"] = list(_iter_details(request, names))
         page |= _build_pending_content(request, user, allowed_options)
         page |= _build_input_content(page, user, formats, form_data, error)
+        page["enter_submits"] = _has_single_input_and_button(page)
+        page["next_steps"] = [] if page["read_only"] else next_steps.describe_next_steps(request, user)
     else:
         page |= _build_closed_status(request, status, names)
         page |= _build_answered_table(page, files, formats, form_data or forms.FormData())
@@ -190,15 +193,14 @@ def _build_error_feedback(
 
 
 def _build_closed_status(request: StoredRequest, status: Status, names: users.DisplayNames) -> dict[str, Any]:
-    """Return the status of a request that is not pending, and when to reload one that may open again."""
+    """Return the status of a request that is not pending, and whether to watch one that may open again."""
     row = request.record.row
     is_answered = request.status is RequestStatus.ANSWERED
     if row and row.responded_by and is_answered and receipt.needs_validation(request, row.chosen_options):
-        waited_seconds = (datetime.now(timezone.utc) - (row.responded_at or row.created_at)).total_seconds()
         checking = Status(
             "checking", f"Answered by {names[str(row.responded_by.get('name'))]}, and being validated"
         )
-        return {"status": checking, "refresh": int(min(60, max(2, waited_seconds / 2)))}
+        return {"status": checking, "refresh": True}
     is_final = request.status in (RequestStatus.ANSWERED, RequestStatus.OVER)
     obsolete = browser_storage.build_key_prefix(request.record) if is_final else ""
     return {"status": read_final_status(request, status, names), "obsolete_drafts": obsolete}
@@ -302,6 +304,13 @@ def _build_pending_content(
         "comment_need": _describe_comment_rule(request),
         "at_deadline": _describe_deadline_effect(request),
     }
+
+
+def _has_single_input_and_button(page: dict[str, Any]) -> bool:
+    """Return whether Enter in the form's input can mean only one thing."""
+    widgets = [control.widget for control in page["form"].controls.values()]
+    has_one_button = len(page["request"].question.options) == 1 and page["pick"] == "buttons"
+    return has_one_button and len(widgets) == 1 and widgets[0] in _ONE_LINE_WIDGETS and not page["has_rows"]
 
 
 def _describe_comment_rule(request: StoredRequest) -> str:
@@ -434,14 +443,15 @@ def _build_input_notice(user_input: FormInput, error: ApiError | None) -> dict[s
         title = "The request changed after you opened it."
         if user_input.options:
             title = "Your answer was not saved because the request changed after you opened it."
-        text = "Review it again."
+        text = f"{user_input.describe_repeated_exclusions()} Review it again.".lstrip()
         if user_input.form.fields and not user_input.is_kept:
             text += " What you entered in the form was not kept."
         elif user_input.draft or user_input.form.describe_edits():
             kept_changes = "other changes" if user_input.conflicts else "changes"
             text += f" Your {kept_changes} were kept."
         lines = [(line, "") for line in user_input.conflicts]
-        return {"notice": {"kind": "bad", "title": title, "text": text, "lines": lines}}
+        kind = "warning" if user_input.repeated_exclusions and not lines else "bad"
+        return {"notice": {"kind": kind, "title": title, "text": text, "lines": lines}}
     if error is None or error.status != 400:
         return {}
     lines = []

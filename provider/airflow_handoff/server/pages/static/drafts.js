@@ -1,10 +1,11 @@
-// Keep a user's unsent changes in the browser, in the format of saved.py. The server validates and restores them.
+// Keep a user's unsent changes in the browser, in the format of browser_storage.py. The server validates and restores them.
 (() => {
   "use strict";
   const PREFIX = "handoff-draft:";
   const LIFETIME_MS = 7 * 24 * 3600 * 1000;
   const RESTORING = "handoff-restoring";
   const SUBMISSION = "handoff-submission";
+  const BASE = "handoff-base:";
   const root = document.documentElement;
 
   const storedKeys = (prefix) => Object.keys(localStorage).filter((key) => key.startsWith(prefix));
@@ -18,7 +19,10 @@
       if (!(read(key)?.expires > Date.now())) localStorage.removeItem(key);
     }
     const sent = document.querySelector("[data-sent-draft]");
-    if (sent) localStorage.removeItem(sent.dataset.sentDraft);
+    if (sent) {
+      localStorage.removeItem(sent.dataset.sentDraft);
+      sessionStorage.removeItem(BASE + sent.dataset.sentDraft);
+    }
     const closed = document.querySelector("[data-obsolete-drafts]");
     for (const key of closed ? storedKeys(closed.dataset.obsoleteDrafts) : []) {
       localStorage.removeItem(key);
@@ -26,27 +30,86 @@
     }
   }
 
-  // A tab without changes must not remove those that another tab has stored.
-  function tabId() {
-    if (!sessionStorage.getItem("handoff-tab")) sessionStorage.setItem("handoff-tab", String(Math.random()));
-    return sessionStorage.getItem("handoff-tab");
+  // Row keys and column names are data, and may be named like a property of every object.
+  const dictionary = (entries) => Object.assign(Object.create(null), entries);
+
+  // Return each change by its path. The controls of a list have no keys, so all fields are one change.
+  function listChanges(saved) {
+    const changes = new Map();
+    const add = (path, value) => changes.set(JSON.stringify(path), JSON.stringify(value));
+    for (const part of ["cells", "replaced"]) {
+      for (const [key, row] of Object.entries(saved[part] ?? {})) {
+        for (const [column, texts] of Object.entries(row)) add([part, key, column], texts);
+      }
+    }
+    for (const [key, reason] of Object.entries(saved.excluded)) add(["excluded", key], reason);
+    for (const key of saved.included) add(["included", key], true);
+    if (Object.keys(saved.fields).length) add(["fields"], saved.fields);
+    return changes;
   }
 
-  function write(saved) {
-    localStorage.setItem(saved.owner, JSON.stringify({ saved, tab: tabId(), expires: Date.now() + LIFETIME_MS }));
+  function replaceChanges(saved, changes) {
+    const draft = { ...saved, cells: dictionary(), replaced: dictionary(), excluded: dictionary(), included: [], fields: {} };
+    for (const [path, json] of changes) {
+      const [part, key, column] = JSON.parse(path);
+      const value = JSON.parse(json);
+      if (part === "fields") draft.fields = value;
+      else if (part === "included") draft.included.push(key);
+      else if (part === "excluded") draft.excluded[key] = value;
+      else draft[part][key] = { ...draft[part][key], [column]: value };
+    }
+    return draft;
+  }
+
+  function listDifferences(left, right) {
+    return [...new Set([...left.keys(), ...right.keys()])].filter((path) => left.get(path) !== right.get(path));
+  }
+
+  // Changes mean the same only if they were made to the same values, and typed in the same formats.
+  const haveSameOrigin = (left, right) => ["ti_id", "digest", "locale", "zone"].every((name) => left[name] === right[name]);
+
+  // Apply what this tab has changed since *base* to the stored draft, which other tabs also change.
+  function merge(base, saved, stored) {
+    const [baseChanges, ownChanges, storedChanges] = [base, saved, stored].map(listChanges);
+    if (!listDifferences(baseChanges, storedChanges).length) return { saved, isLossy: false };
+    const editedPaths = listDifferences(baseChanges, ownChanges);
+    if (!editedPaths.length) return { saved: stored, isLossy: false };
+    if (!haveSameOrigin(saved, stored)) return { saved, isLossy: true };
+    let isLossy = false;
+    for (const path of editedPaths) {
+      isLossy ||= ![baseChanges.get(path), ownChanges.get(path), undefined].includes(storedChanges.get(path));
+      if (ownChanges.has(path)) storedChanges.set(path, ownChanges.get(path));
+      else storedChanges.delete(path);
+    }
+    return { saved: replaceChanges(saved, storedChanges), isLossy };
+  }
+
+  function write(saved, isLossy) {
+    if (!listChanges(saved).size) localStorage.removeItem(saved.owner);
+    else localStorage.setItem(saved.owner, JSON.stringify({ saved, isLossy, expires: Date.now() + LIFETIME_MS }));
+  }
+
+  // The base is the draft that this tab showed last.
+  const readBase = (owner) => JSON.parse(sessionStorage.getItem(BASE + owner));
+  const writeBase = (saved) => sessionStorage.setItem(BASE + saved.owner, JSON.stringify(saved));
+
+  function reportOtherTabs(saved) {
+    const entry = read(saved.owner);
+    const storedChanges = entry ? listChanges(entry.saved) : new Map();
+    document.querySelector("#other-tab").hidden = !listDifferences(listChanges(saved), storedChanges).length;
+    document.querySelector("#replaced-changes").hidden = !entry?.isLossy;
   }
 
   // The attribute data-kept tells handoff.js that leaving the page loses nothing.
   function store(form, saved) {
-    const parts = [saved.cells, saved.excluded, saved.included, saved.fields];
     delete form.dataset.kept;
-    if (parts.some((part) => Object.keys(part).length)) write(saved);
-    else if (read(saved.owner)?.tab === tabId()) localStorage.removeItem(saved.owner);
+    const entry = read(saved.owner);
+    const merged = entry ? merge(readBase(saved.owner) ?? entry.saved, saved, entry.saved) : { saved };
+    write(merged.saved, Boolean(merged.isLossy || entry?.isLossy));
+    writeBase(saved);
     form.dataset.kept = "";
+    reportOtherTabs(saved);
   }
-
-  // Row keys and column names are data, and may be named like a property of every object.
-  const dictionary = (entries) => Object.assign(Object.create(null), entries);
 
   function record(form, { saved, keys, columns, reasons, initialReasons }, control) {
     if (control.validity.badInput) return; // A partly entered date would read as empty.
@@ -75,7 +138,7 @@
   // Submitting before the page has finished loading replaces it in the history, so Back still leads away.
   function restore(form, saved, answer) {
     const offer = document.querySelector("#restore-offer");
-    write(saved);
+    writeBase(saved);
     form.elements.saved.value = JSON.stringify(saved);
     offer.hidden = false;
     // Using the page without these changes would overwrite them.
@@ -83,6 +146,7 @@
     for (const element of blocked) element.inert = true;
     form.addEventListener("reset", () => {
       localStorage.removeItem(saved.owner);
+      writeBase(replaceChanges(saved, new Map()));
       offer.hidden = true;
       for (const element of blocked) element.inert = false;
     });
@@ -127,6 +191,8 @@
     const earlier = read(saved.owner)?.saved;
     form.addEventListener("input", ({ target }) => record(form, page, target));
     addEventListener("submit", numberSubmission);
+    addEventListener("storage", ({ key }) => key === saved.owner && reportOtherTabs(saved));
+    document.querySelector("#other-tab button").addEventListener("click", () => reopen(form));
     // A page from the back-forward cache does not have the changes that were made after it.
     addEventListener("pageshow", (event) => event.persisted && "kept" in form.dataset && reopen(form));
     if (restoring && earlier) {

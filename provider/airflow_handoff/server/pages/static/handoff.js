@@ -93,42 +93,20 @@
     }, 1000);
   }
 
-  // A link's page may be the response to a POST, which must not be sent again.
-  function refreshLater(element) {
-    const token = history.state?.token ?? attempt(() => sessionStorage.getItem("handoff-token"));
-    const url = new URL(location.href);
-    if (token && "link" in root.dataset) url.searchParams.set("token", token);
-    setTimeout(() => location.replace(url), Number(element.dataset.refresh) * 1000);
+  // The next button of the form would apply a filter that the user has dismissed.
+  function resetDismissedFilter({ target: menu, newState }) {
+    if (newState !== "closed" || !menu.matches(".filter-menu")) return;
+    for (const input of menu.querySelectorAll("input")) input.value = input.defaultValue;
+    for (const select of menu.querySelectorAll("select")) {
+      select.selectedIndex = Math.max(0, [...select.options].findIndex((option) => option.defaultSelected));
+    }
   }
 
-  function submitOnce(form) {
-    const main = form.closest("main");
-    const status = Object.assign(document.createElement("p"), { className: "notice progress", role: "status" });
-    form.addEventListener("submit", (event) => {
-      // Browsers submit a partly entered date as empty, which would clear an optional field.
-      const partial = [...form.elements].find((control) => control.validity.badInput);
-      if (status.isConnected || (partial && event.submitter?.value !== "Reject")) {
-        event.preventDefault();
-        partial?.closest("[popover]")?.togglePopover(true);
-        partial?.reportValidity();
-        return;
-      }
-      if (event.submitter?.matches("[data-download]")) return; // The page stays.
-      // The response replaces this page, so anything entered in the meantime would be lost.
-      main.inert = true;
-      main.after(status);
-      status.textContent = ["go", "add"].includes(event.submitter?.name) ? "Loading\u2026" : "Sending\u2026";
-    });
-    const unlock = () => {
-      if (status.isConnected) main.inert = false;
-      status.remove();
-    };
-    addEventListener("pageshow", (event) => event.persisted && unlock());
-    addEventListener("keydown", (event) => {
-      if (event.key !== "Escape" || !status.isConnected) return;
-      stop();
-      unlock();
-    });
+  // A long line of text is shown in a text area, but Enter acts as in an input.
+  function keepSingleLine(event) {
+    if (event.key !== "Enter" || event.isComposing || !event.target.matches("[data-single-line]")) return;
+    event.preventDefault();
+    if ("enterSubmits" in event.target.form.dataset) event.target.form.querySelector("[name=option]").click();
   }
 
   // Mark edited cells, move down on Enter, and warn before changes are lost that drafts.js could not keep.
@@ -220,14 +198,16 @@
   // Until the page is complete, nothing would store an edit, and a form would lack its last controls.
   root.inert = true;
   addEventListener("keydown", pressOwnButton);
-  addEventListener("keydown", (event) => {
-    if (event.key === "Enter" && event.target.matches("[data-single-line]")) event.preventDefault();
+  addEventListener("keydown", keepSingleLine);
+  addEventListener("beforetoggle", resetDismissedFilter, { capture: true });
+  addEventListener("handoff-list", () => {
+    all("[data-all]").forEach(enableSelectAll);
+    if (embedded) attempt(refreshBadge);
   });
   addEventListener("DOMContentLoaded", () => {
     root.inert = "reloading" in root.dataset;
     all("[data-delay]").forEach(countDown);
-    all("[data-refresh]").forEach(refreshLater);
-    all("form[data-once]").forEach(submitOnce);
+    for (const tab of all(".tabs [aria-current]")) tab.parentElement.scrollLeft = tab.offsetLeft - innerWidth / 2;
     all("#answer").forEach(watchChanges);
     all("[data-all]").forEach(enableSelectAll);
     for (const select of all("[data-submit]")) select.addEventListener("change", () => select.form.requestSubmit());

@@ -125,7 +125,7 @@ def _name_group(group: ChangeGroup, index: TableIndex, rows: Sequence[Row], form
 
 
 def _format_row_totals(table: PatchedRows, rows: Sequence[Row], formats: Formats) -> list[sums.FormattedSum]:
-    return sums.format_sums(table.index, sums.sum_rows(table, [], rows), formats)
+    return sums.format_sums(table, sums.sum_rows(table, [], rows), formats)
 
 
 def _set_difference_totals(group: ChangeGroup, table: PatchedRows, formats: Formats) -> None:

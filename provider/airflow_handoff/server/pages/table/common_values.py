@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from airflow_handoff.hitl.approvers import join_with_and
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import to_text
+from airflow_handoff.hitl.fields.numbers import format_count
 from airflow_handoff.hitl.presentation.text import truncate_at_word
 from airflow_handoff.hitl.tables.review import Row
 from airflow_handoff.server.pages.table import sums, values
@@ -52,6 +52,8 @@ def name_rows(
 ) -> str:
     """Return a phrase such as ``of Holm AG`` or ``with Currency CHF``, or an empty string if none fits.
 
+    Several values are counted, as in ``(40 of Holm AG, 1 of Nordwind KG)``.
+
     :param omitted_columns: The columns that must not name the rows.
     """
     review = index.review
@@ -60,13 +62,14 @@ def name_rows(
     if not any(ratings.values()):
         return ""
     column = max(columns, key=ratings.__getitem__)
-    cells = dict.fromkeys(row[column] for row in rows)
-    names = join_with_and(
-        [truncate_at_word(review.format_cell(column, cell, formats), 100) for cell in cells]
-    )
-    if column == _find_name_column(index):
-        return f"of {names}"
-    return f"with {review.labels[column]} {names}"
+    prefix = "of" if column == _find_name_column(index) else f"with {review.labels[column]}"
+    counts_by_name = [
+        (f"{prefix} {truncate_at_word(review.format_cell(column, cell, formats), 100)}", count)
+        for cell, count in Counter(row[column] for row in rows).most_common()
+    ]
+    if len(counts_by_name) == 1:
+        return counts_by_name[0][0]
+    return f"({', '.join(f'{format_count(count, formats)} {name}' for name, count in counts_by_name)})"
 
 
 def _find_name_column(index: TableIndex) -> str | None:
@@ -87,10 +90,10 @@ def _rate_column(index: TableIndex, rows: Sequence[Row], column: str) -> float:
     if len(distinct_values) > _MAX_NAMING_VALUES or len(distinct_values) == len(rows):
         return 0
     matching_count = sum(row.get(column) in distinct_values for row in index.rows)
-    if matching_count == len(index.rows):
+    if matching_count == len(index.rows) and len(distinct_values) == 1:
         return 0
     share = len(rows) / max(matching_count, len(rows))
-    if len(distinct_values) == 1 and column == _find_name_column(index):
+    if column == _find_name_column(index):
         return share
     # Rows share values such as a currency by chance, unless they are most of the rows that have them.
     return share if share > 0.5 else 0

@@ -134,7 +134,7 @@ class Grid:
     def match_sums(self) -> list[sums.FormattedSum]:
         """What an approval releases of the matches."""
         return sums.format_sums(
-            self.index, sums.sum_released_rows(self.rows, self.selection.matches), self.formats
+            self.rows, sums.sum_released_rows(self.rows, self.selection.matches), self.formats
         )
 
     @functools.cached_property
@@ -149,7 +149,7 @@ class Grid:
         """The sums of the excluded matches. With ``before``, an exclusion does not remove an amount."""
         if self.review.before is not None or not self.excluded:
             return []
-        return sums.format_sums(self.index, sums.sum_rows(self.rows, self.excluded), self.formats)
+        return sums.format_sums(self.rows, sums.sum_rows(self.rows, self.excluded), self.formats)
 
     @property
     def withheld_sums(self) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import hashlib
 from collections.abc import Collection, Sequence
-from typing import Any
 
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.server.pages import forms
@@ -111,8 +110,7 @@ class RowSelection:
         name = names.get(self.sort.removeprefix("-"))
         if name is None:
             return positions
-        is_numeric = self.rows.index.contents[name] == "number"
-        sort_keys = self.rows.map_column(name, _build_sort_key, is_numeric)
+        sort_keys = self.rows.map_column(name, values.build_sort_key)
         filled_positions = [position for position in positions if sort_keys[position]]
         filled_positions.sort(key=sort_keys.__getitem__, reverse=self.sort.startswith("-"))
         return filled_positions + [position for position in positions if not sort_keys[position]]
@@ -137,13 +135,3 @@ def _build_subsets(rows: PatchedRows, invalid_keys: Collection[str]) -> dict[str
     ):
         subsets[name] = sorted(index.positions[key] for key in keys if key in index.positions)
     return {name: positions for name, positions in subsets.items() if positions or name == "all"}
-
-
-def _build_sort_key(value: object, is_numeric: bool) -> tuple[Any, ...]:
-    """Order numbers by value and before any text. An empty cell has no rank."""
-    if values.is_empty(value):
-        return ()
-    number = values.parse_number(value) if is_numeric else None
-    if number is None:
-        return 1, values.build_text_sort_key(value)
-    return 0, number

@@ -70,12 +70,14 @@ def sum_rows(rows: PatchedRows, positions: Sequence[int], extra_rows: Sequence[R
     return sums
 
 
-def format_sums(index: TableIndex, sums: Iterable[Sum], formats: Formats) -> list[FormattedSum]:
-    """Format sums for reading."""
+def format_sums(rows: PatchedRows, sums: Iterable[Sum], formats: Formats) -> list[FormattedSum]:
+    """Format sums of some of these rows for reading."""
+    index = rows.index
+    places = _count_places([rows])
     formatted_sums = []
     for column, by_group, skipped in sums:
         texts = [
-            (description, _format_sum(index, column, by_group[group], formats))
+            (description, format_number(by_group[group], formats, places=places[column]))
             for group, description in _describe_groups(index, by_group)
         ]
         if texts or skipped:
@@ -88,6 +90,7 @@ def compare_sums(
 ) -> list[Comparison]:
     """Return the sums of all released rows in three versions of a table."""
     index = after.index
+    places = _count_places([before, after])
     lines = []
     versions = [sum_released_rows(rows, range(len(index.keys))) for rows in (requested, before, after)]
     for sums in zip(*versions, strict=True):
@@ -96,12 +99,12 @@ def compare_sums(
         for group, description in _describe_groups(index, groups):
             numbers = [version.by_group.get(group, Decimal(0)) for version in sums]
             change = EXACT.subtract(numbers[2], numbers[1])
-            difference = _format_sum(index, column, change, formats)
+            difference = format_number(change, formats, places=places[column])
             if change > 0:
                 difference = f"+{difference}"
             label = ", ".join(filter(None, (index.review.labels[column], description)))
             requested_text, before_text, after_text = (
-                _format_sum(index, column, number, formats) for number in numbers
+                format_number(number, formats, places=places[column]) for number in numbers
             )
             lines.append(Comparison(label, requested_text, before_text, after_text, difference))
     return lines
@@ -149,11 +152,33 @@ def _describe_groups(index: TableIndex, groups: Iterable[SumGroup]) -> list[tupl
     return sorted(described_groups, key=lambda pair: values.build_text_sort_key(pair[1]))
 
 
-def _format_sum(index: TableIndex, column: str, number: Decimal, formats: Formats) -> str:
-    """Format a sum with as many decimal places as the longest value of its column."""
+def _count_places(versions: Sequence[PatchedRows]) -> dict[str, int]:
+    """Return the decimal places of each sum: those of the longest amount, or correction, in its currency."""
+    index = versions[0].index
+    review = index.review
+    columns = get_plan(index).summed
 
-    def count_places() -> int:
-        amounts = map(AmountColumn(column).read_amount, index.review.proposed.values())
-        return max((-int(amount.as_tuple().exponent) for amount in amounts if amount is not None), default=0)
+    def count_in_table() -> dict[str, int]:
+        rows = [*review.proposed.values(), *(review.before or {}).values()]
+        return {column.name: _count_column_places(column, rows) for column in columns}
 
-    return format_number(number, formats, places=max(index.compute_once(("places", column), count_places), 0))
+    places = dict(index.compute_once("places", count_in_table))
+    corrected_cells = [cells for version in versions for cells in version.patch.changes.values()]
+    for column in columns:
+        places[column.name] = max(places[column.name], _count_column_places(column, corrected_cells))
+
+    def is_comparable(column: AmountColumn, other: AmountColumn) -> bool:
+        # Without a currency, whole numbers may be quantities.
+        return column.currency_column == other.currency_column and bool(
+            column.currency_column or places[column.name]
+        )
+
+    return {
+        column.name: max((places[other.name] for other in columns if is_comparable(column, other)), default=0)
+        for column in columns
+    }
+
+
+def _count_column_places(column: AmountColumn, rows: Iterable[Row]) -> int:
+    amounts = map(column.read_amount, rows)
+    return max([0, *(-int(amount.as_tuple().exponent) for amount in amounts if amount is not None)])

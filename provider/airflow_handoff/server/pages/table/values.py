@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from datetime import date, datetime, tzinfo
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
+from typing import Any
+
+from pydantic import TypeAdapter
 
 from airflow_handoff.hitl.fields.base import to_text
 from airflow_handoff.hitl.fields.numbers import to_decimal
@@ -14,6 +19,8 @@ _ACCENTS = re.compile("[\u0300-\u036f]")
 #: Letters that Unicode does not split into a base letter and an accent.
 _PLAIN_LETTERS = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe"})
 _ISO_DATE = re.compile(r"\d{4}-\d\d-\d\d")
+_DATETIME = TypeAdapter(datetime)
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 def fold_text(text: str) -> str:
@@ -56,6 +63,35 @@ def parse_date(value: object, zone: tzinfo) -> date | None:
         return timestamp.date()
     except (ValueError, OverflowError):
         return None
+
+
+def build_sort_key(value: object) -> tuple[Any, ...]:
+    """Order numbers, instants, times and durations by value, and before text. An empty cell has no rank."""
+    if is_empty(value):
+        return ()
+    if (number := parse_number(value)) is not None:
+        return 0, number
+    for rank, (pattern, measure) in enumerate(_TEMPORAL_FORMATS, 1):
+        if isinstance(value, str) and pattern.match(value):
+            with suppress(ValueError):
+                return rank, measure(value)
+    return len(_TEMPORAL_FORMATS) + 1, build_text_sort_key(value)
+
+
+def _measure_instant(text: str) -> timedelta:
+    instant = _DATETIME.validate_python(text)
+    return instant.replace(tzinfo=instant.tzinfo or timezone.utc) - _EPOCH
+
+
+def _measure_time_of_day(text: str) -> timedelta:
+    return _measure_instant(f"2000-01-01T{text}")
+
+
+_TEMPORAL_FORMATS: tuple[tuple[re.Pattern[str], Callable[[str], timedelta]], ...] = (
+    (_ISO_DATE, _measure_instant),
+    (re.compile(r"\d\d:\d\d"), _measure_time_of_day),
+    (re.compile(r"-?PT?\d"), TypeAdapter(timedelta).validate_python),
+)
 
 
 def build_text_sort_key(value: object) -> str:

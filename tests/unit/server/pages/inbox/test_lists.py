@@ -189,7 +189,7 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
         ).headers["location"]
     assert seen == ["price", "corrected by two", "reason", "long"]
     end = await api.call("GET", there.partition(ROOT_PATH)[2], cookie=True)
-    assert "You approved “long”" in end.text
+    assert "you approved “long”" in end.text
 
 
 async def test_bulk_answer_mentions_a_quorum_only_if_there_is_one(api, dag_id):

@@ -85,7 +85,7 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
     after = await api.call("GET", sent.headers["location"].removeprefix(ROOT_PATH), cookie=True)
     assert "Answer saved" in after.text
     assert "Answered by you, and being validated" in after.text
-    assert "Your answer to “Buy it?” counts once" in after.text
+    assert "you approved “Buy it?”, which counts if its values are valid." in after.text
     assert "<form" not in after.text
     late = await send(api, address(dag_id), values, user="alice")
     assert late.status_code in (403, 409)

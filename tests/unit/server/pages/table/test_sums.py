@@ -34,9 +34,10 @@ def summed(columns, schemas=None, patch=None, **arguments):
         arguments["key"] = "row"
     table, content = table_of(columns, schemas, **arguments)
     loaded = index.TableIndex(Review.load(table, lambda _file: content))
-    totals = sums.sum_released_rows(index.PatchedRows(loaded, patch or Patch()), range(table.rows))
+    rows = index.PatchedRows(loaded, patch or Patch())
+    totals = sums.sum_released_rows(rows, range(table.rows))
     printed = {}
-    for total in sums.format_sums(loaded, totals, Formats("en")):
+    for total in sums.format_sums(rows, totals, Formats("en")):
         printed[total.label] = [f"{text} {group}".strip() for group, text in total.by_group]
         if total.note:
             printed[total.label].append(total.note)
@@ -184,3 +185,15 @@ def test_a_set_of_rows_is_read_back_within_the_table():
     assert rowsets.decode_positions(rowsets.encode_positions([19_999, 0, 8]), 20_000) == [0, 8, 19_999]
     assert rowsets.decode_positions(rowsets.encode_positions([2, 3, 10**6]), 3) == [2]
     assert rowsets.decode_positions("nö set", 3) == []
+
+
+def test_sums_in_one_currency_have_equal_decimal_places():
+    """A correction or another column can have more places than a column's own values."""
+    columns = {"currency": ["EUR", "USD"], "net_amount": [75000.0, 10.0], "gross_amount": [67986.99, 12.0]}
+    assert summed(columns) == {
+        "Net amount": ["75,000.00 EUR", "10.00 USD"],
+        "Gross amount": ["67,986.99 EUR", "12.00 USD"],
+    }
+    del columns["gross_amount"]
+    corrected = summed(columns, patch=Patch({"2": {"net_amount": 9.99}}))
+    assert corrected == {"Net amount": ["75,000.00 EUR", "9.99 USD"]}

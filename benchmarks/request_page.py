@@ -1,0 +1,99 @@
+"""Compare a request page's CPU time with another release: ``python -m benchmarks.request_page CHECKOUT``.
+
+Both API servers use one PostgreSQL database, and take turns. The checkout must have its own ``.venv``.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import statistics
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+import httpx
+import psutil
+from dev.processes import Component, end, free_port
+from dev.stack import NEWEST, Stack
+
+DAGS = Path(__file__).parent / "request_page_dags"
+LIMIT = 1.2
+ROUNDS = 7
+PAGES_PER_ROUND = 20
+
+
+def main(checkout: str) -> int:
+    """Print the results, and return 1 if the limit is exceeded."""
+    with (
+        Stack(NEWEST, DAGS, database="postgresql") as stack,
+        start_baseline(stack, Path(checkout)) as baseline,
+    ):
+        return 0 if compare_pages(stack, baseline) <= LIMIT else 1
+
+
+@contextlib.contextmanager
+def start_baseline(stack: Stack, checkout: Path) -> Iterator[tuple[str, int]]:
+    """Start the API server of another checkout, and yield its URL and its process ID."""
+    port = free_port()
+    command = [str(checkout / ".venv/bin/airflow"), "api-server", "--host", "127.0.0.1", "--port", str(port)]
+    server = Component("baseline", command, env=stack.env, log=stack.home / "baseline.log", cwd=stack.home)
+    url = f"http://127.0.0.1:{port}"
+
+    def is_listening() -> bool:
+        with contextlib.suppress(httpx.TransportError):
+            return httpx.get(f"{url}/api/v2/version", trust_env=False).is_success
+        return False
+
+    try:
+        stack.until("the baseline's API server", is_listening, timeout=300)
+        yield url, server.pid
+    finally:
+        end([server])
+
+
+def compare_pages(stack: Stack, baseline: tuple[str, int]) -> float:
+    """Print the CPU time of the first and the third request of each Dag, and return the highest ratio."""
+    servers = {"baseline": baseline, "current": (stack.url, stack.pids["api-server"])}
+    headers = {"authorization": stack.client().headers["authorization"]}
+    paths = {}
+    for dag_id in ("release", "large_release"):
+        stack.trigger(dag_id, run_id="first")
+        stack.trigger(dag_id, run_id="third")
+        for task_id, option in (("region", "EU"), ("notes", "OK")):
+            stack.wait_tasks(dag_id, "third", {task_id: stack.suspended_state}, timeout=300)
+            stack.answer(dag_id, "third", task_id, option).raise_for_status()
+        for run_id, task_id in (("first", "region"), ("third", "approve")):
+            stack.wait_tasks(dag_id, run_id, {task_id: stack.suspended_state}, timeout=300)
+            paths[f"{dag_id}/{task_id}"] = (
+                f"/handoff/answer?dag_id={dag_id}&run_id={run_id}&task_id={task_id}"
+            )
+    for name in ("scheduler", "dag-processor"):
+        stack.stop(name)
+    ratios = []
+    for name, path in paths.items():
+        rounds = [
+            {version: measure_page(url + path, pid, headers) for version, (url, pid) in servers.items()}
+            for _ in range(ROUNDS + 1)
+        ]
+        old, new = (statistics.median(times[version] for times in rounds[1:]) for version in servers)
+        ratios.append(new / old)
+        print(f"{name:24} {new * 1000:5.1f} ms   baseline {old * 1000:5.1f} ms   ratio {new / old:.2f}")
+    return max(ratios)
+
+
+def measure_page(url: str, pid: int, headers: Mapping[str, str]) -> float:
+    """Return the CPU seconds that a server takes for one page."""
+    processes = [psutil.Process(pid), *psutil.Process(pid).children(recursive=True)]
+
+    def read_cpu_seconds() -> float:
+        return sum(sum(process.cpu_times()[:2]) for process in processes)
+
+    with httpx.Client(headers=headers, trust_env=False, timeout=120) as client:
+        started = read_cpu_seconds()
+        for _ in range(PAGES_PER_ROUND):
+            client.get(url).raise_for_status()
+        return (read_cpu_seconds() - started) / PAGES_PER_ROUND
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,175 @@
+"""Predict what an answer does to the direct downstream tasks, with the rule that the start check applies."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
+from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.routing import Routing
+from airflow_handoff.hitl.policy import BRANCH, CONTINUE
+from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.state import RequestKind
+
+#: The serialized field with the JSON of the arguments that Airflow does not serialize by itself.
+ROUTING_FIELD = "_handoff_routing"
+#: A subclass can route as it likes, and these modules have Handoff's own operators for a single question.
+_KNOWN_MODULES = ("airflow_handoff.operators.hitl", "airflow_handoff.operators.taskflow")
+_ROUTING_ARGUMENTS = ("fail_on_reject", "on_reject", "options_mapping", "policy", "reject_policy")
+#: Tasks with these trigger rules do not start because a parent has succeeded.
+_OTHER_TRIGGER_RULES = ("always", "one_failed", "all_failed", "all_skipped")
+
+
+class QuestionKind(NamedTuple):
+    """The parts of a request that its routing depends on.
+
+    :param can_be_revised: Whether a rejection leads to another round instead of deciding the request.
+    """
+
+    kind: RequestKind
+    options: tuple[str, ...]
+    can_be_revised: bool
+
+
+class Forecast(NamedTuple):
+    """The effect of one option on the direct downstream tasks that have not started.
+
+    :param is_conditional: Whether one of the *continued* tasks also depends on another task or item.
+    :param fails: Whether the deciding task fails.
+    """
+
+    continued: tuple[str, ...] = ()
+    skipped: tuple[str, ...] = ()
+    is_conditional: bool = False
+    fails: bool = False
+
+
+def list_relevant_tasks(graph: Graph, node: Node) -> set[str]:
+    """Return the tasks whose states :func:`forecast_options` needs."""
+    parents = (graph.nodes[name].parents for name in node.children)
+    return set(node.children).union(*parents) - {node.task_id}
+
+
+def is_predictable(node: Node) -> bool:
+    """Return whether the serialized task has everything that its routing depends on."""
+    arguments = node.arguments
+    if arguments.get("_task_module") not in _KNOWN_MODULES or node.loop:
+        return False
+    if not arguments.get("_is_mapped"):
+        return ROUTING_FIELD in arguments
+    expanded = arguments[arguments["_expand_input_attr"]]
+    if arguments["_expand_input_attr"] == "op_kwargs_expand_input":  # The arguments of a decorated function.
+        return True
+    return expanded["type"] == "dict-of-lists" and set(_ROUTING_ARGUMENTS).isdisjoint(expanded["value"])
+
+
+def forecast_options(
+    graph: Graph, node: Node, question: QuestionKind, task_states: Mapping[str, Collection[str | None]]
+) -> dict[str, Forecast]:
+    """Return the effect of each option for which it is known, if that option decides the request.
+
+    :param task_states: The states of each task's instances. It may omit a task that has none but ``None``.
+    """
+    started_ids = {name for name in node.children if None not in task_states.get(name, (None,))}
+    children = [
+        child
+        for child in map(graph.nodes.__getitem__, sorted(node.children - started_ids))
+        if child.trigger_rule != "always" and not child.arguments.get("is_teardown")
+    ]
+    conditional_ids = {child.task_id for child in children if _depends_on_others(node, child, task_states)}
+    forecasts = {}
+    for option, decision in _simulate_decisions(graph, node, question).items():
+        if decision.state == "failed":
+            forecasts[option] = Forecast(fails=True)
+            continue
+        continued = []
+        skipped = []
+        for child in children:
+            if _is_excluded(graph, node, child, decision):
+                if _is_skip_certain(node, child, decision):
+                    skipped.append(child.task_id)
+            elif child.trigger_rule not in _OTHER_TRIGGER_RULES:
+                continued.append(child.task_id)
+        forecasts[option] = Forecast(
+            tuple(continued), tuple(skipped), not conditional_ids.isdisjoint(continued)
+        )
+    return forecasts
+
+
+def _depends_on_others(node: Node, child: Node, task_states: Mapping[str, Collection[str | None]]) -> bool:
+    if node.is_mapped and not (child.has_same_groups(node) and not node.arguments.get("_is_mapped")):
+        return True
+    return len(child.parents) > 1 and any(
+        set(task_states.get(name, ())) != {"success"} for name in child.parents - {node.task_id}
+    )
+
+
+def _is_excluded(graph: Graph, node: Node, child: Node, decision: InstanceDecision) -> bool:
+    """Return whether the child is excluded, or has no instance for a rejected item."""
+    is_absent = decision.routing is not None and child.task_id in decision.routing.absent
+    return is_absent or decision.excludes(graph, node, child)
+
+
+def _is_skip_certain(node: Node, child: Node, decision: InstanceDecision) -> bool:
+    """Return whether one instance can exclude the child. A task that all items share may need more."""
+    is_shared = node.is_mapped and not child.is_mapped
+    return not is_shared or (decision.routing is not None and decision.routing.reject_policy == "any")
+
+
+def _simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict[str, InstanceDecision]:
+    """Return the record that each option would leave."""
+    arguments = node.arguments  # A mapped task has all its arguments.
+    if ROUTING_FIELD in arguments:
+        arguments = json.loads(arguments[ROUTING_FIELD])
+    options = question.options
+    if question.kind == "approval":
+        decisions = _simulate_approval(graph, node, arguments)
+        if question.can_be_revised:
+            decisions.pop(REJECT, None)
+        return decisions
+    if question.kind != "branch":
+        return dict.fromkeys(options, InstanceDecision("success"))
+    mapping = arguments.get("options_mapping") or {}
+    branches = {option: _find_branch(node, mapping.get(option, option)) for option in options}
+    return {option: _follow_branch(graph, node, branch) for option, branch in branches.items() if branch}
+
+
+def _simulate_approval(graph: Graph, node: Node, arguments: Mapping[str, Any]) -> dict[str, InstanceDecision]:
+    on_reject = str(node.get_policy_field("on_reject") or "skip")
+    if "{" in on_reject or isinstance(node.arguments.get("policy"), str):  # A template, or not serializable.
+        return {}
+    passes = InstanceDecision("success")
+    if on_reject == CONTINUE:
+        return {APPROVE: passes, REJECT: passes}
+    branch = _find_branch(node, on_reject.removeprefix(BRANCH)) if on_reject.startswith(BRANCH) else None
+    if branch == []:
+        return {}
+    approval = (
+        InstanceDecision("success", Routing(frozenset(branch), reject_policy="all")) if branch else passes
+    )
+    if on_reject == "fail" or arguments.get("fail_on_reject"):
+        return {APPROVE: approval, REJECT: InstanceDecision("failed")}
+    routing = infer_rejection_routing(graph, node)
+    if branch:
+        return {APPROVE: approval, REJECT: _follow_branch(graph, node, branch, routing.reject_policy)}
+    return {APPROVE: approval, REJECT: InstanceDecision("success", routing)}
+
+
+def _follow_branch(graph: Graph, node: Node, branch: Sequence[str], policy: str = "all") -> InstanceDecision:
+    """Exclude the other children, except for the joins downstream of the branch."""
+    followed = set(branch).union(*(graph.find_relatives(name, upstream=False) for name in branch))
+    return InstanceDecision("success", Routing(node.children - followed, reject_policy=policy))
+
+
+def _find_branch(node: Node, name: str) -> list[str]:
+    """Return the children that a task or group ID names. It may be relative to an enclosing group."""
+    group_ids = node.task_id.split(".")[:-1]
+    for depth in (0, *range(len(group_ids), 0, -1)):
+        candidate = ".".join([*group_ids[:depth], name])
+        if candidate in node.children:
+            return [candidate]
+        if members := [child for child in node.children if child.startswith(f"{candidate}.")]:
+            return members
+    return []

@@ -1,0 +1,105 @@
+"""Say in a few words what each option of a request does to the run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from airflow_handoff._text import format_count_with_noun
+from airflow_handoff.hitl.guards.forecast import Forecast
+from airflow_handoff.hitl.policy import needed_approvals
+from airflow_handoff.hitl.question import APPROVE
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.values import shorten_text
+
+MAX_NAMED_TASKS = 3
+_MAX_DESCRIBED_OPTIONS = 3
+_CONDITION = " if the other upstream tasks allow it"
+
+
+class Part(NamedTuple):
+    """A piece of a sentence, which pages format as code if it is a task ID."""
+
+    text: str
+    is_task: bool = False
+
+
+def describe_forecasts(
+    state: RequestState, forecasts: Mapping[str, Forecast], *, shows_names: bool
+) -> list[Part]:
+    """Return a sentence for each option that has an effect, or one for all if that says as much.
+
+    :param shows_names: Whether the user may know the task IDs. Otherwise the tasks are only counted.
+    """
+    options = state.question.options
+    is_complete = len(forecasts) == len(options)
+    if is_complete and len(set(forecasts.values())) == 1:
+        subject = {"approval": "Either answer"}.get(state.kind, "Your answer")
+        if _needs_several_votes(state):
+            subject = "Once this is decided, the run"
+        return _build_sentence(subject, forecasts[options[0]], shows_names)[:-1]
+    is_self_evident = all(forecast.continued == (option,) for option, forecast in forecasts.items())
+    if state.kind == "branch" and (
+        is_self_evident or state.question.multiple or len(options) > _MAX_DESCRIBED_OPTIONS
+    ):
+        if not is_complete or not all(
+            forecast.continued and forecast.skipped for forecast in forecasts.values()
+        ):
+            return []
+        noun = "task" if is_self_evident else "branch"
+        condition = _CONDITION if any(forecast.is_conditional for forecast in forecasts.values()) else ""
+        return [Part(f"The run continues with the {noun} that you choose{condition}, and skips the others.")]
+    parts: list[Part] = []
+    last_named: Sequence[str] = ()
+    for option, forecast in forecasts.items():
+        parts += _build_sentence(_name_option(state, option), forecast, shows_names, last_named)
+        last_named = () if forecast.skipped else forecast.continued
+    return parts[:-1]
+
+
+def _needs_several_votes(state: RequestState) -> bool:
+    rules = state.policy
+    if state.kind != "approval" or rules is None:
+        return False
+    return needed_approvals(rules) > 1 or rules.required_rejections > 1
+
+
+def _name_option(state: RequestState, option: str) -> str:
+    if state.kind != "approval":
+        return f"“{shorten_text(option, 40)}”"
+    if _needs_several_votes(state):
+        return f"If this is {'approved' if option == APPROVE else 'rejected'}, the run"
+    return option
+
+
+def _build_sentence(
+    subject: str, forecast: Forecast, shows_names: bool, last_named: Sequence[str] = ()
+) -> list[Part]:
+    """Return a sentence followed by a space, or nothing if the option has no known effect.
+
+    :param last_named: The tasks that a pronoun would refer to.
+    """
+    parts: list[Part] = []
+    if forecast.fails:
+        parts = [Part(" fails this task")]
+    if forecast.continued:
+        parts = [Part(" continues with "), *_list_tasks(forecast.continued, shows_names)]
+        if forecast.is_conditional:
+            parts.append(Part(_CONDITION))
+    if forecast.skipped and not parts and forecast.skipped == last_named:
+        parts = [Part(" skips it" if len(last_named) == 1 else " skips them")]
+    elif forecast.skipped:
+        parts += [Part(", and skips " if parts else " skips "), *_list_tasks(forecast.skipped, shows_names)]
+    return [Part(subject), *parts, Part("."), Part(" ")] if parts else []
+
+
+def _list_tasks(task_ids: Sequence[str], shows_names: bool) -> list[Part]:
+    if not shows_names:
+        return [Part(format_count_with_noun(len(task_ids), "task"))]
+    items = [Part(task_id, is_task=True) for task_id in task_ids[:MAX_NAMED_TASKS]]
+    if len(task_ids) > MAX_NAMED_TASKS:
+        items.append(Part(f"{len(task_ids) - MAX_NAMED_TASKS:,} more"))
+    parts = [items[0]]
+    for number, item in enumerate(items[1:], 2):
+        parts += [Part(" and " if number == len(items) else ", "), item]
+    return parts

@@ -1,0 +1,106 @@
+"""The pages follow a run, without getting in the user's way."""
+
+# ruff: noqa: D103 - the test names state the expected behavior
+
+from __future__ import annotations
+
+import pytest
+from dev.payments import Payments
+from selenium.webdriver import ActionChains, Keys
+from tests.model.browser.tab import Tab
+from tests.model.browser.users import APPROVE
+from tests.model.release import add_release_tasks
+
+# A page that opens by itself ignores clicks at first.
+IS_SETTLED = "return document.getAnimations().length === 0"
+# Returning to a tab polls at once.
+SHOW_TAB = "document.dispatchEvent(new Event('visibilitychange'))"
+
+
+@pytest.fixture
+def run(airflow):
+    """A run of the README's Dag."""
+    return Payments(airflow, add_release_tasks)
+
+
+@pytest.fixture
+def inbox(run, site, browser):
+    """The inbox, limited to that Dag."""
+    return Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}&order=subject")
+
+
+def test_the_release_dag_takes_five_clicks_or_keys(airflow, run, inbox, site, browser):
+    def wait_for_text(text):
+        with site.lock:
+            airflow.advance(run.dag_id)
+        browser.until(text, lambda: text in browser.text() and browser.run(IS_SETTLED))
+
+    inbox.submit(".title a")
+    browser.find("#field-0").send_keys(Keys.END)
+    inbox.press_enter()
+    inbox.submit("[value=EU]")
+    wait_for_text("Approve continues with route")
+    inbox.submit(APPROVE)
+    wait_for_text("the task that you choose")
+    inbox.submit("[value=announce]")
+    wait_for_text("The run has finished.")
+    assert "View the run" in browser.text()
+
+
+@pytest.mark.full
+def test_the_inbox_keeps_a_selection_and_the_row_under_the_pointer(run, inbox, site, browser):
+    def point_at(selector):
+        ActionChains(browser.driver, duration=0).move_to_element(browser.find(selector)).perform()
+
+    inbox.type("[name=text]", "typed")
+    inbox.click("tbody tr:last-child [name=request]")
+    with site.lock:
+        run.answer("notes", "OK", user="bob")
+    browser.run(SHOW_TAB)
+    browser.until("offer", lambda: "This list has changed" in browser.text())
+    assert inbox.has("[name=request]:checked")
+    inbox.click("[name=request]:checked")
+    browser.run("document.activeElement.blur()")
+    count = len(site.requested_paths)
+    for _ in range(2):
+        count += 1
+        browser.until("poll", lambda count=count: browser.run(SHOW_TAB) or len(site.requested_paths) >= count)
+    assert inbox.read_texts(".title a") == ["What is new?", "Which region?"]
+    point_at("h1")
+    browser.until("new list", lambda: inbox.read_texts(".title a") == ["Which region?"])
+    assert inbox.read_value("[name=text]") == "typed"
+    inbox.click("[data-all]")
+    assert "Apply to 1 selected" in browser.text()
+
+
+@pytest.mark.full
+def test_typed_text_keeps_the_next_request_from_opening(airflow, run, site, browser):
+    run.answer("notes", "OK")
+    inbox = Tab(browser, site, f"/handoff/inbox?dag={run.dag_id}")
+    inbox.submit(".title a")
+    inbox.submit("[value=EU]")
+    inbox.type("[name=text]", "typed")
+    with site.lock:
+        airflow.advance(run.dag_id)
+    browser.until("link", lambda: "Next for you: Release?" in browser.text())
+    assert inbox.read_value("[name=text]") == "typed"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "change", ["Object.defineProperty(document, 'hidden', {value: true})", "Date.now = () => 1e14"]
+)
+def test_polling_stops_in_a_hidden_tab_and_after_some_time(site, browser, inbox, change):
+    script = f"""
+      const done = arguments[0], realFetch = fetch;
+      let timers = 0;
+      window.setTimeout = () => {{ timers += 1; }};
+      // The change happens during a poll, which must then not schedule another.
+      window.fetch = async (...request) => {{
+        const response = await realFetch(...request);
+        {change};
+        requestAnimationFrame(() => requestAnimationFrame(() => done(timers)));
+        return response;
+      }};
+      {SHOW_TAB}"""
+    assert browser.run_async(script) == 0
