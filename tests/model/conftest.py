@@ -79,7 +79,14 @@ def cli(airflow, monkeypatch):
 
     def forward(request):
         with contextlib.redirect_stdout(io.StringIO()):  # The server logs to standard output.
-            response = airflow.call("admin", request.method, str(request.url))
+            sent = {
+                name: request.headers[name]
+                for name in ("content-type", "handoff-seen")
+                if name in request.headers
+            }
+            response = airflow.call(
+                "admin", request.method, str(request.url), content=request.content, headers=sent
+            )
         headers = {"content-type": response.headers["content-type"]}
         return httpx.Response(response.status_code, content=response.content, headers=headers)
 

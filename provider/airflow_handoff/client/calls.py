@@ -46,6 +46,7 @@ RETRY_TIMEOUT_SECONDS = 300.0
 NO_ENDPOINTS_MESSAGE = (
     "The server has no /handoff endpoints. Install Handoff in the API server's environment."
 )
+_NON_PYTHON_OPERATORS = ("@task.stub", "@task.runtime", "ExternalRuntimeOperator")
 _URL_HINT = "Check that the URL points to the API server and includes any path prefix."
 _VERSION_HINT = "Check that the URL points to the API server and that its Handoff version is up to date."
 
@@ -316,17 +317,24 @@ def _fetch_pending_pages(filters: Mapping[str, Any]) -> Operation[list[Request]]
         params["cursor"] = page["next_cursor"]
 
 
-def fetch_request(ref: RequestRef, try_number: int | None = None) -> Operation[Request]:
+def fetch_request(
+    ref: RequestRef, try_number: int | None = None, *, with_earlier: bool = False
+) -> Operation[Request]:
     """Read one request.
 
     :param try_number: An earlier attempt to read (Airflow 3.2 and later).
+    :param with_earlier: Whether to ask the plugin for the earlier answers of the run.
     """
-    params = {"map_index": ref.map_index, **ref.instance}
+    params: dict[str, Any] = {"map_index": ref.map_index, **ref.instance}
+    if with_earlier:
+        params["earlier"] = "true"
     if try_number is not None:
         params["try"] = try_number
     try:
         detail = yield from send_call(Call("GET", _build_request_path(ref), params))
-    except RequestNotFound:
+    except RequestNotFound as error:
+        if _is_not_asked(error):
+            raise
         if ref.iteration is not None:
             raise  # Airflow's endpoint identifies iterations only by region.
         # Either the plugin or the request is missing. Airflow's endpoint distinguishes the two.
@@ -335,6 +343,11 @@ def fetch_request(ref: RequestRef, try_number: int | None = None) -> Operation[R
             path += f"/tries/{try_number}"
         detail = yield from send_call(Call("GET", path))
     return _parse_request(detail)
+
+
+def _is_not_asked(error: RequestNotFound) -> bool:
+    """Return whether the plugin has found the task, which has no request."""
+    return isinstance(error.body, Mapping) and "task_state" in error.body
 
 
 def _build_request_path(ref: RequestRef) -> str:
@@ -382,24 +395,63 @@ def answer_request(
     form = dict(params_input or {})
     if comment is not None:
         form["comment"] = comment
-    seen_header, region = yield from _fetch_seen_header_and_region(ref, try_number, digest)
+    request = yield from _fetch_expected_request(ref, try_number, digest)
+    headers = {}
+    if request is not None and request.ti_id:
+        headers[SEEN_HEADER] = f"{request.ti_id}:{request.digest or ''}"
     payload = {"chosen_options": list(options), "params_input": form}
-    headers = {SEEN_HEADER: seen_header} if seen_header else {}
-    call = Call("PATCH", ref.path, region, json=payload, headers=headers)
-    body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
+    call = Call("PATCH", ref.path, request.region if request else {}, json=payload, headers=headers)
+    is_partial = request is not None and form and request.form and form.keys() != request.form.keys()
+    if request is not None and is_partial and request.handoff is None:
+        call = _complete_answer(call, request)
+    try:
+        body: dict[str, Any] = yield from _send_with_retries(call, retry_timeout, clock)
+    except AnswerRejected as error:
+        # Handoff gives reasons. Without its guard, Airflow 3.4.1 refuses a form with only some of its fields.
+        is_refused_by_airflow = isinstance(error.body, Mapping) and error.body == {"detail": error.detail}
+        if request is None or request.handoff is None or not (is_partial and is_refused_by_airflow):
+            raise
+        body = yield from _send_with_retries(_complete_answer(call, request), retry_timeout, clock)
     return body
 
 
-def _fetch_seen_header_and_region(
+def _complete_answer(call: Call, request: Request) -> Call:
+    """Return a call that names exactly the fields of the form, as Airflow and the standard operators require.
+
+    :raises AnswerRejected: If the answer has an unknown field, for which the task would fail.
+    """
+    defaults = {
+        name: field.get("value") if isinstance(field, Mapping) else field
+        for name, field in request.form.items()
+    }
+    values = defaults | call.json["params_input"]
+    unknown_names = sorted(values.keys() - request.form.keys())
+    has_plugin = request.mine is not None
+    if has_plugin and request.operator not in _NON_PYTHON_OPERATORS:  # A program accepts any field.
+        if unknown_names == ["comment"]:  # Handoff's endpoint keeps it in the audit log.
+            comment = values.pop("comment")
+            payload = {"options": call.json["chosen_options"], "data": values, "comment": comment}
+            ref = request.ref
+            path = f"{build_run_path(ref.run_id, ref.dag_id)}/answer/{quote(ref.task_id, safe='')}"
+            markers = {"try_number": request.try_number, "digest": request.digest}
+            return Call("POST", path, ref.instance, payload | markers)
+        if unknown_names:
+            raise AnswerRejected(
+                f"The form has no field {', '.join(unknown_names)}. Its fields are {', '.join(request.form)}."
+            )
+    return replace(call, json={**call.json, "params_input": values})
+
+
+def _fetch_expected_request(
     ref: RequestRef, try_number: int | None, digest: str | None
-) -> Operation[tuple[str | None, Mapping[str, Any]]]:
-    """Return the ``Handoff-Seen`` header and the region parameters of the current request."""
+) -> Operation[Request | None]:
+    """Return the current request, or ``None`` if submitting the answer gives a more specific error."""
     try:
         request = yield from fetch_request(ref)
-    except RequestNotFound:
-        if try_number is not None or digest is not None:
+    except RequestNotFound as error:
+        if try_number is not None or digest is not None or _is_not_asked(error):
             raise
-        return None, {}  # Submitting the answer produces a more specific error.
+        return None
     if digest is not None and request.digest is None:
         raise NotOpen(
             "This task has no pending Handoff request. Omit the digest to answer another provider's request."
@@ -409,9 +461,7 @@ def _fetch_seen_header_and_region(
             f"The question has changed (try {request.try_number}, digest {request.digest or 'unknown'}). "
             f"Review it with `handoff show {ref}` and answer again."
         )
-    if not request.ti_id:
-        return None, request.region
-    return f"{request.ti_id}:{request.digest or ''}", request.region
+    return request
 
 
 def decide_by_ref(

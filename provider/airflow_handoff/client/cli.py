@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+import shlex
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -270,13 +271,15 @@ def dump_request(request: Request, url: str) -> dict[str, Any]:
 @json_option
 @pass_connection
 def show(connection: profile.Connection, *, request_name: str, try_number: int | None, as_json: bool) -> None:
-    """Show a request's question, form and answer.
+    """Show a request's question, form and answer, and the earlier answers of its run.
 
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
     select an iteration other than the latest.
     """
     with create_client(connection) as client:
-        request = client.show(request_name, try_number)
+        request = client.run(
+            calls.fetch_request(RequestRef.parse(request_name), try_number, with_earlier=True)
+        )
     if as_json:
         print_result(dump_request(request, connection.url), as_json=True)
     else:
@@ -322,7 +325,7 @@ def add_form_options(command: F) -> F:
     )
 )
 @click.argument("request_name", metavar="REQUEST")
-@click.argument("options", nargs=-1, required=True, metavar="OPTION...")
+@click.argument("options", nargs=-1, metavar="[OPTION]...")
 @add_form_options
 @add_question_options
 @json_option
@@ -340,16 +343,26 @@ def answer(
 ) -> None:
     """Answer a request with one option, or several if the request allows it.
 
+    OPTION can be omitted if the request has only one. Fields that you do not set keep their values.
+
     REQUEST is dag/run/task, or dag/run/task/map_index for a mapped task. In a loop, append /iteration=N to
     select an iteration other than the latest.
     """
     ref = RequestRef.parse(request_name)
     raw_values = _split_assignments(assignments)
     with create_client(connection) as client:
+        options = options or (_fetch_only_option(client, ref),)
         form = _fetch_form(client, ref) if raw_values else {}
         values = _parse_form_values(raw_values, form)
         result = client.answer(ref, list(options), values, comment, try_number=try_number, digest=digest)
     print_result(result, as_json, f"Answered {ref}: {', '.join(options)}")
+
+
+def _fetch_only_option(client: HandoffClient, ref: RequestRef) -> str:
+    options = client.show(ref).options
+    if len(options) != 1:
+        raise InvalidUse(f"{ref} has several options. Add one of: {', '.join(map(shlex.quote, options))}.")
+    return options[0]
 
 
 def _split_assignments(assignments: Iterable[str]) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -20,6 +21,7 @@ from airflow_handoff.hitl.presentation.markdown import render_text
 
 #: Rich's layout is too slow for longer tables.
 _MAX_WRAPPED_ROWS = 500
+_TALLY = re.compile(r"^\d+ of \d+: .*\.\s*\Z", re.MULTILINE)
 
 
 def print_requests(requests: Sequence[Request], empty_message: str, header: bool = True) -> None:
@@ -58,7 +60,9 @@ def _format_request_cells(request: Request) -> tuple[str, ...]:
     assignees = "external callback" if is_callback(request) else _format_assignees(request)
     cells = (
         str(request.ref),
-        request.subject,
+        f"{request.subject} (partition {request.partition_key})"
+        if request.partition_key
+        else request.subject,
         " | ".join(request.options),
         assignees,
         times.format_relative_time(request.asked_at),
@@ -79,16 +83,21 @@ def print_request_details(request: Request, url: str) -> None:
     """Print the details of a request."""
     status = (request.progress or {}).get("sentence")
     # The body ends with the status, for the Airflow UI.
-    body = render_text(request.body, limit=None).removesuffix(status or "").rstrip()
+    body = render_text(request.body, limit=None).removesuffix(status or "")
+    if request.pending and status:  # It has the status from before the vote that is being counted.
+        body = _TALLY.sub("", body)
+    body = body.rstrip()
     options = " | ".join(request.options)
     if request.multiple:
         options += " (several allowed)"
     rows: list[tuple[str, object]] = [
         ("request", request.ref),
+        ("partition", request.partition_key),
         ("state", f"{request.state}, try {request.try_number}"),
         ("digest", request.digest),
         ("subject", request.subject),
         ("body", body or None),
+        *(("earlier", _describe_earlier_answer(answer)) for answer in request.earlier),
         ("options", options),
         ("defaults", " | ".join(request.defaults or ()) or None),
         ("assigned", _format_assignees(request)),
@@ -102,16 +111,26 @@ def print_request_details(request: Request, url: str) -> None:
         ("note", _describe_unverified_assignees(request)),
         *(("warning", warning) for warning in request.warnings),
     ]
-    if request.response_received:
+    # While a vote is being counted, Airflow reports it as the response.
+    is_answered = request.response_received and not request.pending
+    if is_answered:
         rows += _build_answer_rows(request)
     for name, value in rows:
         if value is not None:
             first_line, *other_lines = replace_control_characters(str(value)).split("\n")
-            click.echo(f"{name + ':':<10}{first_line}")
+            click.echo(f"{name + ':':<9} {first_line}")
             for text in other_lines:
                 click.echo(f"{'':<10}{text}".rstrip())
-    if not request.response_received:
+    if not is_answered:
         _print_fields(request)
+
+
+def _describe_earlier_answer(answer: Mapping[str, Any]) -> str:
+    origin = ", ".join(
+        filter(None, (answer["by"], answer["at"] and times.format_relative_time(answer["at"])))
+    )
+    text = f"{answer['subject']} {answer['answer']}"
+    return _sanitize_line(f"{text} ({origin})" if origin else text)
 
 
 def _build_answer_rows(request: Request) -> list[tuple[str, object]]:

@@ -31,6 +31,9 @@ class Request:
     :param region: Query parameters that identify a mapped or looped task instance on Airflow 3.4 and later.
     :param mine: Whether the caller can answer, or ``None`` if the plugin is not loaded.
     :param pending: Whether the plugin listed it as pending, which includes while a vote is being counted.
+    :param partition_key: The partition of its Dag run, if the plugin reports one.
+    :param earlier: The earlier answers of its run, if they were requested.
+    :param operator: The name of its task's operator, if known.
     """
 
     ref: RequestRef
@@ -54,6 +57,9 @@ class Request:
     mine: bool | None = None
     region: Mapping[str, Any] = field(default_factory=dict)
     pending: bool = False
+    partition_key: str | None = None
+    earlier: tuple[Mapping[str, Any], ...] = ()
+    operator: str | None = None
 
     @classmethod
     def from_detail(cls, detail: Mapping[str, Any]) -> Request:
@@ -80,6 +86,9 @@ class Request:
             responded_by=detail.get("responded_by_user"),
             handoff=detail.get("handoff"),
             pending=bool(detail.get("pending")),
+            partition_key=detail.get("partition_key"),
+            earlier=tuple(detail.get("earlier") or ()),
+            operator=task.get("operator_name"),
             mine=detail.get("mine", (detail.get("handoff") or {}).get("mine")),
             region={name: task[name] for name in ("region_id", "region_index") if name in task},
         )
@@ -149,6 +158,10 @@ class Request:
         }
         if self.ref.iteration is not None:
             fields["iteration"] = self.ref.iteration
+        if self.partition_key is not None:
+            fields["partition_key"] = self.partition_key
+        if self.earlier:
+            fields["earlier"] = [dict(answer) for answer in self.earlier]
         fields |= {
             "state": self.state,
             "try_number": self.try_number,

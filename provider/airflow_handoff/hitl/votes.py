@@ -82,7 +82,8 @@ def compute_progress(state: RequestState, now: datetime | None = None) -> VotePr
 def describe_tally(state: RequestState) -> str:
     """Describe the votes so far: ``1 of 2: ada approved.``"""
     descriptions = [
-        f"{_format_voter(vote)} {vote.verb}{_describe_changes(state, vote)}" for vote in state.votes
+        f"{_format_voter(vote)} {vote.verb}{_describe_changes(state, _include_own_corrections(state, vote))}"
+        for vote in state.votes
     ]
     summary = ", ".join(descriptions) or "no votes yet"
     rules = state.policy or Rules()
@@ -159,6 +160,22 @@ def list_current_votes(state: RequestState) -> tuple[Vote, ...]:
     start = state.asked_at
     superseded = (vote for vote in state.earlier if start and vote.responded_at and vote.responded_at > start)
     return (*superseded, *state.votes)
+
+
+def _include_own_corrections(state: RequestState, vote: Vote) -> Vote:
+    """Return a correcting vote with the corrections that its voter had made directly before it."""
+    if not vote.changed:
+        return vote
+    changed = dict(vote.changed)
+    superseded = [other for other in list_current_votes(state) if other.changed and other not in state.votes]
+    for earlier in reversed(superseded):
+        if not earlier.counts_for.is_same_as(vote.counts_for):
+            break
+        for name, (old_value, new_value) in earlier.changed.items():
+            changed[name] = (old_value, changed[name][1] if name in changed else new_value)
+    return vote.model_copy(
+        update={"changed": {name: pair for name, pair in changed.items() if pair[0] != pair[1]}}
+    )
 
 
 def _format_voter(vote: Vote) -> str:

@@ -24,6 +24,7 @@ from airflow_handoff.server.caller import JSON_ONLY, Client, LoopIteration, MapI
 from airflow_handoff.server.errors import ApiError, register_error_handlers
 from airflow_handoff.server.limits import RequestLimitsMiddleware
 from airflow_handoff.server.pages import app as pages
+from airflow_handoff.server.pages.request import stages
 from airflow_handoff.server.services import downloads
 from airflow_handoff.server.services.answers import callbacks
 from airflow_handoff.server.services.answers.answer import AnswerService
@@ -268,10 +269,14 @@ async def show_request(
     map_index: MapIndex = -1,
     iteration: LoopIteration = None,
     try_number: Annotated[int | None, Query(alias="try", ge=1, le=2**31 - 1)] = None,
+    earlier: Annotated[bool, Query(description="Add the run's latest five earlier answers.")] = False,
 ) -> dict[str, Any]:
     """Get a request with an additional ``handoff`` field. Earlier tries require Airflow 3.2+."""
     task_key = TaskKey(dag_id, run_id, task_id, map_index, iteration)
-    return await listing.read_hitl_detail(task_key, try_number, user, airflow)
+    detail = await listing.read_hitl_detail(task_key, try_number, user, airflow)
+    if earlier and try_number is None:
+        detail["earlier"] = await run_in_threadpool(stages.list_earlier_answers, task_key, user)
+    return detail
 
 
 async def _parse_task_key(

@@ -22,6 +22,7 @@ from airflow_handoff.compat.versions import HAS_ANSWER_HISTORY, HAS_REGIONS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.hitl.verdict import Counted
 from airflow_handoff.hitl.votes import compute_progress, describe_vote_to_voter
 from airflow_handoff.server.client import AirflowClient, build_task_instance_path
 from airflow_handoff.server.errors import ApiError
@@ -30,7 +31,7 @@ from airflow_handoff.server.models import HandoffFacts, Person, Requests, TableF
 from airflow_handoff.server.services.answers import shown_question
 from airflow_handoff.server.services.lists.inbox import ANSWER_PERMISSION, READ_PERMISSION, is_pending
 from airflow_handoff.server.services.lists.inbox import list_requests as list_inbox_requests
-from airflow_handoff.server.services.request import StoredRequest
+from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Access, Viewer
 from airflow_handoff.server.services.users.identity import require_session
 from airflow_handoff.server.services.users.respondents import (
@@ -220,13 +221,28 @@ async def read_hitl_detail(
     if try_number is not None and HAS_ANSWER_HISTORY:
         path += ["tries", str(try_number)]
     query = record.region.query if record and record.region else {}
-    detail = _parse_airflow_response(await airflow.call_api(*path, query=query))
+    reply = await airflow.call_api(*path, query=query)
+    if reply.status == 404 and try_number is None:  # Airflow has authorized the caller.
+        await run_in_threadpool(_explain_missing_request, task_key)
+    detail = _parse_airflow_response(reply)
     is_latest = try_number in (None, (detail.get("task_instance") or {}).get("try_number"))
     if not is_latest and not HAS_ANSWER_HISTORY:
         raise ApiError(404, "Viewing earlier tries requires Airflow 3.2 or later.")
     if is_latest:
         await run_in_threadpool(_add_handoff_fields, [detail], user)
     return {"handoff": None, **detail}
+
+
+def _explain_missing_request(task_key: TaskKey) -> None:
+    """Raise an error that says why an existing task instance has no request."""
+    record = records.read_request(*task_key)
+    if record is None or record.row is not None:
+        return
+    if StoredRequest(record, state=None).status is RequestStatus.OVER:
+        text = f"Task {record.task_id} has finished without creating a request. Its state is {record.state}."
+    else:
+        text = f"Task {record.task_id} has not created a request yet. `handoff pending` lists the open ones."
+    raise ApiError(404, text, task_state=record.state)
 
 
 def _parse_airflow_response(reply: BufferedResponse) -> dict[str, Any]:
@@ -250,19 +266,38 @@ def _add_handoff_fields(details: list[dict[str, Any]], user: BaseUser) -> None:
     viewer = _ListViewer(user)
     for task_key, detail in zip(task_keys, details, strict=True):
         if task_key is not None and task_key in records_by_key:
-            detail.update(
-                _build_handoff_fields(
-                    StoredRequest.from_record_ignoring_errors(records_by_key[task_key]), viewer
-                )
-            )
+            request = StoredRequest.from_record_ignoring_errors(records_by_key[task_key])
+            detail.update(_build_handoff_fields(request, viewer))
+            _include_vote_being_counted(detail, request, viewer)
         else:
             detail.update(handoff=None, mine=False)
+
+
+def _include_vote_being_counted(detail: dict[str, Any], request: StoredRequest, viewer: _ListViewer) -> None:
+    """Report a vote that the task has yet to count. Only its voter can build on its corrections."""
+    decision = request.vote_being_counted
+    counted_request = request.copy_with_vote_counted()
+    if not isinstance(decision, Counted) or counted_request.state is None:
+        return
+    access = viewer.check_access(counted_request)
+    facts = _build_facts(counted_request.state, access, viewer)
+    voter = decision.vote.respondent
+    if voter is not None and voter.is_same_as(access.respondent):
+        for name, (_, value) in decision.vote.changed.items():
+            if isinstance(detail["params"].get(name), dict):
+                detail["params"][name]["value"] = value
+    else:
+        facts.digest = request.digest
+    detail.update(handoff=facts, pending=True)
 
 
 def _build_handoff_fields(request: StoredRequest, viewer: _ListViewer) -> dict[str, Any]:
     access = viewer.check_access(request)
     facts = _build_facts(request.state, access, viewer) if request.state else None
-    return {"handoff": facts, "mine": access.denial is None}
+    fields = {"handoff": facts, "mine": access.denial is None}
+    if request.record.partition_key is not None:
+        return fields | {"partition_key": request.record.partition_key}
+    return fields
 
 
 def _build_facts(state: RequestState, access: Access, viewer: _ListViewer) -> HandoffFacts:
