@@ -216,6 +216,12 @@ def _check_clear(graph: Graph, run: task_changes.ChangedRun) -> None:
         task_list = ", ".join(
             f"more instances of {name}" if name in cleared_tasks else name for name in names
         )
+        if not run.cleared_keys:
+            raise HTTPException(
+                409,
+                f"Clear {task_list} in run {run.run_id} before you delete these task instances. Otherwise a "
+                "decision would outlast the tasks that it is based on.",
+            )
         raise HTTPException(
             409,
             f"Also clear {task_list} in run {run.run_id}, for example with Downstream and without Only "

@@ -130,8 +130,8 @@ def _is_protected(call: GuardedCall, path: RecordPath) -> bool:
 def _describe_denial(path: RecordPath) -> str:
     if path.is_xcom:
         return (
-            f"Handoff decides from the XComs of {path.task_id} which tasks run and what they receive. "
-            "Clear the task to decide again, or ask a user with permission to edit Variables."
+            f"Handoff decides from the XComs of {path.task_id} who approves, what runs or what it receives. "
+            "Clear the task with Downstream to run it again, or ask a user with permission to edit Variables."
         )
     return (
         f"The state store of {path.task_id} has Handoff's record of the once() calls that must not be "
