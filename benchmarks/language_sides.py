@@ -27,8 +27,8 @@ from typing import Any
 HERE = Path(__file__).parent
 ROOT = HERE.parent
 KIT = (ROOT / "tests" / "runtimes" / "kit.py").read_text()
-#: The schema of Airflow 3.4. An older one would slow Airflow's coordinators down by about 50%.
-SCHEMA = "2026-10-30"
+#: The schema of Airflow 3.4.1. An older one would slow Airflow's coordinators down by about 50%.
+SCHEMA = "2026-12-01"
 SIDES = ("ours", "stock")
 
 

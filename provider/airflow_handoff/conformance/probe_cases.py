@@ -186,14 +186,15 @@ def _build_store_cases() -> Cases:
 
 
 def _build_asset_cases() -> Cases:
-    event = {"dest_asset_key": {"name": _NAME, "uri": f"kit://{_NAME}"}, "extra": {"$sent": values.TABLE}}
+    asset = {"name": _NAME, "uri": f"kit://{_NAME}"}
+    event = {"dest_asset_key": asset, "extra": {"$sent": values.TABLE}}
     case = {
-        "why": "An asset event has its extra unchanged.",
+        "why": "An asset event has its asset and its extra unchanged.",
         "spec": "reference/messages.md#succeedtask",
         "proves": "asset-event-emit",
         "instruction": {"do": "emit", "name": _NAME, "extra": values.TABLE},
         "has": {"assets": [_NAME]},
-        "expect": {"end": {"type": "SucceedTask", "outlet_events": [event]}},
+        "expect": {"end": {"type": "SucceedTask", "task_outlets": [asset], "outlet_events": [event]}},
     }
     yield "emit", case
     extras = [{"number": 0}, values.TABLE, {"number": 2}, {"number": 3}, {"number": 4}]
@@ -220,8 +221,14 @@ def _build_asset_cases() -> Cases:
 def _build_question_cases() -> Cases:
     options = ["no", _NAME, "007", "yes"]
     users = [{"id": "007", "name": _NAME}, {"id": _NAME, "name": "Ada"}]
-    params = {"amount": values.AMOUNT, "count": 0, "urgent": False, "note": values.TEXT}
-    form_values = {**params, "count": values.LARGEST_INTEGER, "rate": values.LONGEST_FRACTION, "none": None}
+    params = {
+        "id": values.LARGEST_INTEGER,
+        "rate": values.LONGEST_FRACTION,
+        "count": 0,
+        "urgent": False,
+        "note": values.TEXT,
+    }
+    form_values = {**params, "count": 1, "none": None}
     timeout_seconds = 30 * 24 * 60 * 60  # Its milliseconds need more than 31 bits.
     for instruction, chosen_options in {"ask": [_NAME], "ask_multiple": ["yes", _NAME, "007"]}.items():
         question = {"subject": _NAME, "body": values.TEXT, "options": options, "defaults": chosen_options}

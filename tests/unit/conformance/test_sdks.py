@@ -14,6 +14,8 @@ import pytest
 from tests.tools import require_tools
 
 from airflow_handoff._scaffold.starter import write_starter
+from airflow_handoff.bundles import NATIVE_DAG_SCHEMA
+from airflow_handoff.bundles.metadata import parse_manifest
 from airflow_handoff.capabilities.evidence import evidence_text, read_evidence_beside
 from airflow_handoff.compat.versions import HAS_COORDINATORS
 from airflow_handoff.conformance.case import Holdings
@@ -21,6 +23,7 @@ from airflow_handoff.conformance.report import format_case, format_summary
 from airflow_handoff.conformance.runner import make_target
 from airflow_handoff.conformance.session import run_conformance_suite, write_evidence
 from airflow_handoff.conformance.trial import run_single_task
+from airflow_handoff.wire.limits import SCHEMA_VERSION
 
 ROOT = Path(__file__).resolve().parents[3]
 SDKS = ROOT / "sdks"
@@ -56,6 +59,13 @@ def assert_airflow_stores_dags(program, **env):
     assert [dag["dag"]["dag_id"] for dag in dags] == ["conformance_dag", "conformance_assets"]
 
 
+def assert_supports_every_native_schema(program, **env):
+    """Airflow's own coordinator reads only the oldest one, which Airflow 3.4.0 must know."""
+    manifest = subprocess.check_output([*program, "--airflow-metadata"], env={**os.environ, **env})
+    sdk = parse_manifest(manifest).sdk
+    assert (sdk.supervisor_schema_version, sdk.newest_schema_version) == (NATIVE_DAG_SCHEMA, SCHEMA_VERSION)
+
+
 @pytest.mark.slow
 def test_the_python_sdk_conforms(tmp_path):
     """Every claim of the Python SDK holds, packed as a bundle."""
@@ -66,6 +76,7 @@ def test_the_python_sdk_conforms(tmp_path):
     subprocess.run(pack, check=True, capture_output=True, env=env)
     command = [sys.executable, "-m", "airflow_handoff_sdk.run", str(bundle)]
     assert_airflow_stores_dags(command, **env)
+    assert_supports_every_native_schema(command, **env)
     report = run_conformance_suite(command, manifest=sdk / "capabilities.yaml", bundle=bundle, env=env)
     assert_conforms(report, sdk / "capabilities.yaml")
 
@@ -90,6 +101,7 @@ def test_the_rust_sdk_conforms(tmp_path):
     ]
     subprocess.run(pack, check=True, capture_output=True)
     assert_airflow_stores_dags([bundle])
+    assert_supports_every_native_schema([bundle])
     report = run_conformance_suite([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
     assert_conforms(report, sdk / "capabilities.yaml")
 
@@ -117,6 +129,7 @@ def test_the_go_sdk_conforms(tmp_path):
     sdk = SDKS / "go"
     bundle = build_go(tmp_path, sdk / "conformance")
     assert_airflow_stores_dags([bundle])
+    assert_supports_every_native_schema([bundle])
     report = run_conformance_suite([str(bundle)], manifest=sdk / "capabilities.yaml", bundle=bundle)
     assert_conforms(report, sdk / "capabilities.yaml")
 
