@@ -100,10 +100,14 @@ def write_go_module(folder: Path, project: str, sdk: str | Path) -> list[Path]:
 
 def _copy_sdk(sources: Path, target: Path) -> list[Path]:
     """Copy the sources of an SDK and its license, without its tests and build output."""
-    ignored = ["target", "tests", "*_test.go", "examples", "*.md", "capabilities.*", "Cargo.lock"]
-    if not (sources / "Cargo.toml").exists():  # Cargo needs the conformance target that this file names.
-        ignored.append("conformance")
-    shutil.copytree(sources, target, ignore=shutil.ignore_patterns(*ignored))
+    ignored = shutil.ignore_patterns(
+        "target", "tests", "*_test.go", "examples", "conformance", "*.md", "capabilities.*", "Cargo.lock"
+    )
+    shutil.copytree(sources, target, ignore=ignored)
+    cargo_manifest = target / "Cargo.toml"
+    if cargo_manifest.exists():  # It declares the conformance target as an example.
+        declarations = cargo_manifest.read_text(encoding="utf-8")
+        cargo_manifest.write_text(re.sub(r"\[\[example\]\]\n(.+\n)+\n", "", declarations), encoding="utf-8")
     for name in ("LICENSE", "NOTICE"):
         text = distribution("airflow-provider-handoff").read_text(f"licenses/{name}")
         if text is not None:  # A repackaged installation may keep its licenses elsewhere.

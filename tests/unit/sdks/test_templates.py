@@ -59,10 +59,17 @@ def test_generated_test_passes(tmp_path, language, native):
     assert re.search(r"\b[12] passed|--- PASS", output)
 
 
-def test_go_project_has_the_sdk_without_its_conformance_target(tmp_path):
-    """It requires the version that it has a copy of."""
+@pytest.mark.parametrize("language", ["go", "rust"])
+def test_copy_of_the_sdk_lacks_its_conformance_target(tmp_path, language):
+    """No build file names it either."""
+    paths = write_starter(language, tmp_path / "sales")
+    assert not (tmp_path / "sales" / "sdk" / "conformance").exists()
+    assert not any("conformance/" in path.read_text() for path in paths if path.suffix == ".toml")
+
+
+def test_go_project_requires_the_version_of_its_copy(tmp_path):
+    """The version is not repeated in the template."""
     write_starter("go", tmp_path / "sales")
-    assert [path.name for path in (tmp_path / "sales" / "sdk").rglob("main.go")] == []
     (version,) = re.findall(r"airflowhandoff v(\S+)", (tmp_path / "sales" / "go.mod").read_text())
     assert f'Version = "{version}"' in (tmp_path / "sales" / "sdk" / "version.go").read_text()
 
