@@ -212,6 +212,7 @@ def test_timeout_does_not_approve_over_a_vote_that_a_pause_has_turned_away(airfl
     run = start_counting_run(airflow, timeout_notifiers=mail, on_timeout="auto_approve")
     set_paused(run, True)
     assert run.answer("bob", "Reject").status_code == 409
+    assert run.answer("rita").status_code == 403  # The requester is not told to answer again later.
     set_paused(run, False)
     pass_deadline(run)
     assert_not_overruled(run, "bob")

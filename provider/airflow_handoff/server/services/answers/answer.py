@@ -44,6 +44,7 @@ from airflow_handoff.server.services.answers.validation import (
     build_outdated_error,
     evaluate_answer,
     is_late,
+    require_possible_respondent,
 )
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.access import Viewer
@@ -283,6 +284,8 @@ class AnswerService:
         """
         await place.refresh_position(request)
         intake = _decide_intake(request, place.submission)
+        if intake is Intake.REFUSE_PAUSED:
+            await run_in_threadpool(require_possible_respondent, request, place.submission)
         if intake.needs_task:
             return _wait_for_task(request, intake)
         # Earlier answers can change whether this one is valid. Without a ticket, it may be late or denied.

@@ -185,6 +185,13 @@ def _has_timed_out(request: StoredRequest) -> bool:
     )
 
 
+def require_possible_respondent(request: StoredRequest, submission: Submission) -> None:
+    """Raise if the user could not answer even after the task has run, which can add assignees."""
+    denial = Viewer(submission.user).check_access(request.copy_with_vote_counted()).denial
+    if denial is not None and denial.code != "not_assigned":
+        raise _build_forbidden_error(denial)
+
+
 def _build_forbidden_error(denial: Denial) -> ApiError:
     return ApiError(403, denial.reason, code=denial.code)
 
