@@ -13,7 +13,10 @@ def task_policy(task):
         return
     required = get_argument(task, "required_approvals") or 1
     if not isinstance(required, int):
-        raise AirflowClusterPolicyViolation(f"{task.task_id}: required_approvals must be a number.")
+        raise AirflowClusterPolicyViolation(
+            f"{task.task_id}: a payment needs a fixed number of approvers. "
+            "Pass required_approvals as a number, in partial() if the task is mapped."
+        )
     task.required_approvals = max(required, 2)
     task.allow_self_approval = False
 

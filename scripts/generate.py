@@ -697,7 +697,7 @@ def example(path: str, region: str) -> str:
             imports[of_python] += [ast.unparse(node)] if node.names else []
     head = "\n\n".join("\n".join(lines) for lines in imports.values() if lines)
     gap = "\n\n\n" if shown.startswith(("@", "class ", "def ")) else "\n\n"
-    return f"{head}{gap}{shown}\n"
+    return f"{head}{gap}{shown}\n".lstrip()
 
 
 def with_examples(page: str) -> str:

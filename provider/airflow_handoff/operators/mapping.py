@@ -156,7 +156,9 @@ def get_argument(task: Any, name: str) -> Any:
     if (value := _get_field(vars(task), name)) is not None:
         return value
     mapped: Any = task.expand_input.value
-    if _may_expand_argument(mapped, name):
+    # With strict=True, the default of expand_kwargs, an instance that repeats an argument of partial fails.
+    is_fixed = name in task.partial_kwargs and getattr(task, "_disallow_kwargs_override", False)
+    if not is_fixed and _may_expand_argument(mapped, name):
         return mapped
     return _get_field(merge_default_args(task.dag, task.task_group, task.partial_kwargs), name)
 

@@ -15,7 +15,7 @@ from unittest import mock
 import jinja2
 import pytest
 from airflow.exceptions import AirflowClusterPolicyViolation
-from airflow.sdk import DAG, task
+from airflow.sdk import DAG, BaseOperator, task
 from dev.harness import SUSPENDED, supervised
 from tests.unit.operators.site_settings import (
     EXAMPLES,
@@ -381,6 +381,21 @@ def test_documented_cluster_policy_only_tightens_rules(name, way, setting, expec
 def test_documented_cluster_policy_refuses_a_quorum_that_it_cannot_know(way):
     with pytest.raises(AirflowClusterPolicyViolation):
         TASK_POLICY(build_task(APPROVAL, way, {"required_approvals": 3}, {}, tags=["payments"]))
+
+
+@pytest.mark.parametrize("strict", [True, False])
+def test_documented_cluster_policy_accepts_a_quorum_in_partial_that_no_instance_can_override(strict):
+    with DAG("payments", tags=["payments"]):
+        instances = BaseOperator(task_id="source").output
+        ask = ApprovalOperator.partial(task_id="ask", required_approvals=3).expand_kwargs(
+            instances, strict=strict
+        )
+    if strict:
+        TASK_POLICY(ask)
+        assert (ask.required_approvals, ask.allow_self_approval) == (3, False)
+    else:
+        with pytest.raises(AirflowClusterPolicyViolation, match="in partial"):
+            TASK_POLICY(ask)
 
 
 @pytest.mark.parametrize(
