@@ -5,9 +5,10 @@ from __future__ import annotations
 import functools
 import itertools
 from collections import Counter
+from dataclasses import replace
 
 import pytest
-from tests.model.generated import endpoints, planner, plans, search
+from tests.model.generated import endpoints, planner, plans, rules, search
 from tests.model.generated.actions import ACTIONS
 from tests.model.generated.channels import CHANNELS
 
@@ -30,6 +31,22 @@ def reached(result):
 def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
     if result(plan.number).failure:
         pytest.fail(result(plan.number).report, pytrace=False)
+
+
+def test_no_timeout_overrules_a_user_while_a_woken_task_waits(airflow):
+    candidates = search.plans_for(SEED, short=True)
+    timed = (
+        plan
+        for plan in candidates
+        if any(node.asks and rules.continues_on_timeout(node) for node in plan.nodes.values())
+    )
+    results = [
+        search.run(airflow, replace(plan, actions=("stall",) * 3)) for plan in itertools.islice(timed, 3)
+    ]
+    assert not any(result.failure for result in results), "\n".join(result.report for result in results)
+    reached = sum((result.reached for result in results), Counter())
+    assert reached["answer to a woken task"] > 0
+    assert reached["turned away"] > 0
 
 
 @pytest.mark.full
@@ -56,6 +73,7 @@ def test_the_selection_reaches_every_action_and_channel(airflow, reached):
     offered = endpoints.operations(airflow).keys()
     actions = {name for name, action in ACTIONS.items() if offered >= set(action.needs)}
     delays = ("delayed answer", "ordered answers", "late answer", "answer processed after the deadline")
+    actions.remove("stall")  # It has a test of its own.
     assert {*actions, *CHANNELS, *delays, "undisturbed run"} - reached.keys() == set()
 
 

@@ -11,7 +11,7 @@ from airflow.models.asset import AssetModel
 from airflow.models.dagbag import DagPriorityParsingRequest
 from airflow.utils.session import create_session
 from sqlalchemy import delete, select
-from tests.model.generated import channels, endpoints, rules
+from tests.model.generated import channels, endpoints, rules, stalls
 from tests.model.generated.channels import CHANNELS, Answer
 from tests.model.generated.history import History, now
 from tests.model.generated.plans import APPROVALS, CALLBACK, OPERATORS
@@ -225,6 +225,16 @@ def answer_late(history):
         history.wait(10)
         history.decide(ti, True)
         history.reached["late answer"] += 1
+
+
+@action(0)
+def stall(history):
+    """Answer while a woken task cannot start, and let its deadline pass."""
+    if ti := _pending(history):
+        timed = [
+            other for other in history.pending() if rules.continues_on_timeout(history.nodes[other.task_id])
+        ]
+        stalls.stall_task(history, history.random.choice(timed or [ti]))
 
 
 @action(3)

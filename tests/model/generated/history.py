@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta, timezone
 from typing import NamedTuple
 
-from airflow.models import DagRun, Variable
+from airflow.models import DagRun, TaskInstance, Variable
 from airflow.models.hitl import HITLDetail
 from airflow.models.xcom import XComModel
 from airflow.utils.session import create_session
@@ -281,17 +281,38 @@ class History:
             request.retried(now())
         elif state in ("failed", "skipped") and model.disturbed:
             del model.requests[key]
-        else:
-            request.tick(self.context(model, node, ti))
-            request.observe(state, question[1:3] if state == "pending" else None)
-            if state == "pending":
-                is_same = question[0] == request.item or not any(one.votes for one in request.states)
-                require(is_same or node.kind not in APPROVALS, "votes kept for another value", question)
-                request.item = question[0]
-            if state == "success" and "yes" in request.outcomes:
-                model.approved[node.name] |= set(str(request.item).split("+"))
+        elif state not in ("pending", "scheduled") or not self._will_resume_at_once(ti):
+            self._compare_request(model, node, ti, request)
         shown = question and question[1:3]
         self.mailboxes[(ti.run_id, *key)].collect(self.airflow, ti.id, request, shown)
+
+    def _compare_request(self, model, node, ti, request):
+        """Compare a request that is pending or has finished with the model."""
+        question = self.question(ti)
+        state = "pending" if ti.state in SUSPENDED else ti.state
+        if state == "success" and not request.finished and self._has_timed_out(ti):
+            request.check_timeout()
+        request.tick(self.context(model, node, ti))
+        request.observe(state, question[1:3] if state == "pending" else None)
+        if state == "pending":
+            is_same = question[0] == request.item or not any(possible.votes for possible in request.states)
+            require(is_same or node.kind not in APPROVALS, "votes kept for another value", question)
+            request.item = question[0]
+        if state == "success" and "yes" in request.outcomes:
+            model.approved[node.name] |= set(str(request.item).split("+"))
+
+    def _will_resume_at_once(self, ti):
+        """Return whether a task has suspended once more, for an answer in its row or before its timeout."""
+        if self.question(ti)[3]:
+            return True
+        with create_session(scoped=False) as session:
+            task = session.get(TaskInstance, ti.id)
+            due = task.trigger.kwargs.get("timeout_datetime") if task.trigger else task.trigger_timeout
+        return due is not None and due <= now() + timedelta(seconds=1)
+
+    def _has_timed_out(self, ti):
+        outcome = self.read_xcoms(ti).get("handoff_outcome")
+        return isinstance(outcome, dict) and outcome.get("timedout")
 
     def _is_superseded(self, model, key):
         """Return whether another run may have approved the same request."""
@@ -352,6 +373,10 @@ class History:
             self.step(during=lambda _: next(calls) == after_calls and sent.call.resume())
         return self.complete(sent)
 
+    def answer_once(self, ti, answer):
+        """Submit an answer while no worker runs, without retrying it. Return whether it was accepted."""
+        return self.complete(self.prepare(ti, answer), may_be_turned_away=True)
+
     def prepare(self, ti, answer):
         """Return an answer that is submitted when its call is first resumed."""
         node = self.nodes[ti.task_id]
@@ -365,7 +390,7 @@ class History:
         self.calls.append(Call(lambda: channels.deliver(self.airflow, node, ti, answer, notification)))
         return Sent(ti, answer, notification, tuple(shown), now(), self.calls[-1])
 
-    def complete(self, sent):
+    def complete(self, sent, *, may_be_turned_away=False):
         """Run workers while an answer is delayed, check the response, and return whether it was accepted."""
         ti, answer, call = sent.ti, sent.answer, sent.call
         node, model = self.nodes[ti.task_id], self.runs[ti.run_id]
@@ -381,8 +406,12 @@ class History:
             self.reached[answer.channel] += 1
             self.reached["update_hitl_detail"] += answer.channel == "airflow"
             self._check_accepted(model, request, sent, context)
-        elif request and self._must_accept(request, sent, context):
-            raise rules.Violation("valid answer refused", f"{answer} for {request.states}: {text}")
+        elif request:
+            request.may_have_turned_away |= status in (409, 425)
+            if self._must_accept(request, sent, context):
+                require(may_be_turned_away, "valid answer refused", f"{answer} for {request.states}: {text}")
+                request.turned_away.add((answer.user, sent.shown[0]))
+                self.reached["turned away"] += 1
         return status < 400
 
     def _check_accepted(self, model, request, sent, context):

@@ -22,6 +22,7 @@ def _fitting(nodes):
     given = {name for node in nodes for name in node.arguments}
     fits = {
         "wait": given & {"escalation", "on_timeout"},
+        "stall": given & {"on_timeout", "approve_if", "remind_after", "remind_every", "escalation"},
         "overtake": given & {"required_approvals", "groups"},
         "answer_in_time": given & {"required_approvals", "groups"},
         "answer_late": given & {"on_timeout"},

@@ -64,6 +64,12 @@ def has_defaults(node):
     return by_rule or node.arguments.get("on_timeout") == "default"
 
 
+def continues_on_timeout(node):
+    """Return whether a timeout approves, or chooses a default that is not a rejection."""
+    action = node.arguments.get("on_timeout", "default" if has_defaults(node) else "fail")
+    return action == "auto_approve" or (action == "default" and node.kind not in APPROVALS)
+
+
 def default(node):
     """Return the option in ``defaults``."""
     return options(node)[-1]
@@ -132,6 +138,10 @@ class Request:
     has_delayed_answer: bool = False
     #: Whether it had such an answer after the deadline, so that it may time out a little later.
     may_time_out_later: bool = False
+    #: The eligible users who answered in time without being heard, each with the round.
+    turned_away: set[tuple[str, int]] = field(default_factory=set)
+    #: Whether any answer was refused because of the task's state, which may keep the timeout from approving.
+    may_have_turned_away: bool = False
     #: Everyone who has answered, and those for whom they did.
     respondents: set[str] = field(default_factory=set)
 
@@ -208,6 +218,7 @@ class Request:
         require(pending, "answer to a closed question", f"{user} answered round {seen_round} of {before}")
         votes = [(state, slot) for state in pending for slot in self._best_slots(state, user, context)]
         require(votes, "ineligible answer", f"{user} answered {before} in {context}")
+        self.turned_away = {entry for entry in self.turned_away if entry[0] != user}
         self.respondents |= {user, *(slot for _, slot in votes)}
         self.states = {
             counted
@@ -287,7 +298,25 @@ class Request:
             ticked = {after for state in self.states for after in self._ticked(state, context)}
             self.states = ticked | (self.states if self.may_time_out_later else set())
 
+    def check_timeout(self):
+        """Check the invariants of a request that a timeout has let continue."""
+        undecided = [state for state in self.states if state.outcome is None]
+        require(undecided, "saved answer replaced by a timeout", self.states)
+        if continues_on_timeout(self.node):
+            overruled = [
+                user for user, number in self.turned_away if all(state.round == number for state in undecided)
+            ]
+            require(
+                not overruled, "timeout overruled a user", f"{overruled} had answered {undecided} in time"
+            )
+
     def _ticked(self, state, context):
+        timed_out = self._apply_timeout(state, context)
+        if self.may_have_turned_away and continues_on_timeout(self.node) and timed_out != [state]:
+            return [*timed_out, replace(state, outcome="failed")]
+        return timed_out
+
+    def _apply_timeout(self, state, context):
         action = self.node.arguments.get("on_timeout", "default" if has_defaults(self.node) else "fail")
         if state.outcome is not None or context.now - state.opened < TIMEOUT:
             return [state]
