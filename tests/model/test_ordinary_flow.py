@@ -60,7 +60,7 @@ def test_the_inbox_has_only_the_columns_that_differ(airflow):
     page = open_page(run, url)
     assert [cell["text"] for cell in page.rows[0][1:]] == ["Request", "Asked"]
     assert all(f"{run.dag_id} · R" in row["Request"] for row in page.table())
-    assert "All requested by Rita Example (rita)" in page.text
+    assert "all requested by Rita Example (rita)" in page.text
 
     headers = {"Handoff-List-Version": re.search(r'data-version="(\w+)"', page.response.text)[1]}
     assert airflow.call("ada", "GET", url, headers=headers).status_code == 204

@@ -157,7 +157,7 @@ def test_inbox_opens_inside_the_airflow_ui(run: Any) -> None:
     with Browser() as browser:
         log_in(browser, run.stack)
         browser.open(f"{run.stack.url}/plugin/handoff")
-        browser.until("the inbox", lambda: "Requester" in browser.run(text))
+        browser.until("the inbox", lambda: "For me" in browser.run(text))
         browser.run("frames[0].location.search = 'order=newest&per_page=200'")
         browser.until("the list", lambda: browser.run("return frames[0].location.search"))
         keep(browser, "forms-embedded")

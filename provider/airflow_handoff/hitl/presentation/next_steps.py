@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from airflow_handoff._text import format_count_with_noun
@@ -39,22 +39,23 @@ def describe_forecasts(
             subject = "Once this is decided, the run"
         return _build_sentence(subject, forecasts[options[0]], shows_names)[:-1]
     is_self_evident = all(forecast.continued == (option,) for option, forecast in forecasts.items())
-    if state.kind == "branch" and (
-        is_self_evident or state.question.multiple or len(options) > _MAX_DESCRIBED_OPTIONS
-    ):
-        if not is_complete or not all(
-            forecast.continued and forecast.skipped for forecast in forecasts.values()
-        ):
-            return []
+    has_many_choices = state.question.multiple or len(options) > _MAX_DESCRIBED_OPTIONS
+    if state.kind == "branch" and (is_self_evident or has_many_choices):
         noun = "task" if is_self_evident else "branch"
-        condition = _CONDITION if any(forecast.is_conditional for forecast in forecasts.values()) else ""
-        return [Part(f"The run continues with the {noun} that you choose{condition}, and skips the others.")]
+        return _describe_any_branch(forecasts.values(), noun) if is_complete else []
     parts: list[Part] = []
     last_named: Sequence[str] = ()
     for option, forecast in forecasts.items():
         parts += _build_sentence(_name_option(state, option), forecast, shows_names, last_named)
         last_named = () if forecast.skipped else forecast.continued
     return parts[:-1]
+
+
+def _describe_any_branch(forecasts: Collection[Forecast], noun: str) -> list[Part]:
+    if not all(forecast.continued and forecast.skipped for forecast in forecasts):
+        return []
+    condition = _CONDITION if any(forecast.is_conditional for forecast in forecasts) else ""
+    return [Part(f"The run continues with the {noun} that you choose{condition}, and skips the others.")]
 
 
 def _needs_several_votes(state: RequestState) -> bool:

@@ -194,7 +194,7 @@ def build_navigation(request: Request, answered_request: StoredRequest | None = 
         "list": urlencode({"list": query}),
         "back": f"{get_base_path(request)}/inbox?{list_query.encode(per_page=25, page=1)}",
         "skip": f"{get_base_path(request)}/next?{list_query.encode_position(next_position)}",
-        "skip_label": "Next request" if answered_request else "Skip to next",
+        "skip_label": "Next request" if answered_request else "Answer later",
     }
 
 
