@@ -18,6 +18,7 @@ from tests.model.release import add_release_tasks, build_page_url
 
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.operators.hitl import ApprovalOperator, HITLBranchOperator
+from airflow_handoff.operators.summary import ApprovalSummaryOperator
 
 PLANS_IN_CI = 2
 PLANS = list(itertools.islice(search.plans_for(7, short=True), int(os.environ.get("HANDOFF_PLANS", "40"))))
@@ -64,6 +65,15 @@ def build_branch():
     branch >> [group, step("hold")]
 
 
+def build_summary():
+    ApprovalOperator(task_id="ask", subject="Pay?") >> ApprovalSummaryOperator(task_id="sum") >> step("pay")
+
+
+def build_failure_handler():
+    approval = ApprovalOperator(task_id="ask", subject="Pay?", fail_on_reject=True)
+    approval >> [step("pay"), step("alert", trigger_rule="one_failed")]
+
+
 @pytest.mark.parametrize(
     ("build", "expected"),
     [
@@ -75,6 +85,14 @@ def build_branch():
             for case in (
                 (build_approval(operator=standard.ApprovalOperator), ""),
                 (build_approval(""), ""),
+                (
+                    build_summary,
+                    "Either answer goes to `sum`, where the answers are counted to decide what runs.",
+                ),
+                (
+                    build_failure_handler,
+                    "Approve continues with `pay`. Reject fails this task, and continues with `alert`.",
+                ),
                 (build_approval(on_reject="continue"), "Either answer continues with `a` and `b`."),
                 (
                     build_approval(on_reject="branch:b"),
@@ -147,7 +165,7 @@ def parse_claims(text, option):
         names = re.findall("`([^`]+)`", continued)
         if sentence.startswith(subjects):
             skipped_names = previous if skipped in ("it.", "them.") else re.findall("`([^`]+)`", skipped)
-            certain_names = [] if "upstream tasks allow" in sentence else names
+            certain_names = [] if re.search("upstream tasks allow|are counted", sentence) else names
             return certain_names, skipped_names, "fails this task" in sentence
         previous = names
     return [], [], False

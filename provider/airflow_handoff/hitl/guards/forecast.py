@@ -20,6 +20,8 @@ _KNOWN_MODULES = ("airflow_handoff.operators.hitl", "airflow_handoff.operators.t
 _ROUTING_ARGUMENTS = ("fail_on_reject", "on_reject", "options_mapping", "policy", "reject_policy")
 #: Tasks with these trigger rules do not start because a parent has succeeded.
 _OTHER_TRIGGER_RULES = ("always", "one_failed", "all_failed", "all_skipped")
+#: Tasks with these start although, or because, a parent has failed.
+_FAILURE_TRIGGER_RULES = ("all_done", "one_done", "one_failed", "all_failed")
 
 
 class QuestionKind(NamedTuple):
@@ -38,12 +40,14 @@ class Forecast(NamedTuple):
 
     :param is_conditional: Whether one of the *continued* tasks also depends on another task or item.
     :param fails: Whether the deciding task fails.
+    :param is_summarized: Whether the *continued* tasks are summaries, which decide from several answers.
     """
 
     continued: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
     is_conditional: bool = False
     fails: bool = False
+    is_summarized: bool = False
 
 
 def list_relevant_tasks(graph: Graph, node: Node) -> set[str]:
@@ -81,21 +85,29 @@ def forecast_options(
     conditional_ids = {child.task_id for child in children if _depends_on_others(node, child, task_states)}
     forecasts = {}
     for option, decision in _simulate_decisions(graph, node, question).items():
-        if decision.state == "failed":
-            forecasts[option] = Forecast(fails=True)
-            continue
+        fails = decision.state == "failed"
         continued = []
         skipped = []
         for child in children:
             if _is_excluded(graph, node, child, decision):
                 if _is_skip_certain(node, child, decision):
                     skipped.append(child.task_id)
-            elif child.trigger_rule not in _OTHER_TRIGGER_RULES:
+            elif _is_triggered(child, has_parent_failed=fails):
                 continued.append(child.task_id)
         forecasts[option] = Forecast(
-            tuple(continued), tuple(skipped), not conditional_ids.isdisjoint(continued)
+            tuple(continued),
+            tuple(skipped),
+            is_conditional=not conditional_ids.isdisjoint(continued),
+            fails=fails,
+            is_summarized={graph.nodes[name].kind for name in continued} == {"summary"},
         )
     return forecasts
+
+
+def _is_triggered(child: Node, *, has_parent_failed: bool) -> bool:
+    if has_parent_failed:
+        return child.trigger_rule in _FAILURE_TRIGGER_RULES
+    return child.trigger_rule not in _OTHER_TRIGGER_RULES
 
 
 def _depends_on_others(node: Node, child: Node, task_states: Mapping[str, Collection[str | None]]) -> bool:

@@ -84,8 +84,14 @@ def _build_sentence(
     if forecast.fails:
         parts = [Part(" fails this task")]
     if forecast.continued:
-        parts = [Part(" continues with "), *_list_tasks(forecast.continued, shows_names)]
-        if forecast.is_conditional:
+        verb = "goes to" if forecast.is_summarized else "continues with"
+        parts += [
+            Part(f", and {verb} " if parts else f" {verb} "),
+            *_list_tasks(forecast.continued, shows_names),
+        ]
+        if forecast.is_summarized:
+            parts.append(Part(", where the answers are counted to decide what runs"))
+        elif forecast.is_conditional:
             parts.append(Part(_CONDITION))
     if forecast.skipped and not parts and forecast.skipped == last_named:
         parts = [Part(" skips it" if len(last_named) == 1 else " skips them")]
