@@ -193,6 +193,7 @@ def test_generated_dags_do_what_their_pages_say(airflow, monkeypatch, plan):
     # The generated subclasses change only the subject.
     monkeypatch.setattr(forecast, "_KNOWN_MODULES", (*forecast._KNOWN_MODULES, dags.__name__))
     history = History(airflow, plan)
+    history.reset_accounts()
     history.start()
     random = Random(plan.number)
     nodes = {node.task_id: node for node in plan.nodes.values() if node.asks}
