@@ -49,6 +49,7 @@ def race_with_workers(stack):
 
     def reject_starting_tasks():
         for index, state in read_approval_states(stack, run.dag_id, run.run_id).items():
+            assert state != "failed", run.describe()
             if state == stack.suspended_state:
                 opened.add(index)
             elif state in ("queued", "running") and index in opened and index not in responses:
