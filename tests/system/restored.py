@@ -48,9 +48,13 @@ def database(name: str, folder: Path) -> Iterator[str]:
 
 
 def find_environment(fixture: str) -> str:
-    """Return the name of the environment with the Airflow release on which a fixture was recorded."""
+    """Return the name of the environment with the Airflow release on which a fixture was recorded.
+
+    Without one, it is that of the minor version. :func:`load` checks that its tables are the same.
+    """
     release = json.loads((FIXTURES / f"{fixture}.json").read_text())["airflow"]
-    return next(name for name, environment in ENVIRONMENTS.items() if environment.airflow == release)
+    names = (name for name, environment in ENVIRONMENTS.items() if environment.airflow == release)
+    return next(names, release.rpartition(".")[0])
 
 
 def migrate(venv: Path, url: str, home: Path) -> None:
