@@ -28,6 +28,7 @@ from tests.unit.operators.site_settings import (
     list_ways,
 )
 
+from airflow_handoff._request.assignees import parse_users
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, EscalationStep, Group
@@ -162,7 +163,6 @@ NESTED_TEMPLATES = {
     "assigned_users": [[MISSING], ["ada", MISSING]],
     "attachments": [{"note.txt": MISSING}],
     "distinct_from": [[MISSING]],
-    "escalate_to": [[MISSING]],
     "escalation": [EscalationStep(after=MISSING), EscalationStep(after=HOUR, users=MISSING, exclusive=True)],
     "groups": [Group(name="finance", users=MISSING), Group(name="finance", users=USERS, required=MISSING)],
 }
@@ -197,11 +197,20 @@ def build_rendered_policy_names():
     }
 
 
+@pytest.mark.parametrize("rendered", ["", jinja2.Undefined()], ids=["text", "native"])
+def test_undefined_item_of_escalate_to_is_an_error(rendered):
+    """The list is parsed only when a callback escalates."""
+    with pytest.raises(InvalidQuestion):
+        parse_users([rendered])
+
+
 @pytest.mark.parametrize("name", NAMES)
 def test_undefined_value_does_not_weaken_a_rule(name):
     subject = SUBJECTS[name]
     opened = []
     for argument in list_templated_arguments(subject):
+        if (name, argument) == ("asking", "options"):
+            continue  # Each call of ask() has its own options.
         others = get_example(subject, argument)[1]
         for value in (MISSING, *NESTED_TEMPLATES.get(argument, ())):
             for way in ("argument", "attribute", "mapped argument", "mapped attribute"):
