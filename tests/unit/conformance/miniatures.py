@@ -40,7 +40,8 @@ class Miniature(NamedTuple):
 
 def manifest_line(text):
     """Return the first line of a bundle: its manifest as JSON."""
-    tasks = [line.split('"')[1] for line in text.splitlines() if line.startswith('    "') and '": ' in line]
+    lines = text.partition("\nTASKS = {")[2].splitlines()
+    tasks = [line.split('"')[1] for line in lines if line.startswith('    "') and '": ' in line]
     manifest = {
         "airflow_bundle_metadata_version": "1.0",
         "sdk": {"language": "python", "version": "1", "supervisor_schema_version": "2026-06-16"},
