@@ -96,8 +96,8 @@ def test_matrix_mixes_formats():
 
 
 def test_renaming_entries_keeps_the_evidence_and_changes_no_capability():
-    """The earlier files are those that Handoff's Go SDK had before it used the format of Airflow 3.4."""
-    shutil.copy(ROOT / "sdks/go/capabilities.yaml", "go.yaml")
+    """The files are those of Handoff's Go SDK before and after it used the format of Airflow 3.4."""
+    shutil.copy(DATA / "handoff-go-renamed.yaml", "go.yaml")
     shutil.copy(DATA / "handoff-go.evidence.json", "go.evidence.json")
     assert run("check", "go.yaml", DATA / "handoff-go.yaml").output == "2 manifests checked: 0 errors.\n"
     changes = json.loads(run("diff", DATA / "handoff-go.yaml", "go.yaml", "--json").output)["changes"]
