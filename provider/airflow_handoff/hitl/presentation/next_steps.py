@@ -1,4 +1,4 @@
-"""Say in a few words what each option of a request does to the run."""
+"""Summarize the effect of each option of a request on its Dag run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Let a page follow the run that its user has just answered, up to their next request or its end."""
+"""Track a Dag run after an answer, until it ends or has another request for the same user."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@
   setAutomatic(true);
   form.focus();
   setTimeout(() => HTMLFormElement.prototype.requestSubmit.call(form), 1000);
-  // Escape would stop the attempts, while the page goes on saying that it is trying.
+  // Escape would cancel the retries while the page still shows them as in progress.
   addEventListener("keydown", (event) => event.key === "Escape" && event.preventDefault());
   // A page that is restored with the Back button is no longer trying.
   addEventListener("pageshow", (event) => event.persisted && setAutomatic(false));
