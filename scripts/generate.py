@@ -680,7 +680,7 @@ def routes() -> str:
 
 
 #: A code block that is copied from a named region of an example Dag.
-EXAMPLE = re.compile(r"(<!-- (example_dags/\w+\.py): (\w+) -->\n```python\n).*?(?=^```$)", re.M | re.S)
+EXAMPLE = re.compile(r"(<!-- (example_dags/[\w/]+\.py): (\w+) -->\n```python\n).*?(?=^```$)", re.M | re.S)
 
 
 def example(path: str, region: str) -> str:

@@ -91,7 +91,7 @@ def test_answering_requires_allow_answer(url: str) -> None:
 
 
 def test_invalid_answer_is_a_tool_error(url: str) -> None:
-    """The error has the server's message. A valid answer is sent once."""
+    """The error has the server's message. A valid answer is sent once, with the form's defaults."""
     PATCHES.clear()
     question = {"request": "expenses/run-1/review"}
     _, (shown, refused, taken) = converse(
@@ -107,7 +107,7 @@ def test_invalid_answer_is_a_tool_error(url: str) -> None:
     assert refused.is_error
     assert "'Maybe' was not offered" in refused.content[0].text
     assert not taken.is_error
-    assert PATCHES[-1] == {"chosen_options": ["Approve"], "params_input": {"comment": "ok"}}
+    assert PATCHES[-1] == {"chosen_options": ["Approve"], "params_input": {"amount": 5, "comment": "ok"}}
     assert len(PATCHES) == 2
 
 

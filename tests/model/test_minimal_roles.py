@@ -108,19 +108,16 @@ def test_auditor_exports_everything(airflow):
 def test_backup_follows_airflows_rule_for_entries_without_a_dag(airflow):
     run = Run(airflow, APPROVAL)
     run.delegate("ada", "bob")
-    latest = {"event": "handoff_delegation", "order_by": "-id", "limit": 1}
-    (entry,) = airflow.call("admin", "GET", "/api/v2/eventLogs", params=latest).json()["event_logs"]
+    # A delegation also adds an entry to each pending request that it affects.
+    query = {"event": "handoff_delegation", "order_by": "-id"}
+    entries = airflow.call("admin", "GET", "/api/v2/eventLogs", params=query).json()["event_logs"]
+    entry_id = next(entry["event_log_id"] for entry in entries if entry["dag_id"] is None)
     for user in ("auditor", "admin"):
-        is_shown = airflow.call(user, "GET", "/api/v2/eventLogs", params=latest).json()["event_logs"] == [
-            entry
-        ]
-        query = {"cursor": entry["event_log_id"] - 1}
-        page = airflow.call(user, "GET", "/handoff/v1/audit/entries", params=query).json()
-        events = [one["event"] for one in page["entries"]]
-        assert ("handoff_delegation" in events, "AUDIT_LOGS_ALL" in str(page["incomplete"])) == (
-            is_shown,
-            not is_shown,
-        )
+        visible = airflow.call(user, "GET", "/api/v2/eventLogs", params=query).json()["event_logs"]
+        is_visible = entry_id in [entry["event_log_id"] for entry in visible]
+        page = airflow.call(user, "GET", "/handoff/v1/audit/entries", params={"cursor": entry_id - 1}).json()
+        assert (entry_id in [entry["id"] for entry in page["entries"]]) == is_visible
+        assert ("AUDIT_LOGS_ALL" in str(page["incomplete"])) != is_visible
 
 
 def test_roles_allow_nothing_else(airflow):

@@ -16,7 +16,9 @@ APPROVALS = {"plain": -1, "mapped": 0, "decorated": -1, "mapped_decorated": 0}
 
 def test_every_approval_needs_two_users_other_than_the_requester(airflow_version, tmp_path):
     """The site also has a default execution timeout, which must not become a deadline."""
-    shutil.copy(ROOT / "example_dags" / "cluster_policy.py", tmp_path / "airflow_local_settings.py")
+    shutil.copy(
+        ROOT / "example_dags" / "config" / "airflow_local_settings.py", tmp_path / "airflow_local_settings.py"
+    )
     env = {"PYTHONPATH": str(tmp_path), "AIRFLOW__CORE__DEFAULT_TASK_EXECUTION_TIMEOUT": "3600"}
     with Stack(airflow_version, DAGS, database="postgresql", env=env) as stack:
         run = Run(stack, "payments", stack.trigger("payments"))

@@ -117,7 +117,7 @@ def test_options_match_airflow_schema() -> None:
     from airflow.task.trigger_rule import TriggerRule
 
     offered = yaml.safe_load((ROOT / "sdks" / "dags.yaml").read_text())
-    assert set(offered["stored"]["rules"]) == {rule.value for rule in TriggerRule}
+    assert set(offered["fragments"]["trigger_rules"]) == {rule.value for rule in TriggerRule}
     for owner, stored in (("dag", "dag"), ("task", "operator")):
         properties = schema[stored]["properties"]
         for name, option in offered[owner].items():

@@ -35,7 +35,7 @@ from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, Esc
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 ROOT = Path(__file__).parents[3]
-TASK_POLICY = runpy.run_path(ROOT / "example_dags" / "cluster_policy.py")["task_policy"]
+TASK_POLICY = runpy.run_path(ROOT / "example_dags" / "config" / "airflow_local_settings.py")["task_policy"]
 APPROVAL = SUBJECTS["ApprovalOperator"]
 NAMES = [
     pytest.param(name, marks=pytest.mark.slow if name == "ApprovalOperator" else pytest.mark.full)

@@ -1,4 +1,4 @@
-"""A cluster policy for ``airflow_local_settings.py``. This file has no Dag."""
+"""A cluster policy. Airflow loads it from ``$AIRFLOW_HOME/config``."""
 
 
 # [START cluster_policy]
