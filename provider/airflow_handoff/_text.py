@@ -15,6 +15,11 @@ def decode_unpadded_base64(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + padding)
 
 
+def capitalize_first(text: str) -> str:
+    """Capitalize the first character. Unlike ``str.capitalize``, this leaves the others as they are."""
+    return text[:1].upper() + text[1:]
+
+
 def format_count_with_noun(count: int, noun: str) -> str:
     """Return a phrase such as ``1 error`` or ``2 errors``, without thousands separators."""
     if count == 1:

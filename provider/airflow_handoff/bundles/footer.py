@@ -13,6 +13,7 @@ import struct
 from collections.abc import Mapping
 from typing import BinaryIO, NamedTuple
 
+from airflow_handoff.bundles.hashing import hash_range
 from airflow_handoff.bundles.metadata import (
     MAX_MANIFEST,
     BundleMetadata,
@@ -24,7 +25,6 @@ from airflow_handoff.bundles.metadata import (
 MAGIC = b"AFBNDL01"
 VERSION = 1
 TRAILER = struct.Struct("<III32s12s8s")
-_CHUNK_BYTES = 1024 * 1024
 MANIFEST_DIGEST_PATTERN = re.compile(rb"(?:\A|\n)# manifest-sha256: ([0-9a-f]{64})\n?\Z")
 
 
@@ -83,7 +83,7 @@ def read_verified_manifest(stream: BinaryIO, footer: Footer) -> tuple[BundleMeta
     :returns: The manifest and the verified hex digests by region.
     :raises InvalidBundle: On the first error.
     """
-    binary_digest = _hash_range(stream, 0, footer.source_start)
+    binary_digest = hash_range(stream, 0, footer.source_start)
     digests = {"binary": _verify_digest("binary", footer.binary_sha256.hex(), binary_digest)}
     length = footer.trailer_start - footer.metadata_start
     if length > MAX_MANIFEST:
@@ -101,7 +101,7 @@ def read_verified_manifest(stream: BinaryIO, footer: Footer) -> tuple[BundleMeta
             raise InvalidBundle(
                 "the manifest was changed after packing: the digest on its last line is missing"
             )
-        actual = _hash_range(stream, footer.source_start, footer.metadata_start)
+        actual = hash_range(stream, footer.source_start, footer.metadata_start)
         digests["source"] = _verify_digest("source", metadata.source_sha256, actual)
     return metadata, digests
 
@@ -127,19 +127,6 @@ def build_bundle_tail(binary_sha256: bytes, metadata: BundleMetadata, source: by
     parse_manifest(manifest)
     trailer = TRAILER.pack(len(source), len(manifest), VERSION, binary_sha256, bytes(12), MAGIC)
     return source + manifest + trailer
-
-
-def _hash_range(stream: BinaryIO, start: int, end: int) -> str:
-    digest = hashlib.sha256()
-    stream.seek(start)
-    remaining_bytes = end - start
-    while remaining_bytes:
-        chunk = stream.read(min(_CHUNK_BYTES, remaining_bytes))
-        if not chunk:
-            raise InvalidBundle(f"unexpected end of file: {remaining_bytes} bytes are missing")
-        digest.update(chunk)
-        remaining_bytes -= len(chunk)
-    return digest.hexdigest()
 
 
 def _verify_digest(region: str, expected: str, actual: str) -> str:

@@ -12,6 +12,7 @@ from typing import BinaryIO
 
 from airflow_handoff.bundles import jar, script
 from airflow_handoff.bundles.footer import MAGIC, MANIFEST_DIGEST_PATTERN, TRAILER, VERSION
+from airflow_handoff.bundles.hashing import hash_range
 from airflow_handoff.bundles.metadata import MAX_MANIFEST, InvalidBundle, parse_manifest
 from airflow_handoff.bundles.readers import READERS
 from airflow_handoff.exceptions import BundleError
@@ -130,7 +131,7 @@ def _check_packed_executable(stream: BinaryIO, path: Path) -> Iterator[CheckResu
             yield CheckResult(rule, kept=None, reason="the region offsets are invalid")
         return
     manifest_start = available - manifest_length
-    actual = script.hash_range(stream, 0, manifest_start - source_length)
+    actual = hash_range(stream, 0, manifest_start - source_length)
     yield _build_result(
         "binary-digest", actual == digest.hex(), f"expected {digest.hex()[:16]}..., got {actual[:16]}..."
     )
@@ -164,7 +165,7 @@ def _check_manifest(
             "source-digest", kept=None, reason="no digest recorded; `handoff bundle pack` adds one"
         )
         return
-    digest_matches = script.hash_range(stream, source_start, source_end) == metadata.source_sha256
+    digest_matches = hash_range(stream, source_start, source_end) == metadata.source_sha256
     yield _build_result(
         "source-digest", digest_matches, "the source was changed after packing: pack it again"
     )

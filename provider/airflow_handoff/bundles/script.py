@@ -12,12 +12,12 @@ from __future__ import annotations
 
 import base64
 import binascii
-import hashlib
 import itertools
 import os
 from collections.abc import Mapping
 from typing import Any, BinaryIO, NamedTuple
 
+from airflow_handoff.bundles.hashing import hash_range
 from airflow_handoff.bundles.metadata import MAX_MANIFEST, BundleMetadata, InvalidBundle, parse_manifest
 from airflow_handoff.textfile import load_json
 
@@ -29,7 +29,6 @@ NODE_LAYOUT_PREFIX = b"//# airflowBundle="
 PYTHON_MANIFEST_PREFIX = b"# airflowMetadata="
 #: The number of lines to search, which allows for a shebang, an encoding and a license line.
 MAX_PYTHON_HEADER_LINES = 5
-_CHUNK_BYTES = 1024 * 1024
 
 
 class Region(NamedTuple):
@@ -162,20 +161,6 @@ def _check_regions_cover_file(stream: BinaryIO, regions: list[Region]) -> None:
 def _read_range(stream: BinaryIO, start: int, end: int) -> bytes:
     stream.seek(start)
     return stream.read(end - start)
-
-
-def hash_range(stream: BinaryIO, start: int, end: int) -> str:
-    """Return the SHA-256 hex digest of a byte range, or of the part of it that the file has."""
-    digest = hashlib.sha256()
-    stream.seek(start)
-    remaining_bytes = end - start
-    while remaining_bytes > 0:
-        chunk = stream.read(min(_CHUNK_BYTES, remaining_bytes))
-        if not chunk:
-            break
-        digest.update(chunk)
-        remaining_bytes -= len(chunk)
-    return digest.hexdigest()
 
 
 def _verify_region_digest(stream: BinaryIO, region: Region) -> str:

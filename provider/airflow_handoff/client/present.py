@@ -12,6 +12,7 @@ from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
 
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.client import times
 from airflow_handoff.client.request import Request
 from airflow_handoff.hitl import CALLBACK_ID, PATCH_FIELDS
@@ -104,7 +105,7 @@ def print_request_details(request: Request, url: str) -> None:
         ("created", times.format_time_with_age(request.asked_at)),
         ("status", status),
         *(("vote", vote) for vote in _describe_votes(request)),
-        ("you", _capitalize_first(request.voted)),
+        ("you", capitalize_first(request.voted) if request.voted else None),
         ("level", _describe_escalation_level(request)),
         ("due", times.format_time_with_age((request.handoff or {}).get("expires_at")) or None),
         ("page", request.page(url)),
@@ -186,12 +187,6 @@ def _describe_votes(request: Request) -> Iterable[str]:
         if vote.get("comment"):
             text += f", {vote['comment']}"
         yield text
-
-
-def _capitalize_first(text: str | None) -> str | None:
-    if not text:
-        return None
-    return text[0].upper() + text[1:]
 
 
 def _describe_escalation_level(request: Request) -> str | None:

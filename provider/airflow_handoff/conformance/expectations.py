@@ -15,9 +15,8 @@ from airflow_handoff.conformance.match import (
     find_first_unmet,
 )
 from airflow_handoff.conformance.record import RunRecord
-from airflow_handoff.wire.requests import TERMINAL
+from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 
-_TERMINAL_TYPES = frozenset(message.__name__ for message in TERMINAL)
 _STREAMS = ("logs", "stdout", "stderr")
 #: Allows for timestamps that are rounded to seconds, and for small adjustments of the clock.
 _CLOCK_TOLERANCE = timedelta(seconds=5)
@@ -68,7 +67,7 @@ def _check_terminal_message(expected: Expected, record: RunRecord) -> Iterator[s
     if expected.end == "any":
         return
     terminal_messages = [
-        body for body in record.requests if isinstance(body, dict) and body.get("type") in _TERMINAL_TYPES
+        body for body in record.requests if isinstance(body, dict) and body.get("type") in TERMINAL_TYPE_NAMES
     ]
     if expected.end == "none":
         if terminal_messages:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 from airflow_handoff._airflow.supervisor.masking import mask_truncated_line
 from airflow_handoff._airflow.supervisor.replies import BadRequest, LogWriter, Reply
 from airflow_handoff.coordinators.telemetry import RunTelemetry
+from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 from airflow_handoff.wire.messages import REQUESTS, InvalidMessage, parse_request, type_of
-from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.values import Request
 
 if TYPE_CHECKING:
@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from airflow_handoff.process import Host
     from airflow_handoff.wire.logs import LogRecord
     from airflow_handoff.wire.session import RequestReceived
-
-_TERMINAL_TYPES = frozenset(cls.__name__ for cls in TERMINAL)
 
 
 class RequestHandler(Protocol):
@@ -67,7 +65,7 @@ class AirflowForwarder:
         except BadRequest as error:
             raise InvalidMessage(type_name[:100], error.reason, error.status_code) from error
         # The session only needs to inspect terminal messages.
-        if type_name not in _TERMINAL_TYPES:
+        if type_name not in TERMINAL_TYPE_NAMES:
             return AirflowRequest(model=model)
         # Airflow has validated all fields, including any that are newer than the session's schema.
         wire_fields = ("type", *REQUESTS[type_name].__struct_fields__)

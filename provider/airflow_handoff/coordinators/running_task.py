@@ -9,10 +9,9 @@ from typing import Any
 
 from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
 from airflow_handoff.exceptions import HandoffError
-from airflow_handoff.wire.requests import TERMINAL
+from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 
 _INFO = 20
-_TERMINAL_TYPES = frozenset(cls.__name__ for cls in TERMINAL)
 
 
 class RequestFailed(HandoffError):
@@ -69,7 +68,7 @@ class RunningTask:
 
         :raises RequestFailed: If Airflow returns an error, or if a task that has timed out reports a state.
         """
-        if type_name in _TERMINAL_TYPES and self._deadline.has_passed:
+        if type_name in TERMINAL_TYPE_NAMES and self._deadline.has_passed:
             raise RequestFailed({"detail": "the task has timed out"})
         try:
             model = self._supervisor.parse_request({"type": type_name, **fields})

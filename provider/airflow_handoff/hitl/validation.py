@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice
 from typing import Any, Literal
 
 import msgspec
 
+from airflow_handoff._text import abbreviate_names
 from airflow_handoff.hitl import CALLBACK_ID, approvers
 from airflow_handoff.hitl.question import (
     COMMENT,
@@ -136,7 +137,7 @@ def _find_option_errors(question: Question, chosen: tuple[str, ...]) -> Iterator
         yield f"no option was chosen: choose from {_quote_names(question.options)}."
     if unknown := [option for option in chosen if option not in question.options]:
         valid_options = _quote_names(question.options)
-        yield f"{_abbreviate_names(unknown)} is not a valid option: choose from {valid_options}."
+        yield f"{_quote_untrusted_names(unknown)} is not a valid option: choose from {valid_options}."
     if len(set(chosen)) < len(chosen):
         yield "an option was chosen twice: choose each at most once."
     elif len(chosen) > 1 and not question.multiple:
@@ -164,7 +165,7 @@ def _find_form_errors(
         return
     if unknown := [name for name in fields if name not in form]:
         names = f"the fields are {_quote_names(form)}" if form else "this request has no form"
-        yield f"unknown field {_abbreviate_names(unknown)}: {names}."
+        yield f"unknown field {_quote_untrusted_names(unknown)}: {names}."
     if check_values:
         for field in form.values():
             yield from _find_value_errors(field, fields)
@@ -182,12 +183,9 @@ def _has_valid_default(field: FormField) -> bool:
     return field.has_default and next(describe_input_errors(field, field.value), None) is None
 
 
-def _abbreviate_names(names: Sequence[str], max_names: int = 10) -> str:
-    """Format untrusted names, truncated because the message is stored with the request."""
-    text = ", ".join(shorten_text(repr(name), limit=100) for name in names[:max_names])
-    if len(names) > max_names:
-        text += f" and {len(names) - max_names} more"
-    return text
+def _quote_untrusted_names(names: Iterable[str]) -> str:
+    """List names from an answer, truncated because the message is stored with the request."""
+    return abbreviate_names([shorten_text(repr(name), limit=100) for name in names], limit=10)
 
 
 def _quote_names(names: Iterable[str]) -> str:

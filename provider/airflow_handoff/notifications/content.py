@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, time
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import join_with_and, list_users_at_level
@@ -189,7 +190,7 @@ def _describe_closing(state: RequestState, event: Mapping[str, Any]) -> Descript
         case "cancelled" if event.get("outcome") == "superseded":
             return "Superseded", ("This request was cancelled because a newer run was approved.",)
         case "answered" | "cancelled" if summary:
-            label = f"{summary[:1].upper()}{summary[1:]}"
+            label = capitalize_first(summary)
             return label, (f"{label}.", *comment_lines)
         case "timed_out" if event.get("chosen"):
             return "Timed out", (f"This request timed out: {summary}.",)

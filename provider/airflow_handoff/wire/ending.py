@@ -7,7 +7,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from airflow_handoff.wire.requests import RetryTask, SucceedTask, TaskState, Terminal
+from airflow_handoff.wire.requests import TERMINAL, RetryTask, SucceedTask, TaskState, Terminal
+
+#: The ``type`` of each message that reports the outcome of a task.
+TERMINAL_TYPE_NAMES = frozenset(cls.__name__ for cls in TERMINAL)
 
 
 @dataclass(frozen=True)

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 from airflow_handoff.wire.frames import FrameDecoder, FrameViolation, decode_payload, encode_frame
 from airflow_handoff.wire.limits import Limits
 from airflow_handoff.wire.messages import InvalidMessage, parse_response
-from airflow_handoff.wire.requests import TERMINAL
 from airflow_handoff.wire.responses import ErrorResponse, StartupDetails
 from airflow_handoff.wire.states import (
     DEFAULT_LIMITS,
@@ -57,8 +57,6 @@ class ReplyReceived:
     body: dict[str, Any] | None = field(default=None, repr=False)
 
 
-_TERMINAL_NAMES = frozenset(cls.__name__ for cls in TERMINAL)
-
 TaskEvent = Started | ReplyReceived | Violation
 
 
@@ -93,7 +91,7 @@ class TaskSession:
         :raises UnencodableFrame: If the request cannot be encoded.
         """
         body = to_body(message)
-        is_terminal = body.get("type") in _TERMINAL_NAMES
+        is_terminal = body.get("type") in TERMINAL_TYPE_NAMES
         event = Input.TERMINAL if is_terminal else Input.REQUEST
         next_state = self._get_next_state(event)
         content: list[Any] = [self._next_request_id, body]

@@ -36,6 +36,7 @@ from airflow_handoff._airflow.supervisor.replies import (
 )
 from airflow_handoff._schema.keys import bypasses_xcom_backend
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT, HAS_RAW_NEXT_KWARGS
+from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
 
 __all__ = ["TaskBridge", "amend_terminal_message", "build_startup_details", "deserialize_value"]
 
@@ -302,16 +303,11 @@ class _TerminalMessageInterceptor:
         return getattr(self._channel, name)
 
     def send(self, msg: BaseModel, *args: Any, **kwargs: Any) -> Any:
-        if type(msg).__name__ in _TERMINAL_TYPES and getattr(_runner, "SUPERVISOR_COMMS", None) is self:
+        if type(msg).__name__ in TERMINAL_TYPE_NAMES and getattr(_runner, "SUPERVISOR_COMMS", None) is self:
             _runner.SUPERVISOR_COMMS = self._channel
         if type(msg).__name__ == self._message_type:
             msg = self._amend_message(msg)
         return self._channel.send(msg, *args, **kwargs)
-
-
-_TERMINAL_TYPES = frozenset(
-    {"SucceedTask", "TaskState", "RetryTask", "RescheduleTask", "DeferTask", "AwaitInputTask"}
-)
 
 
 def amend_terminal_message(body: Mapping[str, Any]) -> None:

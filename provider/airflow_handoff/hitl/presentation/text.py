@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from airflow_handoff._text import capitalize_first
+
 #: Markdown syntax, including the autolinks and formulas of the Airflow UI. Underscores inside a word are
 #: literal, so most task IDs need no escaping.
 _SYNTAX = re.compile(r"(?<=[^\W_])_+(?=[^\W_])|([\\`*_\[\]<>~|$]|&(?! )|:(?=//)|(?<=www)\.)", re.IGNORECASE)
@@ -71,7 +73,7 @@ def truncate_at_word(text: str, max_chars: int) -> str:
 def humanize_name(name: str) -> str:
     """Convert a field name to a label: ``cost_center`` becomes ``Cost center``."""
     words = name.replace("_", " ").strip() or name
-    return f"{words[:1].upper()}{words[1:]}"
+    return capitalize_first(words)
 
 
 def describe_run_trigger(name: str | None, run_type: str | None) -> str:

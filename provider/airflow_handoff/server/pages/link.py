@@ -20,6 +20,7 @@ from starlette.datastructures import QueryParams
 
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.delivery.token import InvalidLink, LinkClaim
 from airflow_handoff.hitl.question import APPROVE, COMMENT, REJECT
 from airflow_handoff.hitl.state import RequestState
@@ -35,7 +36,7 @@ from airflow_handoff.server.pages.status import read_closure_reason, read_status
 from airflow_handoff.server.scope import HIDDEN_QUERY_KEY
 from airflow_handoff.server.services import signing
 from airflow_handoff.server.services.answers.answer import MAX_VOTE_ATTEMPTS, AnswerService
-from airflow_handoff.server.services.answers.validation import Submission, capitalize_first
+from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent

@@ -16,6 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from airflow_handoff._airflow.slack import get_client_and_workspaces
 from airflow_handoff._schema import keys
 from airflow_handoff._store import records
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.compat import secrets
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.comments import choose_comment_box
@@ -29,7 +30,6 @@ from airflow_handoff.server.pages.request.receipt import describe_answer
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
 from airflow_handoff.server.services.answers.validation import (
     Submission,
-    capitalize_first,
     evaluate_answer,
     find_restriction,
     require_answerable,

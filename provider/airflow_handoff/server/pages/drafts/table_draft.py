@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.presentation.text import reveal_invisible
 from airflow_handoff.hitl.tables.review import Patch, Review
@@ -307,7 +308,7 @@ class Draft:
                         for _, text in find_input_errors(review.build_cell_field(key, column), value, formats)
                     ]
                 if messages:
-                    errors[key, column] = messages[0][:1].upper() + messages[0][1:]
+                    errors[key, column] = capitalize_first(messages[0])
                 else:
                     changes.setdefault(key, {})[column] = value
         included = set(self.included)

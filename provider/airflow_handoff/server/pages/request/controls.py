@@ -14,6 +14,7 @@ from typing import Any
 from msgspec import UNSET
 from starlette.datastructures import QueryParams
 
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.fields import FieldType, Formats, InvalidInput, Path, resolve_field_type
 from airflow_handoff.hitl.fields.alignment import align_items
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
@@ -532,7 +533,7 @@ class Form:
                 continue
             errors = list(find_input_errors(self.fields[name], value, self.formats))
             for path, message in errors:
-                control.find_control(path).errors.append(message[:1].upper() + message[1:])
+                control.find_control(path).errors.append(capitalize_first(message))
             if not errors:
                 valid_values[name] = value
         return valid_values

@@ -15,6 +15,7 @@ from airflow_handoff._airflow import apiserver
 from airflow_handoff._airflow.assignees import flag_inactive_assignee_lists
 from airflow_handoff._schema import entries
 from airflow_handoff._store import records
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.approvers import join_with_and, list_assignees_and_delegates
 from airflow_handoff.hitl.comments import choose_comment_box
 from airflow_handoff.hitl.delivery import links
@@ -48,7 +49,7 @@ from airflow_handoff.server.pages.table.grid import Grid
 from airflow_handoff.server.services import quorum
 from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService, NotSavedYet
-from airflow_handoff.server.services.answers.validation import capitalize_first, find_restriction
+from airflow_handoff.server.services.answers.validation import find_restriction
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest

@@ -9,6 +9,7 @@ from typing import Any
 
 from msgspec import UNSET
 
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl.fields import Formats
 from airflow_handoff.hitl.fields.base import Choice, dump_sorted_json
 from airflow_handoff.hitl.fields.numbers import format_count, format_row_count
@@ -198,7 +199,7 @@ class BulkEditor:
                     )
                 ]
             if errors:
-                raise BulkActionError(f"{review.labels[column]}: {errors[0][:1].upper()}{errors[0][1:]}.")
+                raise BulkActionError(f"{review.labels[column]}: {capitalize_first(errors[0])}.")
             valid_values.add(dump_sorted_json(value))
             parsed_values[cache_key] = value
             return value

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
 from airflow_handoff._store import audit_log
+from airflow_handoff._text import capitalize_first
 from airflow_handoff.hitl import PATCH_FIELDS
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates
 from airflow_handoff.hitl.delivery.links import build_required_actions_url
@@ -225,11 +226,6 @@ def _validate_against_row(request: StoredRequest, submission: Submission) -> Non
         reasons = list(islice(schema_errors, MAX_REASONS))
     if reasons:
         raise ApiError(400, " ".join(reasons), reasons=reasons, allowed=describe_allowed_answers(question))
-
-
-def capitalize_first(text: str) -> str:
-    """Capitalize a reason."""
-    return f"{text[:1].upper()}{text[1:]}"
 
 
 def require_pending(request: StoredRequest) -> None:
