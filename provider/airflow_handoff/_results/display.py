@@ -123,16 +123,38 @@ def infer_schema(values: Sequence[Any]) -> dict[str, Any]:
     if not classes:
         return {}
     if any(issubclass(cls, RootModel) for cls in classes):
-        return infer_schema([value.root if isinstance(value, RootModel) else value for value in values])
+        return infer_schema(_unwrap_root_models(values))
     non_null = [value for value in values if value is not None]
     if all(map(is_frame, non_null)):
-        from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
-
-        return infer_schema([list_shown_rows(frame) for frame in non_null])
+        return _infer_frame_schema(non_null)
     if all(issubclass(cls, _COLLECTIONS) for cls in classes):
-        return {"type": "array", "items": infer_schema([item for value in non_null for item in value])}
-    if all(issubclass(cls, BaseModel | Mapping) or dataclasses.is_dataclass(cls) for cls in classes):
+        return _infer_array_schema(non_null)
+    if all(map(_is_record_class, classes)):
         return _infer_record_schema(non_null)
+    return _infer_scalar_schema(classes)
+
+
+def _unwrap_root_models(values: Sequence[Any]) -> list[Any]:
+    return [value.root if isinstance(value, RootModel) else value for value in values]
+
+
+def _is_record_class(cls: type) -> bool:
+    return issubclass(cls, BaseModel | Mapping) or dataclasses.is_dataclass(cls)
+
+
+def _infer_frame_schema(frames: Sequence[Any]) -> dict[str, Any]:
+    from airflow_handoff._results.frame_columns import list_shown_rows  # It imports pandas.
+
+    return infer_schema([list_shown_rows(frame) for frame in frames])
+
+
+def _infer_array_schema(collections: Sequence[Any]) -> dict[str, Any]:
+    items = [item for collection in collections for item in collection]
+    return {"type": "array", "items": infer_schema(items)}
+
+
+def _infer_scalar_schema(classes: set[type]) -> dict[str, Any]:
+    """Return the schema of the one formatted type, such as a date, that *classes* have besides numbers."""
     types = {find_column_type(cls) for cls in classes - {int, float}}
     common_type = types.pop() if len(types) == 1 else None
     return common_type.schema if common_type and common_type.format else {}

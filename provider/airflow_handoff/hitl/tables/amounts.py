@@ -65,25 +65,37 @@ class _Planner:
 
     def build_plan(self) -> SumPlan:
         table = self._table
-        if table.sum_columns:
-            names = [name for name in table.sum_columns if name in self._review.columns]
-        else:
-            names = [name for name in self._review.columns if self._is_amount(name)]
-        currency_columns = self._currency_columns
-        if table.sum_by in currency_columns and len(names) == 1:
-            currency_columns = [table.sum_by]
+        names = self._list_amount_names()
+        currency_columns = self._select_currency_columns(names)
         amounts = tuple(self._describe_column(name, currency_columns) for name in names)
 
         is_requested = bool(table.sum_columns or table.sum_by)
         is_automatic = bool(table.key_columns) and len(currency_columns) < 2
         if table.sum_columns == () or not (is_requested or is_automatic):
             return SumPlan(amounts, summed=(), withheld={})
-        problems = {column.name: problem for column in amounts if (problem := self._find_problem(column))}
-        if self._rows and not amounts and table.sum_by:
-            problems[table.sum_by] = 'no column is clearly an amount, and the Dag sets no "sum_columns"'
+        problems = self._collect_problems(amounts)
         summed = tuple(column for column in amounts if column.name not in problems)
         withheld = problems if is_requested else {}
         return SumPlan(amounts, summed, withheld)
+
+    def _list_amount_names(self) -> list[str]:
+        if self._table.sum_columns:
+            return [name for name in self._table.sum_columns if name in self._review.columns]
+        return [name for name in self._review.columns if self._is_amount(name)]
+
+    def _select_currency_columns(self, amount_names: Sequence[str]) -> list[str]:
+        """Return the columns that may be currencies. For a single amount, ``sum_by`` can choose one."""
+        sum_by = self._table.sum_by
+        if sum_by in self._currency_columns and len(amount_names) == 1:
+            return [sum_by]
+        return self._currency_columns
+
+    def _collect_problems(self, amounts: Sequence[AmountColumn]) -> dict[str, str]:
+        """Return why sums cannot be shown, by column."""
+        problems = {column.name: problem for column in amounts if (problem := self._find_problem(column))}
+        if self._rows and not amounts and self._table.sum_by:
+            problems[self._table.sum_by] = 'no column is clearly an amount, and the Dag sets no "sum_columns"'
+        return problems
 
     def _list_cells(self, name: str) -> list[Any]:
         return [value for row in self._rows if not is_blank(value := row.get(name))]

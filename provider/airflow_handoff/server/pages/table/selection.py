@@ -32,27 +32,15 @@ class RowSelection:
         self.formats = formats
         self.subsets = _build_subsets(rows, invalid_keys)
         action, _, argument = form_data.get("go", "").partition(":")
-        self.sort = form_data.get("sort", "")
-        if action == "sort":
-            self.sort = f"-{argument}" if self.sort == argument else argument
-        subset = argument if action == "filter" else form_data.get("filter", "")
+        self.sort = _choose_sort(form_data.get("sort", ""), action, argument)
         shows_errors = bool(invalid_keys) and not action and "download" not in form_data
-        if shows_errors:
-            subset = "errors"
-        elif action == "row":
-            subset = "all"
-        # One click on All leaves the current subset. A second click also removes the search and filters.
-        was_showing_all = form_data.get("filter") == "all"
-        shows_all = action == "filter" and subset == "all" and was_showing_all
-        if action in ("row", "clear") or shows_errors or shows_all:
-            form_data = forms.FormData()
+        subset = "errors" if shows_errors else _choose_subset(form_data.get("filter", ""), action, argument)
         self.subset = subset if subset in self.subsets else next(iter(self.subsets))
+        if shows_errors or _clears_search_and_filters(form_data, action, argument):
+            form_data = forms.FormData()
         self.query = form_data.get("q", "").strip()[:_MAX_QUERY_CHARS]
-        self.filters: dict[str, ColumnFilter] = {}
-        for number, name in enumerate(rows.review.columns):
-            is_removed = action == "unfilter" and argument == str(number)
-            filter_data = forms.FormData() if is_removed else form_data
-            self.filters[name] = ColumnFilter.from_form_data(rows.index, name, number, formats, filter_data)
+        removed_number = argument if action == "unfilter" else None
+        self.filters = _read_filters(rows, formats, form_data, removed_number)
         self.active_filters = [
             column_filter for column_filter in self.filters.values() if column_filter.is_active
         ]
@@ -122,6 +110,39 @@ def list_selection_fields(form_data: forms.FormData) -> list[tuple[str, str]]:
     return [
         (name, text) for name, text in form_data.items() if text and (name in names or name.startswith("f-"))
     ]
+
+
+def _choose_sort(current_sort: str, action: str, argument: str) -> str:
+    """Return the order after a button was pressed. A second click on a column reverses it."""
+    if action != "sort":
+        return current_sort
+    return f"-{argument}" if current_sort == argument else argument
+
+
+def _choose_subset(current_subset: str, action: str, argument: str) -> str:
+    if action == "filter":
+        return argument
+    if action == "row":
+        return "all"
+    return current_subset
+
+
+def _clears_search_and_filters(form_data: forms.FormData, action: str, argument: str) -> bool:
+    if action == "filter":
+        # One click on All leaves the current subset. A second click also removes the search and filters.
+        return argument == "all" and form_data.get("filter") == "all"
+    return action in ("row", "clear")
+
+
+def _read_filters(
+    rows: PatchedRows, formats: Formats, form_data: forms.FormData, removed_number: str | None
+) -> dict[str, ColumnFilter]:
+    """Return the filter of each column. That of the column at *removed_number* is empty."""
+    filters = {}
+    for number, name in enumerate(rows.review.columns):
+        filter_data = forms.FormData() if str(number) == removed_number else form_data
+        filters[name] = ColumnFilter.from_form_data(rows.index, name, number, formats, filter_data)
+    return filters
 
 
 def _build_subsets(rows: PatchedRows, invalid_keys: Collection[str]) -> dict[str, Sequence[int]]:
