@@ -6,6 +6,6 @@
 4. ``services/answers/answer.py`` coordinates this, delays an early answer, stores it and resumes the task.
 5. ``services/audit/`` and ``services/telemetry.py`` record it.
 
-``services/lists/`` lists requests, and ``services/users/delegations.py`` changes their assignees.
+``services/lists/`` lists requests, and ``services/users/`` also delegates and reassigns them.
 ``middleware/`` wraps Airflow's own endpoints.
 """

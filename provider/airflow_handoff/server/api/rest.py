@@ -33,7 +33,8 @@ from airflow_handoff.server.services.audit import decisions, reading
 from airflow_handoff.server.services.lists import listing, runs
 from airflow_handoff.server.services.lists.runs import RequestPath, RunPath
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.users import delegations
+from airflow_handoff.server.services.users import delegations, link_revocation, reassignments
+from airflow_handoff.server.services.users.respondents import can_verify_user
 from airflow_handoff.server.slack import endpoint as slack
 
 if TYPE_CHECKING:
@@ -328,8 +329,8 @@ def hand_over(
 ) -> models.HandedOver:
     """Reassign a request to another user."""
     request = StoredRequest.load(TaskKey(dag_id, run_id, task_id, map_index, iteration))
-    reassignment = delegations.reassign_request(request, user, body.delegator, body.receiver, body.note)
-    is_verified = delegations.can_verify_user(reassignment.receiver)
+    reassignment = reassignments.reassign_request(request, user, body.delegator, body.receiver, body.note)
+    is_verified = can_verify_user(reassignment.receiver)
     return models.HandedOver(
         **{"from": reassignment.delegator, "to": reassignment.receiver, "checked": is_verified}
     )
@@ -370,7 +371,7 @@ def delegate(user: User, body: models.NewDelegation) -> models.DelegationMade:
     delegation, updated_count = delegations.create_delegation(
         user, body.delegator, body.receiver, body.until, body.start
     )
-    is_verified = delegations.can_verify_user(delegation.receiver)
+    is_verified = can_verify_user(delegation.receiver)
     return models.DelegationMade(
         delegation=_to_api_delegation(delegation), open_requests=updated_count, checked=is_verified
     )
@@ -387,7 +388,7 @@ def end_delegation(user: User, body: models.EndedDelegation) -> models.Delegatio
 @router.post("/links/end", responses=_PROBLEMS, dependencies=[JSON_ONLY])
 def end_links(user: User, body: models.WhoseLinks) -> models.LinksEnded:
     """Revoke all existing signed links of a user. Links created later are valid."""
-    ended_at, pending_count = delegations.revoke_links(user, body.person)
+    ended_at, pending_count = link_revocation.revoke_links(user, body.person)
     return models.LinksEnded(person=body.person, ended_at=ended_at, open_requests=pending_count)
 
 

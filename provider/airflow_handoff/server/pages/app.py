@@ -36,7 +36,8 @@ from airflow_handoff.server.services.answers import withdrawal
 from airflow_handoff.server.services.answers.answer import AnswerService
 from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.request import StoredRequest
-from airflow_handoff.server.services.users import delegations
+from airflow_handoff.server.services.users import reassignments
+from airflow_handoff.server.services.users.respondents import can_verify_user
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -153,10 +154,10 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
         if not receiver:
             raise ApiError(409, "Enter the user to reassign this request to.")
         # Only users who may reassign are allowed to search the accounts.
-        if any(await run_in_threadpool(delegations.list_reassignable_assignees, stored_request, user)):
+        if any(await run_in_threadpool(reassignments.list_reassignable_assignees, stored_request, user)):
             receiver = await run_in_threadpool(users.resolve_username, receiver)
         await run_in_threadpool(
-            delegations.reassign_request,
+            reassignments.reassign_request,
             stored_request,
             user,
             form_data.get("from"),
@@ -173,7 +174,7 @@ async def submit_reassignment(request: Request, task_key: TaskKeyParam, user: Us
             error=ApiError(409, error.detail),
             reassignment=dict(form_data),
         )
-    is_verified = await run_in_threadpool(delegations.can_verify_user, receiver)
+    is_verified = await run_in_threadpool(can_verify_user, receiver)
     caveat = ""
     if not is_verified:
         caveat = "Airflow cannot verify this username, so check its spelling."

@@ -22,6 +22,7 @@ from airflow_handoff.server.pages.localization import (
     read_submitted_formats,
 )
 from airflow_handoff.server.services.users import delegations
+from airflow_handoff.server.services.users.respondents import can_verify_user
 
 if TYPE_CHECKING:
     from airflow_handoff._store.airflow_types import BaseUser
@@ -74,7 +75,7 @@ def _create_delegation(user: BaseUser, form_data: forms.FormData) -> str:
     text = ""
     if pending_count:
         text = f"It applies to {format_count_with_noun(pending_count, 'pending request')}."
-    if not delegations.can_verify_user(delegation.receiver):
+    if not can_verify_user(delegation.receiver):
         text += " Airflow cannot verify this username, so check its spelling."
     return forms.build_notice_query(user, f"Delegation to {delegation.receiver} saved.", text)
 

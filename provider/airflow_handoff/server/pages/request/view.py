@@ -54,7 +54,7 @@ from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.lists.runs import read_outcomes
 from airflow_handoff.server.services.request import RequestStatus, StoredRequest
 from airflow_handoff.server.services.tasks import superseding
-from airflow_handoff.server.services.users import delegations
+from airflow_handoff.server.services.users import reassignments
 from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import SignedUser, to_respondent
 
@@ -500,7 +500,7 @@ def build_account_content(page: dict[str, Any], user: BaseUser) -> dict[str, Any
     if record.region and record.iteration:
         query = f"?{urlencode(record.region.query)}"
     conf = records.read_run_conf(record.dag_id, record.run_id)
-    own_assignments, other_assignments = delegations.list_reassignable_assignees(request, user)
+    own_assignments, other_assignments = reassignments.list_reassignable_assignees(request, user)
     plain_conf = to_jsonable_python(conf, fallback=str)
     return {
         **account_content,

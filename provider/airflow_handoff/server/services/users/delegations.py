@@ -1,4 +1,4 @@
-"""Delegations, reassignments and link revocation.
+"""Create, list and end delegations.
 
 Airflow authorizes answers by the assignees in the HITL row, so a delegation updates the rows of pending
 requests. For later requests, the task reads the delegations Variable itself.
@@ -19,7 +19,6 @@ from airflow_handoff._store.records import RequestRecord
 from airflow_handoff.hitl import delegation
 from airflow_handoff.hitl.approvers import list_assignees_and_delegates, map_voters_to_delegators
 from airflow_handoff.hitl.delegation import DelegationGrant
-from airflow_handoff.hitl.delivery import revocations
 from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.hitl.state import NOTIFY_KEY, Delegation, RequestState
 from airflow_handoff.server.errors import ApiError
@@ -28,15 +27,13 @@ from airflow_handoff.server.services.answers.answer import (
     RUNNING_WAIT_SECONDS,
     resume_without_answer,
 )
-from airflow_handoff.server.services.answers.validation import require_pending
-from airflow_handoff.server.services.request import RequestStatus, StoredRequest
+from airflow_handoff.server.services.request import StoredRequest
 from airflow_handoff.server.services.users import first_logins, identity
-from airflow_handoff.server.services.users.access import Viewer
 from airflow_handoff.server.services.users.identity import to_respondent
+from airflow_handoff.server.services.users.permissions import may_answer, require_self_or_variable_editor
 from airflow_handoff.server.services.users.respondents import (
     drop_delegations_of_deleted_accounts,
     find_unknown_users,
-    refresh_delegations_and_requester,
 )
 
 if TYPE_CHECKING:
@@ -84,9 +81,9 @@ def create_delegation(
     if receiver in (delegator, delegator_id):
         raise ApiError(400, f"{receiver} cannot delegate to themselves. Choose another user.")
     delegator_account = user if delegator_id else identity.find_account(Respondent.from_value(delegator))
-    if not _may_answer(delegator_account, dag_id=None):
+    if not may_answer(delegator_account, dag_id=None):
         raise ApiError(403, f"{delegator} may not answer requests, and so cannot delegate.")
-    if not _may_answer(identity.find_account(receiving_user), dag_id=None):
+    if not may_answer(identity.find_account(receiving_user), dag_id=None):
         raise ApiError(400, f"{receiver} may not answer requests. Choose another user.")
     email = accounts.get_trusted_email(delegator_account) or None
     first_logins.record_accounts([delegator, receiver])
@@ -157,7 +154,7 @@ def _notify_delegate(new_delegation: DelegationGrant, updated_records: Sequence[
         return request_state.deadline or delegation.NO_EXPIRY, request_state.asked_at or now
 
     for state, ti_id in sorted(pending_requests, key=get_urgency):
-        if _notify_assignees(state, ti_id, note):
+        if notify_assignees(state, ti_id, note):
             return
 
 
@@ -194,83 +191,7 @@ def end_delegation(
     return len(_update_delegations(to_respondent(user), remove_delegation, details))
 
 
-def list_reassignable_assignees(
-    request: StoredRequest, user: BaseUser
-) -> tuple[list[Respondent], list[Respondent]]:
-    """Return the assignments that *user* may reassign, as their own and those of other users.
-
-    Reassigning another user, even a deactivated one, requires permission to edit Variables, which also allows
-    creating any delegation.
-    """
-    access = Viewer(user).check_access(request)
-    if (state := access.request.state) is None or request.status is not RequestStatus.OPEN:
-        return [], []
-    assignees = state.question.assigned_users
-    if access.denial is not None:
-        own_assignments = []
-    elif access.on_behalf_of:
-        own_assignments = [access.on_behalf_of]
-    else:
-        own_assignments = [assignee for assignee in assignees if access.respondent.is_same_as(assignee)]
-    if not apiserver.may_edit_variable(user, delegation.VARIABLE, request.record.dag_id):
-        return own_assignments, []
-    return own_assignments, [assignee for assignee in assignees if assignee not in own_assignments]
-
-
-def reassign_request(
-    request: StoredRequest, user: BaseUser, delegator: str | None, receiver: str, note: str
-) -> Delegation:
-    """Reassign a request from *delegator*, which defaults to the caller, to *receiver*.
-
-    This applies to all of the task's requests in this Dag run, until *delegator* is reassigned again.
-    """
-    require_pending(request)
-    receiver = identity.normalize_username(receiver)
-    state = request.state
-    record = request.record
-    caller = to_respondent(user)
-    new_assignee = Respondent.from_value(receiver)
-    if state is None or not state.question.assigned_users:
-        raise ApiError(
-            409, "This request has no assignees. Any user with permission on the Dag can answer it."
-        )
-    own_assignments, other_assignments = list_reassignable_assignees(request, user)
-    candidates = own_assignments
-    if delegator:
-        candidates = [
-            assignee for assignee in (*own_assignments, *other_assignments) if delegator in assignee.known_by
-        ]
-    if not candidates:
-        names = ", ".join(assignee.name for assignee in state.question.assigned_users)
-        raise ApiError(
-            403,
-            f"Assignees ({names}) can reassign only their own assignment. Reassigning another "
-            "user requires permission to edit Variables.",
-        )
-    assignee = candidates[0]
-    current_state = refresh_delegations_and_requester(request, user).state or state
-    if objection := _find_reassignment_problem(current_state, record.dag_id, new_assignee):
-        raise ApiError(400, objection)
-    reassignment = Delegation(delegator=assignee.id, receiver=receiver, until=delegation.NO_EXPIRY)
-    reassignments = (
-        *(earlier for earlier in state.reassignments if earlier.delegator != assignee.id),
-        reassignment,
-    )
-    users = list_assignees_and_delegates(
-        state.model_copy(update={"reassignments": reassignments}), datetime.now(timezone.utc)
-    )
-    kwargs = RequestState.amend_kwargs(record.next_kwargs, reassignments=reassignments)
-    detail = f"{new_assignee.name} for {assignee.name}, reassigned by {caller.name}"
-    details = entries.Reassigned(detail=detail, note=note, delegator=assignee.id, receiver=receiver)
-    assignees = [assignee.model_dump() for assignee in users]
-    was_stored = answers.store_assignees(record, kwargs, assignees, caller.name, details)
-    if not was_stored:
-        raise ApiError(409, "This request has changed. Reload it and try again.")
-    _notify_assignees(state, record.ti_id, note)
-    return reassignment
-
-
-def _notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
+def notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
     """Resume the task to notify new assignees, if it has sent notifications before. Return whether it was.
 
     Notifiers are Dag code, so they must run in the task.
@@ -281,36 +202,9 @@ def _notify_assignees(state: RequestState, ti_id: str, note: str) -> bool:
     return resume_without_answer(ti_id, event)
 
 
-def can_verify_user(name: str) -> bool:
-    """Return whether the auth manager supports checking that a user exists."""
-    return find_unknown_users([Respondent.from_value(name)]) is not None
-
-
-def _find_reassignment_problem(state: RequestState, dag_id: str, user: Respondent) -> str | None:
-    """Return why the request cannot be reassigned to *user*, or ``None``."""
-    if user.is_one_of(state.question.assigned_users):
-        return f"{user.name} is already assigned. Choose another user."
-    if find_unknown_users([user]):
-        return f"Unknown user {user.name}. Check the username."
-    if state.policy and (reason := state.policy.excludes(user)):
-        return reason
-    if not _may_answer(identity.find_account(user), dag_id):
-        return f"{user.name} may not answer requests of the Dag {dag_id}. Choose another user."
-    return None
-
-
 def may_delegate(user: BaseUser) -> bool:
     """Return whether *user* may answer the requests of any Dag, and so has something to delegate."""
-    return _may_answer(user, dag_id=None)
-
-
-def _may_answer(account: BaseUser | None, dag_id: str | None) -> bool:
-    """Return whether an account may answer requests of a Dag (or any Dag). True if it is unknown."""
-    if account is None:
-        return True
-    if dag_id is None:
-        return apiserver.may_access_in_any_team(account, "PUT", "HITL_DETAIL")
-    return apiserver.may_access(account, "PUT", "HITL_DETAIL", dag_id)
+    return may_answer(user, dag_id=None)
 
 
 def _resolve_delegator(user: BaseUser, delegator: str | None) -> tuple[str, str | None]:
@@ -321,14 +215,8 @@ def _resolve_delegator(user: BaseUser, delegator: str | None) -> tuple[str, str 
     if not delegator or delegator in approver.known_by:
         name = approver.name if approver.name in approver.known_by else approver.id
         return name, approver.id
-    _require_self_or_variable_editor(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
+    require_self_or_variable_editor(user, delegator, delegation.VARIABLE, f"delegate for {delegator}")
     return delegator, None
-
-
-def _require_self_or_variable_editor(user: BaseUser, approver: str, variable_name: str, action: str) -> None:
-    """Require that the caller is *approver* or has permission to edit Variables."""
-    if approver not in to_respondent(user).known_by and not apiserver.may_edit_variable(user, variable_name):
-        raise ApiError(403, f"Only {approver}, or a user with permission to edit Variables, can {action}.")
 
 
 def _describe_delegations(delegations: Sequence[Delegation]) -> str:
@@ -338,29 +226,6 @@ def _describe_delegations(delegations: Sequence[Delegation]) -> str:
     if not descriptions:
         return "No active delegations."
     return f"Active delegations: {', '.join(descriptions)}."
-
-
-def revoke_links(user: BaseUser, approver: str) -> tuple[datetime, int]:
-    """Revoke all existing links of *approver*, given by ID or name.
-
-    :returns: The revocation time, and the number of pending requests with signed links assigned to the user.
-    """
-    caller = to_respondent(user)
-    now = datetime.now(timezone.utc)
-    _require_self_or_variable_editor(user, approver, revocations.VARIABLE, f"revoke the links of {approver}")
-    entry = audit_log.build_entry(
-        entries.LinksRevoked(person=approver, ended=now), about=None, owner=caller.name
-    )
-    variables.update_variable(
-        revocations.VARIABLE,
-        lambda variable_value: revocations.add_revocation(variable_value, approver, now),
-        entry,
-    )
-    states = (
-        StoredRequest.from_record_ignoring_errors(record).state
-        for record in answers.iter_pending_requests([approver])
-    )
-    return now, sum(state.signed_links for state in states if state)
 
 
 def _update_delegations(

@@ -98,6 +98,11 @@ def find_unknown_users(assignees: Iterable[Respondent]) -> tuple[Respondent, ...
     return tuple(user for user in assignees if not {user.id, user.name} & users)
 
 
+def can_verify_user(name: str) -> bool:
+    """Return whether the auth manager supports checking that a user exists."""
+    return find_unknown_users([Respondent.from_value(name)]) is not None
+
+
 def describe_unknown_user(user: Respondent) -> str:
     """Return the warning about an unknown assignee."""
     label = user.id if user.id == user.name else f"{user.id} or {user.name}"
