@@ -2,6 +2,8 @@
 
 These are drop-in replacements for ``airflow.providers.standard.operators.hitl``, with the same arguments and
 result keys. All additional arguments are optional.
+
+The classes must stay in this module, because serialized Dags store its name and the API server compares it.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.hitl")
 
-from airflow.sdk import BaseOperator, BaseOperatorLink, Param
+from airflow.sdk import BaseOperator, BaseOperatorLink
 
 from airflow_handoff._request import (
     arguments,
@@ -36,12 +38,11 @@ from airflow_handoff._request.outcomes import (
 from airflow_handoff._schema import keys
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.compat.errors import AirflowProviderDeprecationWarning
-from airflow_handoff.compat.params import list_inherited_params, raise_invalid_value
+from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
 from airflow_handoff.compat.suspension import find_delivery_error
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.business_hours import BusinessHours
-from airflow_handoff.hitl.delivery.links import build_required_actions_url
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import (
     COMMENT_MODES,
@@ -54,13 +55,13 @@ from airflow_handoff.hitl.policy import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question
-from airflow_handoff.hitl.values import describe_schema_errors
-from airflow_handoff.operators import attributes, mapping, overrides, rendering
+from airflow_handoff.operators import attributes, branches, forms, mapping, overrides, rendering
 from airflow_handoff.operators.attributes import PolicyArguments, PolicyAttribute
 from airflow_handoff.operators.execution import Execution
 from airflow_handoff.operators.mapping import UNKNOWN, get_argument, iter_instance_arguments
-from airflow_handoff.operators.pagelink import AnswerPageLink, configured_base_url
-from airflow_handoff.operators.summary import ApprovalSummaryOperator
+from airflow_handoff.operators.pagelink import AnswerPageLink
+from airflow_handoff.operators.prefilled_links import build_prefilled_link
+from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -68,7 +69,7 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
-    from airflow_handoff.compat.structure import MappedOperator, Operator, RuntimeTaskInstanceProtocol
+    from airflow_handoff.compat.structure import MappedOperator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.state import RequestKind, RequestState
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
@@ -330,12 +331,7 @@ class HITLOperator(BaseOperator):
 
     def _withhold_templated_params(self, task_param_names: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
-        self._templated_param_names = [
-            field.name
-            for field in self.form.values()
-            if isinstance(field.value, arguments.PartialTemplate)
-            or (field.name in task_param_names and arguments.is_template(field.value))
-        ]
+        self._templated_param_names = forms.list_templated_fields(self.form, task_param_names)
         for name in self._templated_param_names:
             # The template may refer to the Dag run's param of the same name.
             del self.params[name]
@@ -602,8 +598,7 @@ class HITLOperator(BaseOperator):
 
     def _store_values(self, values: Mapping[str, Any]) -> None:
         """Store the answer in ``params`` for subclasses and callbacks, as the standard operators do."""
-        current_params = {name: self.params.get_param(name) for name in self.params}
-        self.params = ParamsDict(current_params | {name: Param(value) for name, value in values.items()})
+        self.params = forms.merge_values(self.params, values)
 
     def post_execute(self, context: Any, result: Any = None) -> None:
         """Record that nothing is excluded if a subclass finished without Handoff's outcome."""
@@ -700,14 +695,7 @@ class HITLOperator(BaseOperator):
         :raises ValueError: If the answer is invalid. The request is reopened.
         :raises ParamValidationError: If a value does not match its field's schema.
         """
-        values = {name: value for name, value in params_input.items() if name != COMMENT or name in self.form}
-        undeclared = set(list_inherited_params(self.get_dag())) - set(self.form)
-        if self.form and values and set(values) - undeclared != set(self.form):
-            defaults = {name: field.value for name, field in self.form.items()}
-            raise ValueError(f"params_input {values} does not match params {defaults}")
-        for name in values.keys() & self.form.keys():
-            for reason in describe_schema_errors(self.form[name], values[name]):
-                raise_invalid_value(name, self.form[name].schema, values[name], reason)
+        forms.validate_values(self.form, params_input, list_inherited_params(self.get_dag()))
 
     def process_trigger_event_error(self, event: dict[str, Any]) -> None:
         """Raise the exception for an error event. Override this to raise a different one.
@@ -733,15 +721,7 @@ class HITLOperator(BaseOperator):
         return self._build_row_params()
 
     def _build_row_params(self) -> dict[str, dict[str, Any]]:
-        row = {
-            name: {
-                "value": field.value,
-                "description": field.description,
-                "schema": arguments.adapt_schema_for_airflow_ui(field),
-                "source": "task",
-            }
-            for name, field in self.form.items()
-        }
+        row = forms.serialize_fields(self.form)
         if self.comment:
             row.setdefault(COMMENT, arguments.build_comment_field(self._get_comment_mode()))
         return row
@@ -777,21 +757,7 @@ class HITLOperator(BaseOperator):
         :raises ValueError: If an option or field is unknown, or there is no base URL.
         """
         fields = {**(params_input or {}), **(params_inputs or {})}
-        chosen = [options] if isinstance(options, str) else list(options or ())
-        if unknown := [option for option in chosen if option not in self.options]:
-            raise ValueError(f"options {unknown!r} are not valid options. Expected: {list(self.options)!r}.")
-        if unknown := [name for name in fields if name not in self.serialized_params]:
-            raise ValueError(f"params {unknown!r} are not valid params. Expected: {list(self.form)!r}.")
-        return build_required_actions_url(
-            base_url or configured_base_url(),
-            dag_id=task_instance.dag_id,
-            run_id=task_instance.run_id,
-            task_id=task_instance.task_id,
-            map_index=-1 if task_instance.map_index is None else task_instance.map_index,
-            options=chosen,
-            params_input=fields,
-            region=comms.build_region_params(task_instance),
-        )
+        return build_prefilled_link(self, task_instance, base_url, options, fields)
 
     @staticmethod
     def generate_link_to_ui_from_context(
@@ -883,14 +849,6 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         with self._allow_skipping():
             return super().execute_complete(context=context, event=event, **kept)
 
-    def _drop_summarized_tasks(self, targets: Sequence[Operator]) -> list[Operator]:
-        """Exclude approval summaries and their downstream tasks, which the summary decides on."""
-        summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
-        summarized_ids = {task.task_id for task in summaries}
-        for task in summaries:
-            summarized_ids |= task.get_flat_relative_ids(upstream=False)
-        return [task for task in targets if task.task_id not in summarized_ids]
-
     @property
     def _fails_on_reject(self) -> bool:
         return not self._continues_on_reject and (
@@ -931,7 +889,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
             self.log.info("Following %s.", branch)
             targets = skipping.list_other_branches(self, branch)
         else:
-            targets = self._drop_summarized_tasks(dagchecks.list_skippable_tasks(self, all_levels=all_levels))
+            targets = drop_summarized_tasks(dagchecks.list_skippable_tasks(self, all_levels=all_levels))
         if not branch and self._is_overridden("skip", ApprovalOperator):
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             self.skip(ti=context["ti"], tasks=targets)
@@ -963,28 +921,27 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
     def _check_attributes(self) -> None:
         super()._check_attributes()
         # Its keys are not checked, because templated options need not include all of them.
-        _check_options_mapping(None, self.options_mapping)
+        branches.check_options_mapping(None, self.options_mapping)
 
     def validate_options_mapping(self) -> None:
         """Validate ``options_mapping``.
 
         :raises InvalidQuestion: If a key is not an option or a value is not a string.
         """
-        _check_options_mapping(self.options, self.options_mapping)
+        branches.check_options_mapping(self.options, self.options_mapping)
 
     @classmethod
     def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
         super()._check_arguments(operator_args)
-        _check_options_mapping(operator_args.get("options"), operator_args.get("options_mapping") or {})
+        branches.check_options_mapping(
+            operator_args.get("options"), operator_args.get("options_mapping") or {}
+        )
 
     @classmethod
     def _check_mapped_in_dag(cls, task: MappedOperator, instances: Sequence[Mapping[str, Any]]) -> None:
         super()._check_mapped_in_dag(task, instances)
         for operator_args in instances:
-            options = operator_args.get("options")
-            options_mapping = operator_args.get("options_mapping") or {}
-            if options is not None and arguments.is_literal(options) and isinstance(options_mapping, Mapping):
-                dagchecks.resolve_branch_targets(task, [options_mapping.get(name, name) for name in options])
+            branches.check_instance_targets(task, operator_args)
 
     def resolve_template_files(self) -> None:
         """Also check that each option matches a downstream task."""
@@ -1003,9 +960,7 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
             return super().execute_complete(context=context, event=event, **kept)
 
     def _resolve_branch_targets(self, options: Sequence[str]) -> dict[str, list[str]]:
-        return dagchecks.resolve_branch_targets(
-            self, [self.options_mapping.get(name, name) for name in options]
-        )
+        return branches.resolve_targets(self, options, self.options_mapping)
 
     def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         return "branched", None
@@ -1027,19 +982,6 @@ class HITLBranchOperator(HITLOperator, standard.BranchMixIn):
             return
         self.log.info("Following %s.", chosen)
         skipping.exclude_tasks(self, context, value, skipping.list_other_branches(self, chosen))
-
-
-def _check_options_mapping(options: Any, options_mapping: Any) -> None:
-    if not isinstance(options_mapping, Mapping):
-        return
-    are_options_known = options is not None and arguments.is_literal(options)
-    if are_options_known and (unknown := sorted(set(options_mapping) - set(options))):
-        raise InvalidQuestion(f"`options_mapping` contains keys that are not in `options`: {unknown}")
-    invalid_entries = {key: value for key, value in options_mapping.items() if not isinstance(value, str)}
-    if invalid_entries:
-        raise InvalidQuestion(
-            f"`options_mapping` values must be strings (task_ids).\nInvalid entries: {invalid_entries}"
-        )
 
 
 class HITLEntryOperator(HITLOperator):

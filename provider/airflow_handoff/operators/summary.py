@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from airflow.sdk import Context
     from typing_extensions import Unpack
 
+    from airflow_handoff.compat.structure import Operator
     from airflow_handoff.operators.keywords import OperatorArguments
 
 Require = Literal["any", "all", "majority"]
@@ -119,3 +120,12 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         if isinstance(self.require, int):
             return self.require
         return {"any": 1, "majority": total // 2 + 1, "all": total}[self.require]
+
+
+def drop_summarized_tasks(targets: Sequence[Operator]) -> list[Operator]:
+    """Exclude approval summaries and their downstream tasks, which the summary decides on."""
+    summaries = [task for task in targets if isinstance(task, ApprovalSummaryOperator)]
+    summarized_ids = {task.task_id for task in summaries}
+    for task in summaries:
+        summarized_ids |= task.get_flat_relative_ids(upstream=False)
+    return [task for task in targets if task.task_id not in summarized_ids]
