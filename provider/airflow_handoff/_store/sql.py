@@ -28,9 +28,33 @@ T = TypeVar("T")
 MYSQL_MAX_BYTES = 65_535
 _BORROWED_SESSION: ContextVar[Any] = ContextVar("airflow_handoff_session", default=None)
 _JSON_KEYS = (
-    *("body", "values", "types", "body_is_result", "truncated", "value", "description", "source", "schema"),
-    *("type", "title", "format", "const", "items", "properties", "required", "comment"),
-    *("cells", "file", "table", "attachments", "name", "size", "sha256", "label", "before", "rows"),
+    "body",
+    "values",
+    "types",
+    "body_is_result",
+    "truncated",
+    "value",
+    "description",
+    "source",
+    "schema",
+    "type",
+    "title",
+    "format",
+    "const",
+    "items",
+    "properties",
+    "required",
+    "comment",
+    "cells",
+    "file",
+    "table",
+    "attachments",
+    "name",
+    "size",
+    "sha256",
+    "label",
+    "before",
+    "rows",
 )
 #: The JSON in which questions and forms are stored, which a search must not find.
 _JSON_SYNTAX = (

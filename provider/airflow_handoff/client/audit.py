@@ -25,15 +25,41 @@ _OUTDATED_SERVER_MESSAGE = (
 _NO_ROWS_MESSAGE = "Released rows and changes require a newer Handoff on the API server."
 
 COLUMNS = (
-    *("when", "who", "request", "dag_id", "run_id", "task_id", "map_index", "try_number", "approval_key"),
-    *("chosen_options", "params_input", "comment", "channel", "digest", "for_whom"),
+    "when",
+    "who",
+    "request",
+    "dag_id",
+    "run_id",
+    "task_id",
+    "map_index",
+    "try_number",
+    "approval_key",
+    "chosen_options",
+    "params_input",
+    "comment",
+    "channel",
+    "digest",
+    "for_whom",
     "door",  # The former name of "channel", retained for existing scripts.
-    *("requester", "question"),
+    "requester",
+    "question",
 )
 #: Scripts may read CSV by position, so the columns of earlier releases keep theirs and new ones follow.
 _FIRST_FULL_COLUMNS = (
-    *("iteration", "decision", "subject", "body", "values", "truncated", "counted", "outcome"),
-    *("dag_version", "bundle_version", "id", "changes", "files", "arrived_at"),
+    "iteration",
+    "decision",
+    "subject",
+    "body",
+    "values",
+    "truncated",
+    "counted",
+    "outcome",
+    "dag_version",
+    "bundle_version",
+    "id",
+    "changes",
+    "files",
+    "arrived_at",
 )
 
 

@@ -21,8 +21,17 @@ MAX_ATTEMPTS = 3
 MAX_PAUSE_SECONDS = 15.0
 #: Connection extras that configure Airflow's HTTP hook. All other extras are sent as headers.
 _HOOK_OPTIONS = {
-    *("stream", "cert", "proxies", "proxy", "timeout", "verify", "verify_ssl"),
-    *("allow_redirects", "max_redirects", "trust_env", "check_response"),
+    "stream",
+    "cert",
+    "proxies",
+    "proxy",
+    "timeout",
+    "verify",
+    "verify_ssl",
+    "allow_redirects",
+    "max_redirects",
+    "trust_env",
+    "check_response",
 }
 #: Characters left unquoted in the path, which may include an already encoded query.
 _SAFE_PATH_CHARS = "/?&=%+:@,;~"

@@ -53,8 +53,15 @@ _MEMBER = re.compile(r"[UWD][A-Z0-9]+|@\S+")
 _TYPED_MEMBER = re.compile(r"(?:<@)?([UW]\d[A-Z0-9]{7,})(?:\|[^>]*)?>?", re.IGNORECASE)
 #: Errors that sending the same message again cannot fix.
 _PERMANENT_ERRORS = {
-    *("channel_not_found", "user_not_found", "user_disabled", "cannot_dm_bot", "is_archived"),
-    *("invalid_blocks", "msg_blocks_too_long", "msg_too_long", "restricted_action"),
+    "channel_not_found",
+    "user_not_found",
+    "user_disabled",
+    "cannot_dm_bot",
+    "is_archived",
+    "invalid_blocks",
+    "msg_blocks_too_long",
+    "msg_too_long",
+    "restricted_action",
 }
 _STYLES = {APPROVE: {"style": "primary"}, REJECT: {"style": "danger"}}
 
