@@ -13,7 +13,7 @@ from pathlib import Path
 
 import httpx
 import psutil
-from dev.processes import Component, end, free_port
+from dev.processes import Component, find_free_port, kill_components
 from dev.stack import NEWEST, Stack
 
 DAGS = Path(__file__).parent / "request_page_dags"
@@ -34,7 +34,7 @@ def main(checkout: str) -> int:
 @contextlib.contextmanager
 def start_baseline(stack: Stack, checkout: Path) -> Iterator[tuple[str, int]]:
     """Start the API server of another checkout, and yield its URL and its process ID."""
-    port = free_port()
+    port = find_free_port()
     command = [str(checkout / ".venv/bin/airflow"), "api-server", "--host", "127.0.0.1", "--port", str(port)]
     server = Component("baseline", command, env=stack.env, log=stack.home / "baseline.log", cwd=stack.home)
     url = f"http://127.0.0.1:{port}"
@@ -48,7 +48,7 @@ def start_baseline(stack: Stack, checkout: Path) -> Iterator[tuple[str, int]]:
         stack.until("the baseline's API server", is_listening, timeout=300)
         yield url, server.pid
     finally:
-        end([server])
+        kill_components([server])
 
 
 def compare_pages(stack: Stack, baseline: tuple[str, int]) -> float:

@@ -20,15 +20,15 @@ from typing import Any
 from unittest import mock
 
 from dev.deployment import start
-from dev.payments import Payments, pay, review, step
+from dev.payments import Payments, add_step, pay, review
 from dev.services import Postgres
 
 from airflow_handoff.server.middleware.dispatch import HandoffMiddleware
 
 #: Each Dag with the map index of the ``pay`` task that starts.
 DAGS: dict[str, tuple[Callable[[], Any], int]] = {
-    "no Handoff task": (lambda: step("prepare") >> pay("A"), -1),
-    "after an approval": (lambda: review("A") >> step("prepare") >> pay("A"), -1),
+    "no Handoff task": (lambda: add_step("prepare") >> pay("A"), -1),
+    "after an approval": (lambda: review("A") >> add_step("prepare") >> pay("A"), -1),
     "after 200 mapped approvals": (
         lambda: review.expand(invoice=[*range(200)]) >> pay.expand(value=[*range(200)]),
         7,

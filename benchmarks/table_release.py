@@ -40,7 +40,7 @@ def function_for(kind: str, count: int, more_columns: int = 0) -> Callable[[], A
     """Return the function of a task that returns invoices."""
 
     def review() -> Any:
-        rows = invoices.rows(count)
+        rows = invoices.build_rows(count)
         for number, row in enumerate(rows):
             row |= {f"measure_{column}": number * column % 9973 / 4 for column in range(more_columns)}
         if kind == "frame":
@@ -109,17 +109,17 @@ def measure_ratios() -> dict[str, dict[str, float]]:
 def approve_in_process(function: Callable[[], Any]) -> int:
     """Ask, count two votes and release, without a database. Return the size of the proposed rows."""
     from airflow.sdk import DAG, task
-    from dev.harness import event, supervised
+    from dev.harness import build_event, mock_supervisor
 
     with DAG("d"):
         operator = task.approval(**APPROVAL)(function)().operator
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         outcome = driver.start(operator)
         assert outcome.error is None, outcome.error
         size: int = outcome.handoff["result"]["table"]["proposed"]["size"]
         for name in ("alice", "bob"):
             outcome = driver.resume(
-                operator, outcome, event("Approve", user={"id": name, "name": name}, **PATCH)
+                operator, outcome, build_event("Approve", user={"id": name, "name": name}, **PATCH)
             )
         assert outcome.state == "success", outcome.error
     return size

@@ -49,7 +49,7 @@ def without() -> Iterator[None]:
 def pairs(rounds: int) -> dict[str, float]:
     """Return the median seconds per request, measured in this process."""
     from airflow.sdk import DAG
-    from dev.harness import supervised
+    from dev.harness import mock_supervisor
 
     from airflow_handoff.operators.hitl import ApprovalOperator
 
@@ -58,7 +58,7 @@ def pairs(rounds: int) -> dict[str, float]:
         task = ApprovalOperator(task_id="gate", subject="Go?", body="A body.")
 
     def once() -> float:
-        with supervised() as driver:
+        with mock_supervisor() as driver:
             began = time.perf_counter()
             ended = driver.answer(task, "Approve")
             took = time.perf_counter() - began

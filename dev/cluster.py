@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from dev.processes import free_port
+from dev.processes import find_free_port
 from dev.stack import Stack
 
 
@@ -16,7 +16,7 @@ class Cluster(Stack):
 
     def __init__(self, *arguments: Any, second_apps: str = "all", **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.second_apps, self.second_port = second_apps, free_port()
+        self.second_apps, self.second_port = second_apps, find_free_port()
         self.second_url = f"http://127.0.0.1:{self.second_port}"
         self._extra["AIRFLOW__CORE__EXECUTION_API_SERVER_URL"] = f"{self.second_url}/execution/"
 
@@ -25,7 +25,7 @@ class Cluster(Stack):
         """The components, starting with the second API server."""
         return ("second-api-server", *super().component_names)
 
-    def _command(self, name: str) -> list[str]:
+    def _build_command(self, name: str) -> list[str]:
         if name != "second-api-server":
-            return super()._command(name)
-        return [*super()._command("api-server")[:-1], str(self.second_port), "--apps", self.second_apps]
+            return super()._build_command(name)
+        return [*super()._build_command("api-server")[:-1], str(self.second_port), "--apps", self.second_apps]

@@ -19,7 +19,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from dev.processes import Component, end, free_port
+from dev.processes import Component, find_free_port, kill_components
 
 INSTALLED = Path(__file__).resolve().parents[1] / ".tools" / "kubernetes" / "bin"
 LOOPBACK = "127.0.0.1"
@@ -41,12 +41,15 @@ class ControlPlane:
 
 
 @contextmanager
-def control_plane(home: Path) -> Iterator[ControlPlane]:
+def run_control_plane(home: Path) -> Iterator[ControlPlane]:
     """Start both servers, with their data and logs in the new directory *home*."""
     home.mkdir(mode=0o700)
     key_pair, certificate = _write_key_pair(home)
-    token, port = secrets.token_hex(16), free_port()
-    url, etcd, peer = f"https://{LOOPBACK}:{port}", *(f"http://{LOOPBACK}:{free_port()}" for _ in range(2))
+    token, port = secrets.token_hex(16), find_free_port()
+    url, etcd, peer = (
+        f"https://{LOOPBACK}:{port}",
+        *(f"http://{LOOPBACK}:{find_free_port()}" for _ in range(2)),
+    )
     (home / "tokens.csv").write_text(f"{token},admin,admin,system:masters\n")
     flags = {
         "etcd": {
@@ -77,9 +80,9 @@ def control_plane(home: Path) -> Iterator[ControlPlane]:
     }
     with ExitStack() as cleanup:
         servers: list[Component] = []
-        cleanup.callback(end, servers)
+        cleanup.callback(kill_components, servers)
         for name, values in flags.items():
-            command = [_program(name), *(f"--{flag}={value}" for flag, value in values.items())]
+            command = [_find_program(name), *(f"--{flag}={value}" for flag, value in values.items())]
             servers.append(Component(name, command, env={}, log=home / f"{name}.log", cwd=home))
         client = httpx.Client(
             base_url=url,
@@ -92,9 +95,9 @@ def control_plane(home: Path) -> Iterator[ControlPlane]:
         yield ControlPlane(client, _write_kubeconfig(home, url, token, certificate), key_pair)
 
 
-def _program(name: str) -> str:
-    if found := shutil.which(name, path=INSTALLED) or shutil.which(name):
-        return found
+def _find_program(name: str) -> str:
+    if path := shutil.which(name, path=INSTALLED) or shutil.which(name):
+        return path
     raise RuntimeError(f"{name} is not installed. Run scripts/install-kubernetes.sh.")
 
 

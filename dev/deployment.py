@@ -34,8 +34,8 @@ from airflow.utils.state import State
 from sqlalchemy import delete, select
 from starlette.testclient import TestClient
 
-from dev.receivers import mail_server, smtp_environment
-from dev.slack_workspace import SIGNING_SECRET, workspace
+from dev.receivers import build_smtp_environment, run_mail_server
+from dev.slack_workspace import SIGNING_SECRET, serve_workspace
 
 BASE_URL = "http://airflow.example"
 ROLES = {"admin": "Admin", "olaf": "Op", "viewer": "Viewer"} | dict.fromkeys(
@@ -63,9 +63,13 @@ def start(database_url: str) -> Iterator[Deployment]:
     from airflow.dag_processing.bundles.manager import DagBundlesManager
     from airflow.utils.db import initdb
 
-    with pytest.MonkeyPatch.context() as patch, mail_server() as (port, emails), workspace() as slack:
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        run_mail_server() as (port, emails),
+        serve_workspace() as slack,
+    ):
         patch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(slack.connection))
-        patch.setenv(*smtp_environment(port).popitem())
+        patch.setenv(*build_smtp_environment(port).popitem())
         for name, value in {
             "CORE__AUTH_MANAGER": _AUTH_MANAGERS["fab"],
             "CORE__FERNET_KEY": f"{secrets.token_urlsafe(32)}=",
@@ -204,8 +208,8 @@ class Deployment:
         filters = {"dag_id": dag_id, "task_id": task_id, "run_id": run_id}
         query = select(TaskInstance).filter_by(**{name: value for name, value in filters.items() if value})
         with create_session(scoped=False) as session:
-            found = [ti for ti in session.scalars(query) if getattr(ti, "working_set", True)]
-        return sorted(found, key=lambda ti: (ti.run_id, ti.task_id, ti.map_index))
+            instances = [ti for ti in session.scalars(query) if getattr(ti, "working_set", True)]
+        return sorted(instances, key=lambda ti: (ti.run_id, ti.task_id, ti.map_index))
 
     def read_audit_log(self, dag_id):
         """Return the details of a Dag's entries as text.
@@ -217,8 +221,8 @@ class Deployment:
 
     def task_instance(self, dag_id, task_id, map_index=None, run_id=None):
         """Return the current attempt of a task, by default the first instance, or ``None``."""
-        found = self.task_instances(dag_id, task_id, run_id)
-        return next((ti for ti in found if map_index in (None, ti.map_index)), None)
+        instances = self.task_instances(dag_id, task_id, run_id)
+        return next((ti for ti in instances if map_index in (None, ti.map_index)), None)
 
     def advance(self, dag_id, *, kill_after=None):
         """Schedule and run the tasks of every run of a Dag until none can make progress.

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from dev.control_plane import LOOPBACK, NAMESPACE, control_plane
+from dev.control_plane import LOOPBACK, NAMESPACE, run_control_plane
 from dev.kubelet import Delays, Kubelet
 from dev.processes import MARK, Component
 from dev.rest import StackError
@@ -27,8 +27,14 @@ from dev.stack import NEWEST, ROOT, Stack
 _SERVER_ONLY = tuple(
     f"AIRFLOW__{prefix}"
     for prefix in (
-        *("DATABASE__", "API_AUTH__", "API__SECRET_KEY", "CORE__FERNET_KEY", "CORE__SIMPLE_AUTH_MANAGER_"),
-        *("HANDOFF__SECRET_KEY", "HANDOFF__SLACK_SIGNING_SECRET", "KUBERNETES_EXECUTOR__"),
+        "DATABASE__",
+        "API_AUTH__",
+        "API__SECRET_KEY",
+        "CORE__FERNET_KEY",
+        "CORE__SIMPLE_AUTH_MANAGER_",
+        "HANDOFF__SECRET_KEY",
+        "HANDOFF__SLACK_SIGNING_SECRET",
+        "KUBERNETES_EXECUTOR__",
         "CORE__MIGHT_CONTAIN_DAG_CALLABLE",  # Its module is in the servers' home.
     )
 )
@@ -47,14 +53,16 @@ class _RemoteStack(Stack):
         self.venv = ROOT / f".venv-{version}-executors"
         self._worker_env = dict(worker_env or {})
 
-    def _environment(self) -> dict[str, str]:
+    def _build_environment(self) -> dict[str, str]:
         if not self.venv.exists():
             raise StackError(f"{self.venv} does not exist: run `make executors`")
-        env = {name: value for name, value in super()._environment().items() if not name.startswith("KUBE")}
+        env = {
+            name: value for name, value in super()._build_environment().items() if not name.startswith("KUBE")
+        }
         # Airflow asks a task's host for its log.
         return {**env, "AIRFLOW__LOGGING__WORKER_LOG_SERVER_PORT": str(self._reserve_port())}
 
-    def _worker_environment(self, env: Mapping[str, str]) -> dict[str, str]:
+    def _build_worker_environment(self, env: Mapping[str, str]) -> dict[str, str]:
         names = [name for name in env if name.startswith("AIRFLOW__") or name in self._extra]
         return {
             **{name: env[name] for name in names if not name.startswith(_SERVER_ONLY)},
@@ -72,9 +80,9 @@ class KubernetesStack(_RemoteStack):
         super().__init__(version, dags_folder, executor="KubernetesExecutor", **options)
         self._delays = Delays(start=start_delay)
 
-    def _environment(self) -> dict[str, str]:
-        env = super()._environment()
-        self.cluster = self._services.enter_context(control_plane(self.home / "kubernetes"))
+    def _build_environment(self) -> dict[str, str]:
+        env = super()._build_environment()
+        self.cluster = self._services.enter_context(run_control_plane(self.home / "kubernetes"))
         kubelet = Kubelet(self.cluster, self.home / "pods", env["PATH"], self._delays)
         self.kubelet = self._services.enter_context(kubelet)
         settings = {
@@ -92,7 +100,7 @@ class KubernetesStack(_RemoteStack):
         modules = self.home / "image"
         modules.mkdir()
         (modules / "pod_hostname.py").write_text(f"def get():\n    return {LOOPBACK!r}\n")
-        variables = self._worker_environment(env)
+        variables = self._build_worker_environment(env)
         variables["PYTHONPATH"] = ":".join(filter(None, (str(modules), variables.get("PYTHONPATH"))))
         variables["AIRFLOW__CORE__HOSTNAME_CALLABLE"] = "pod_hostname.get"
         variables["AIRFLOW__CORE__EXECUTOR"] = "LocalExecutor"  # No pod needs a Kubernetes client.
@@ -122,10 +130,10 @@ class EdgeStack(_RemoteStack):
         """The components, ending with the worker."""
         return (*super().component_names, "edge-worker")
 
-    def _environment(self) -> dict[str, str]:
+    def _build_environment(self) -> dict[str, str]:
         api_url = f"{self.url}/edge_worker/v1/rpcapi"
         return {
-            **super()._environment(),
+            **super()._build_environment(),
             "AIRFLOW__EDGE__API_ENABLED": "True",
             "AIRFLOW__EDGE__API_URL": api_url,
         }
@@ -139,7 +147,7 @@ class EdgeStack(_RemoteStack):
         home = self.home / name
         (home / "tmp").mkdir(parents=True, exist_ok=True)
         env = {
-            **self._worker_environment(self.env),
+            **self._build_worker_environment(self.env),
             **{key: self.env[key] for key in ("PATH", MARK, "AIRFLOW__API_AUTH__JWT_SECRET")},
             **dict.fromkeys(("HOME", "AIRFLOW_HOME"), str(home)),
             "TMPDIR": str(home / "tmp"),

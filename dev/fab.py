@@ -30,7 +30,7 @@ create(json.load(sys.stdin))
 """
 
 
-def environment(version: str) -> Path:
+def prepare_environment(version: str) -> Path:
     """Return the FAB environment for an Airflow version, creating it if necessary."""
     subprocess.run(
         [sys.executable, str(ROOT / "scripts" / "environment.py"), f"{version}-fab"], cwd=ROOT, check=True

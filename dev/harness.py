@@ -87,10 +87,10 @@ class SupervisorDouble:
         return comms.XComResult(key=msg.key, value=self.xcoms.get((msg.task_id, index, msg.key)))
 
     def _GetXComSequenceSlice(self, msg: Any) -> Any:
-        found = [
+        values = [
             v for (task, _, key), v in sorted(self.xcoms.items()) if (task, key) == (msg.task_id, msg.key)
         ]
-        return comms.XComSequenceSliceResult(root=found)
+        return comms.XComSequenceSliceResult(root=values)
 
     def _GetTICount(self, msg: Any) -> Any:
         if msg.states:
@@ -104,18 +104,18 @@ class SupervisorDouble:
         states = {f"{task}_{index}": "success" for index in range(self.counts.get(task, 1))}
         return comms.TaskStatesResult(task_states={msg.run_ids[0]: states})
 
-    def of(self, kind: str) -> list[Any]:
+    def list_messages(self, kind: str) -> list[Any]:
         """The messages of one type, in order."""
         return [message for message in self.messages if type(message).__name__ == kind]
 
     @property
     def row(self) -> Any:
         """The last row that was written."""
-        return self.of("CreateHITLDetailPayload")[-1]
+        return self.list_messages("CreateHITLDetailPayload")[-1]
 
     def xcom(self, task_id: str, key: str = "return_value", map_index: int = -1) -> Any:
         """Return a deserialized XCom value."""
-        return _plain(self.xcoms.get((task_id, map_index, key)))
+        return _deserialize(self.xcoms.get((task_id, map_index, key)))
 
 
 @dataclass
@@ -130,7 +130,7 @@ class Outcome:
     @property
     def kwargs(self) -> dict[str, Any]:
         """The resume kwargs, excluding the event."""
-        return _plain(json.loads(self.message.model_dump_json())["next_kwargs"])  # type: ignore[no-any-return]
+        return _deserialize(json.loads(self.message.model_dump_json())["next_kwargs"])  # type: ignore[no-any-return]
 
     @property
     def handoff(self) -> dict[str, Any]:
@@ -143,7 +143,7 @@ class Outcome:
         if HAS_AWAITING_INPUT:
             return None if self.message.timeout is None else self.message.timeout.total_seconds()
         until = self.message.trigger_kwargs["timeout_datetime"]
-        until = _plain(until)
+        until = _deserialize(until)
         if isinstance(until, (int, float)):
             until = datetime.fromtimestamp(until, timezone.utc)
         return None if until is None else (until - datetime.now(timezone.utc)).total_seconds()
@@ -197,7 +197,7 @@ class Driver:
         """Start the task if necessary, and resume it with an answer."""
         suspended = suspended or self.start(task, map_index=map_index)
         assert suspended.state == SUSPENDED, (suspended.state, suspended.error)
-        return self.resume(task, suspended, event(*options, **params), map_index=map_index)
+        return self.resume(task, suspended, build_event(*options, **params), map_index=map_index)
 
     def _run(self, task: Any, map_index: int, *, conf: Any = None, **resume: Any) -> Outcome:
         run = DagRun.model_validate(
@@ -250,7 +250,7 @@ class Driver:
         return Outcome(str(getattr(state, "value", state)), message, error, ti.task)
 
 
-def event(*options: str, user: Any = ADA, timedout: bool = False, **params: Any) -> dict[str, Any]:
+def build_event(*options: str, user: Any = ADA, timedout: bool = False, **params: Any) -> dict[str, Any]:
     """The event of an answer, as Airflow builds it."""
     return {
         "chosen_options": list(options),
@@ -264,7 +264,7 @@ def event(*options: str, user: Any = ADA, timedout: bool = False, **params: Any)
 TIMEOUT = {"error": "The response timeout has passed.", "error_type": "timeout"}
 
 
-def _plain(value: Any) -> Any:
+def _deserialize(value: Any) -> Any:
     """Undo either of Airflow's serializations."""
     if isinstance(value, dict) and "__type" in value:
         from airflow.serialization.serialized_objects import BaseSerialization
@@ -278,7 +278,7 @@ def _plain(value: Any) -> Any:
 
 
 @contextlib.contextmanager
-def supervised(**counts: int) -> Iterator[Driver]:
+def mock_supervisor(**counts: int) -> Iterator[Driver]:
     """Install the mock supervisor."""
     double = SupervisorDouble(counts=dict(counts))
     before = getattr(task_runner, "SUPERVISOR_COMMS", None)

@@ -49,10 +49,12 @@ class PaymentRun(BaseModel):
     @property
     def total_eur(self) -> Decimal:
         """The sum of the invoices in euros."""
-        return sum((one.amount for one in self.invoices if one.currency == "EUR"), Decimal("0.00"))
+        return sum(
+            (invoice.amount for invoice in self.invoices if invoice.currency == "EUR"), Decimal("0.00")
+        )
 
 
-def rows(count, seed=0):
+def build_rows(count, seed=0):
     """Return invoices as dictionaries, numbered from INV-4100."""
     choose = random.Random(seed)
     return [
@@ -69,6 +71,6 @@ def rows(count, seed=0):
     ]
 
 
-def payment_run(count, seed=0):
+def build_payment_run(count, seed=0):
     """Return the same invoices as a model."""
-    return PaymentRun(invoices=rows(count, seed))
+    return PaymentRun(invoices=build_rows(count, seed))

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 import httpx
 
-from dev.processes import Component, end, free_port
+from dev.processes import Component, find_free_port, kill_components
 from dev.services import ToolMissing
 
 VERSION = "26.7.3"
@@ -48,12 +48,12 @@ class Keycloak(NamedTuple):
 
 
 @contextlib.contextmanager
-def running(users: Sequence[Mapping[str, Any]]) -> Iterator[Keycloak]:
+def run_keycloak(users: Sequence[Mapping[str, Any]]) -> Iterator[Keycloak]:
     """Start Keycloak with *users*, given in the format of its realm export."""
-    port, password = free_port(), secrets.token_hex(16)
-    imports = _installed() / "data" / "import"
+    port, password = find_free_port(), secrets.token_hex(16)
+    imports = _install_keycloak() / "data" / "import"
     imports.mkdir(parents=True, exist_ok=True)
-    (imports / "realm.json").write_text(json.dumps(_realm(users, password)))
+    (imports / "realm.json").write_text(json.dumps(_build_realm(users, password)))
     env = {
         **os.environ,
         "KC_BOOTSTRAP_ADMIN_USERNAME": "admin",
@@ -78,10 +78,10 @@ def running(users: Sequence[Mapping[str, Any]]) -> Iterator[Keycloak]:
                 time.sleep(0.5)
             yield Keycloak(f"http://127.0.0.1:{port}", password)
         finally:
-            end([server])
+            kill_components([server])
 
 
-def _installed() -> Path:
+def _install_keycloak() -> Path:
     if not _HOME.exists():
         if (maven := shutil.which("mvn")) is None:
             raise ToolMissing("mvn")
@@ -95,7 +95,7 @@ def _installed() -> Path:
     return _HOME
 
 
-def _realm(users: Sequence[Mapping[str, Any]], password: str) -> dict[str, Any]:
+def _build_realm(users: Sequence[Mapping[str, Any]], password: str) -> dict[str, Any]:
     client = {
         "clientId": CLIENT,
         "secret": password,

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from dev.control_plane import LOOPBACK, NAMESPACE, ControlPlane
-from dev.processes import MARK, Component, end
+from dev.processes import MARK, Component, kill_components
 
 PODS = f"/api/v1/namespaces/{NAMESPACE}/pods"
 _NODE = "local"
@@ -144,14 +144,14 @@ class Kubelet:
     def _run(self, pod: Pod) -> None:
         """Take a pod through its life cycle."""
 
-        def delays() -> Delays:
+        def get_delays() -> Delays:
             return self.run_delays.get(pod.annotation("run_id"), self.delays)
 
         self._call("POST", pod, "/binding", json={"metadata": {"name": pod.name}, "target": {"name": _NODE}})
         self._report(pod, "Pending", {"waiting": {"reason": "ContainerCreating"}})
-        self._wait(lambda waited: pod.deleted or waited >= delays().start)
+        self._wait(lambda waited: pod.deleted or waited >= get_delays().start)
         pod.exit_code = code = _KILLED if pod.deleted or self._closed.is_set() else self._execute(pod)
-        self._wait(lambda waited: waited >= delays().exit)
+        self._wait(lambda waited: waited >= get_delays().exit)
         reason = "ContainerStatusUnknown" if pod.process is None else "Error" if code else "Completed"
         ended = {"exitCode": code, "reason": reason, "finishedAt": _now()}
         self._report(pod, "Failed" if code else "Succeeded", {"terminated": ended})
@@ -160,7 +160,7 @@ class Kubelet:
 
     def _execute(self, pod: Pod) -> int:
         """Run the container and return its exit code."""
-        env, uid = self._environment(pod), pod.manifest["metadata"]["uid"]
+        env, uid = self._build_environment(pod), pod.manifest["metadata"]["uid"]
         command = [*pod.container.get("command", ()), *pod.container.get("args", ())]
         process = Component(pod.name, command, env={**env, MARK: uid}, log=pod.home / "log", cwd=pod.home)
         pod.process = process
@@ -174,11 +174,11 @@ class Kubelet:
                 grace = pod.manifest["metadata"].get("deletionGracePeriodSeconds", 0)
                 self._wait(lambda waited: waited >= grace or process.returncode() is not None)
         finally:
-            end([process], uid)
+            kill_components([process], uid)
         code = process.process.returncode
         return code if code >= 0 else 128 - code
 
-    def _environment(self, pod: Pod) -> dict[str, str]:
+    def _build_environment(self, pod: Pod) -> dict[str, str]:
         env = {"PATH": self._path, "USER": getpass.getuser()}
         for name in ("HOME", "TMPDIR", "AIRFLOW_HOME"):
             (pod.home / name.lower()).mkdir(parents=True)

@@ -19,7 +19,7 @@ from pathlib import Path
 import httpx
 import psutil
 
-from dev.processes import free_port
+from dev.processes import find_free_port
 from dev.rest import StackError
 from dev.services import ToolMissing, find_tool
 from dev.stack import Stack
@@ -108,7 +108,7 @@ class ManagedStack(Stack):
             dag_files=dag_files,
             path=PREFIX,
         )
-        self._api_port = free_port()
+        self._api_port = find_free_port()
         self._execution_port = self._api_port
 
     @property
@@ -116,21 +116,21 @@ class ManagedStack(Stack):
         """Airflow's components and the proxy."""
         return (*super().component_names, "nginx")
 
-    def _environment(self) -> dict[str, str]:
+    def _build_environment(self) -> dict[str, str]:
         (self.home / "webserver_config.py").write_text(_WEBSERVER_CONFIG)
         return {
-            **super()._environment(),
+            **super()._build_environment(),
             "AIRFLOW__CORE__EXECUTION_API_SERVER_URL": f"{self.url}/execution",  # Without a final slash.
         }
 
-    def _command(self, name: str) -> list[str]:
+    def _build_command(self, name: str) -> list[str]:
         server = [str(self.venv / "bin" / "airflow"), "api-server", "--host", "127.0.0.1", "--port"]
         if name == "api-server":
             return [*server, str(self._api_port)]
         if name == "execution-api":
             return [*server, str(self._execution_port), "--apps", "execution", "--workers", "1"]
         if name != "nginx":
-            return super()._command(name)
+            return super()._build_command(name)
         if (nginx := find_tool("nginx")) is None:
             raise ToolMissing("nginx")
         return [nginx, "-e", "stderr", "-c", str(self._write_nginx_config())]
@@ -154,13 +154,13 @@ class ManagedStack(Stack):
             self._clients[user] = httpx.Client(headers=headers, **options)  # type: ignore[arg-type]
         return self._clients[user]
 
-    def api_workers(self) -> set[int]:
+    def list_api_workers(self) -> set[int]:
         """Return the process IDs of gunicorn's workers."""
         return {child.pid for child in psutil.Process(self.pids["api-server"]).children()}
 
     def use_execution_api_without_plugin(self) -> None:
         """Send workers to a second API server, which loads no plugin because of ``--apps execution``."""
-        self._execution_port = free_port()
+        self._execution_port = find_free_port()
         self.start("execution-api")
         self._write_nginx_config()
         os.kill(self.pids["nginx"], signal.SIGHUP)

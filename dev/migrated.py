@@ -13,10 +13,10 @@ from pathlib import Path
 
 from dev.services import Postgres
 
-KEPT = Path(__file__).resolve().parents[1] / ".airflow" / "migrated"
+TEMPLATES = Path(__file__).resolve().parents[1] / ".airflow" / "migrated"
 
 
-def kept(venv: Path, kind: str) -> Path:
+def get_template_path(venv: Path, kind: str) -> Path:
     """Return the cache path for an environment's database.
 
     :param kind: Any other setting that affects the schema.
@@ -24,35 +24,37 @@ def kept(venv: Path, kind: str) -> Path:
     # These names include the versions of Airflow and its providers, which determine the schema.
     packages = sorted(path.name for path in venv.glob("lib/*/site-packages/apache_airflow*.dist-info"))
     digest = hashlib.sha256(repr((packages, kind)).encode()).hexdigest()
-    return KEPT / f"{venv.name.lstrip('.')}-{digest[:16]}"
+    return TEMPLATES / f"{venv.name.lstrip('.')}-{digest[:16]}"
 
 
-def sqlite(file: Path, template: Path, migrate: Callable[[], object]) -> None:
+def create_sqlite_database(file: Path, template: Path, migrate: Callable[[], object]) -> None:
     """Create a SQLite database from the template, creating the template if necessary."""
     if template.exists():
         shutil.copyfile(template, file)
         return
     migrate()
     with (
-        _atomic(template) as part,
-        contextlib.closing(sqlite3.connect(file)) as made,
+        _write_atomically(template) as part,
+        contextlib.closing(sqlite3.connect(file)) as source,
         contextlib.closing(sqlite3.connect(part)) as copy,
     ):
-        made.backup(copy)
+        source.backup(copy)
 
 
-def postgresql(server: Postgres, name: str, template: Path, migrate: Callable[[], object]) -> None:
+def fill_postgresql_database(
+    server: Postgres, name: str, template: Path, migrate: Callable[[], object]
+) -> None:
     """Fill a PostgreSQL database from the template, creating the template if necessary."""
     if template.exists():
         server.load(name, template)
         return
     migrate()
-    with _atomic(template) as part:
+    with _write_atomically(template) as part:
         server.dump(name, part)
 
 
 @contextlib.contextmanager
-def _atomic(template: Path) -> Iterator[Path]:
+def _write_atomically(template: Path) -> Iterator[Path]:
     """Write the template atomically, because concurrent test runs share it."""
     template.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=template.parent) as folder:

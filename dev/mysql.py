@@ -12,26 +12,31 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from dev.processes import Component, end, free_port
+from dev.processes import Component, find_free_port, kill_components
 
 INSTALLED = Path(__file__).resolve().parents[1] / ".tools" / "mysql" / "bin"
 
 
 @contextmanager
-def mysql(*options: str) -> Iterator[str]:
+def run_mysql(*options: str) -> Iterator[str]:
     """Start a server on loopback and yield the SQLAlchemy URL of an empty database."""
     program = shutil.which("mysqld", path=INSTALLED) or shutil.which("mysqld")
     if program is None:
         raise RuntimeError("MySQL is not installed. Run scripts/install-mysql.sh.")
     with tempfile.TemporaryDirectory(prefix="handoff-mysql-") as folder:
-        home, port = Path(folder), free_port()
+        home, port = Path(folder), find_free_port()
         command = [program, "--no-defaults", f"--user={getpass.getuser()}", f"--datadir={home}/data"]
         subprocess.run([*command, "--initialize-insecure"], check=True, capture_output=True)
         # This collation differs from the connection's default, which exposes queries that mix the two.
         (home / "init.sql").write_text("CREATE DATABASE airflow COLLATE utf8mb4_unicode_ci;\n")
         command += [
-            *("--bind-address=127.0.0.1", f"--port={port}", f"--socket={home}/socket", "--mysqlx=OFF"),
-            *("--skip-log-bin", "--innodb-flush-log-at-trx-commit=0", f"--init-file={home}/init.sql"),
+            "--bind-address=127.0.0.1",
+            f"--port={port}",
+            f"--socket={home}/socket",
+            "--mysqlx=OFF",
+            "--skip-log-bin",
+            "--innodb-flush-log-at-trx-commit=0",
+            f"--init-file={home}/init.sql",
             *options,
         ]
         server = Component("mysqld", command, env=os.environ, log=home / "mysqld.log", cwd=home)
@@ -43,4 +48,4 @@ def mysql(*options: str) -> Iterator[str]:
                 time.sleep(0.2)
             yield f"mysql+pymysql://root@127.0.0.1:{port}/airflow"
         finally:
-            end([server])
+            kill_components([server])

@@ -29,7 +29,7 @@ def review(invoice):
     return invoice
 
 
-def step(task_id, **arguments):
+def add_step(task_id, **arguments):
     """Add a task that does nothing."""
     return task(task_id=task_id, **arguments)(lambda: None)()
 

@@ -23,7 +23,7 @@ MARK = "HANDOFF_STACK_ID"
 _PR_SET_PDEATHSIG = 1
 
 
-def free_port() -> int:
+def find_free_port() -> int:
     """Return an unused loopback TCP port."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
@@ -89,16 +89,16 @@ def _end_with_parent() -> Callable[[], None] | None:
         return None
     libc = ctypes.CDLL(None)
 
-    def ask() -> None:
+    def request_signal() -> None:
         libc.prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
 
-    return ask
+    return request_signal
 
 
-def belonging(components: Iterable[Component], mark: str | None = None) -> list[psutil.Process]:
+def list_processes(components: Iterable[Component], mark: str | None = None) -> list[psutil.Process]:
     """Return all living processes of the components, by parent, by session and by mark."""
     sessions = {component.pid for component in components}
-    found: dict[int, psutil.Process] = {}
+    processes: dict[int, psutil.Process] = {}
     for process in psutil.process_iter():
         if process.pid == os.getpid():
             continue
@@ -106,11 +106,11 @@ def belonging(components: Iterable[Component], mark: str | None = None) -> list[
             if process.status() == psutil.STATUS_ZOMBIE:
                 continue
             if process.pid in sessions or os.getsid(process.pid) in sessions or _has_mark(process, mark):
-                found[process.pid] = process
-                found.update((child.pid, child) for child in process.children(recursive=True))
+                processes[process.pid] = process
+                processes.update((child.pid, child) for child in process.children(recursive=True))
         except (psutil.Error, OSError):
             continue
-    return list(found.values())
+    return list(processes.values())
 
 
 def _has_mark(process: psutil.Process, mark: str | None) -> bool:
@@ -123,7 +123,7 @@ def _has_mark(process: psutil.Process, mark: str | None) -> bool:
 
 
 @contextmanager
-def undisturbed() -> Iterator[None]:
+def ignore_interrupts() -> Iterator[None]:
     """Prevent a second Ctrl-C from interrupting the cleanup."""
     if threading.current_thread() is not threading.main_thread():
         yield
@@ -136,13 +136,13 @@ def undisturbed() -> Iterator[None]:
             signal.signal(number, handler)
 
 
-def end(components: Sequence[Component], mark: str | None = None, seconds: float = 20.0) -> None:
+def kill_components(components: Sequence[Component], mark: str | None = None, seconds: float = 20.0) -> None:
     """Kill the components and their descendants, and wait for them to exit.
 
     :param seconds: The timeout, after which a remaining process is an error.
     """
     deadline = time.monotonic() + seconds
-    while alive := belonging(components, mark):
+    while alive := list_processes(components, mark):
         for process in alive:
             try:
                 process.kill()

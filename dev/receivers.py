@@ -18,7 +18,7 @@ from typing import Any
 class _Smtp(socketserver.StreamRequestHandler):
     def handle(self) -> None:
         """Implement enough SMTP to receive one message."""
-        self._say("220 here")
+        self._send_line("220 here")
         lines: list[bytes] | None = None
         for line in self.rfile:
             if lines is not None:
@@ -28,21 +28,21 @@ class _Smtp(socketserver.StreamRequestHandler):
                         email.message_from_bytes(text, policy=email.policy.default)
                     )
                     lines = None
-                    self._say("250 taken")
+                    self._send_line("250 taken")
                 else:
                     lines.append(line)
                 continue
             word = line[:4].upper()
             if word == b"DATA":
                 lines = []
-                self._say("354 go on")
+                self._send_line("354 go on")
             elif word == b"QUIT":
-                self._say("221 bye")
+                self._send_line("221 bye")
                 return
             else:
-                self._say("250 fine")
+                self._send_line("250 fine")
 
-    def _say(self, text: str) -> None:
+    def _send_line(self, text: str) -> None:
         self.wfile.write(f"{text}\r\n".encode())
 
 
@@ -56,7 +56,7 @@ class _Server(socketserver.ThreadingTCPServer):
 
 
 @contextmanager
-def mail_server() -> Iterator[tuple[int, list[EmailMessage]]]:
+def run_mail_server() -> Iterator[tuple[int, list[EmailMessage]]]:
     """Yield a port and the mails that arrive there."""
     with _Server(("127.0.0.1", 0), _Smtp) as server:
         server.caught = []  # type: ignore[attr-defined]
@@ -67,7 +67,9 @@ def mail_server() -> Iterator[tuple[int, list[EmailMessage]]]:
 
 
 @contextmanager
-def web_server(*statuses: int, retry_after: str | None = None) -> Iterator[tuple[str, list[dict[str, Any]]]]:
+def run_web_server(
+    *statuses: int, retry_after: str | None = None
+) -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """Yield an address and the requests that arrive there.
 
     :param statuses: of the first responses; 200 from then on.
@@ -102,8 +104,8 @@ def web_server(*statuses: int, retry_after: str | None = None) -> Iterator[tuple
         server.shutdown()
 
 
-def smtp_environment(port: int) -> dict[str, str]:
-    """Return the environment variable that makes a :func:`mail_server` Airflow's default SMTP connection."""
+def build_smtp_environment(port: int) -> dict[str, str]:
+    """Return the variable that makes a :func:`run_mail_server` Airflow's default SMTP connection."""
     extra = {"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"}
     connection = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": extra}
     return {"AIRFLOW_CONN_SMTP_DEFAULT": json.dumps(connection)}

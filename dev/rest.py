@@ -71,26 +71,26 @@ class AirflowApi:
         """GET ``/api/v2/<path>`` as the admin and return the JSON, or raise unless the status is 200."""
         answer = self.client().get(f"/api/v2/{path}", params=params)
         if answer.status_code != 200:
-            raise StackError(f"GET {path}: {_describe(answer)}\n{self.tails()}")
+            raise StackError(f"GET {path}: {_describe(answer)}\n{self.read_log_tails()}")
         return answer.json()
 
     def wait_dag(self, dag_id: str, *, timeout: float = 120.0) -> None:
         """Wait until the Dag is parsed, or raise if its file has an import error."""
 
-        def is_of_it(error: Mapping[str, Any]) -> bool:
+        def concerns_dag(error: Mapping[str, Any]) -> bool:
             """Some errors name a file relative to its bundle."""
             files = [folder / error["filename"] for folder in self.dags_folders]
             return any(dag_id in file.read_text(errors="replace") for file in files if file.is_file())
 
-        def known() -> bool:
+        def is_parsed() -> bool:
             if self.client().get(f"/api/v2/dags/{dag_id}").status_code == 200:
                 return True
-            named = [e for e in self.get("importErrors")["import_errors"] if is_of_it(e)]
+            named = [e for e in self.get("importErrors")["import_errors"] if concerns_dag(e)]
             if named:
                 raise StackError("\n".join(f"{e['filename']}: {e['stack_trace']}" for e in named))
             return False
 
-        self.until(f"the Dag {dag_id}", known, timeout=timeout)
+        self.until(f"the Dag {dag_id}", is_parsed, timeout=timeout)
 
     def trigger(self, dag_id: str, conf: Mapping[str, Any] | None = None, run_id: str | None = None) -> str:
         """Trigger a run and return its id; waits until the Dag is known."""
@@ -98,7 +98,7 @@ class AirflowApi:
         body: dict[str, Any] = {"logical_date": None, "conf": dict(conf or {})}
         if run_id is not None:
             body["dag_run_id"] = run_id
-        answer = self._posted_once(f"/api/v2/dags/{dag_id}/dagRuns", body)
+        answer = self._post_with_retry(f"/api/v2/dags/{dag_id}/dagRuns", body)
         if answer.status_code == 409 and run_id is not None:
             return run_id  # An earlier attempt succeeded after it timed out.
         if answer.status_code != 200:
@@ -129,7 +129,7 @@ class AirflowApi:
             if not answer.json()["dags"]:
                 return
 
-    def _posted_once(self, path: str, body: Mapping[str, Any]) -> httpx.Response:
+    def _post_with_retry(self, path: str, body: Mapping[str, Any]) -> httpx.Response:
         """POST and retry on a timeout, because SQLite can block writers for a long time."""
         for last in (False, False, True):
             try:

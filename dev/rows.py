@@ -40,13 +40,15 @@ def add_dag(dag_id: str) -> None:
         if session.get(DagBundleModel, "bundle") is None:
             session.add(DagBundleModel(name="bundle"))
             session.flush()
-        values = _required(DagModel, dag_id=dag_id, bundle_name="bundle", is_paused=False, is_stale=False)
+        values = _add_required_columns(
+            DagModel, dag_id=dag_id, bundle_name="bundle", is_paused=False, is_stale=False
+        )
         session.execute(insert(DagModel.__table__).values(values))
 
 
 def add_run(dag_id: str, run_id: str, state: str = "running") -> None:
     """Write a run."""
-    values = _required(
+    values = _add_required_columns(
         DagRun,
         dag_id=dag_id,
         run_id=run_id,
@@ -73,7 +75,7 @@ def change_run(dag_id: str, run_id: str, **values: Any) -> None:
         )
 
 
-def set_run(dag_id: str, run_id: str, state: str) -> None:
+def set_run_state(dag_id: str, run_id: str, state: str) -> None:
     """End a run."""
     with create_session() as session:
         session.execute(
@@ -81,7 +83,7 @@ def set_run(dag_id: str, run_id: str, state: str) -> None:
         )
 
 
-def _required(model: Any, **given: Any) -> dict[str, Any]:
+def _add_required_columns(model: Any, **given: Any) -> dict[str, Any]:
     """Fill the columns that may not be null and have no default."""
     values = dict(given)
     for column in model.__table__.columns:
@@ -94,7 +96,7 @@ def _required(model: Any, **given: Any) -> dict[str, Any]:
     return values
 
 
-def question(subject: str = "Buy it?", **fields: Any) -> Question:
+def build_question(subject: str = "Buy it?", **fields: Any) -> Question:
     """Return a question with one form field."""
     return Question(**{"options": ("Approve", "Reject"), "form": {"n": COUNT}, "subject": subject, **fields})
 
@@ -128,8 +130,8 @@ def add_task(
     :param state_fields: Additional fields of the request state.
     :param row_age: Seconds since the request was created. Defaults to *age*.
     """
-    ti_id, asked = str(uuid7()), asked or question()
-    known = RequestState(
+    ti_id, asked = str(uuid7()), asked or build_question()
+    request_state = RequestState(
         approval_key=approval_key or task_id,
         kind=state_fields.pop("kind", "approval"),
         question=asked,
@@ -143,7 +145,7 @@ def add_task(
         **state_fields,
     )
     now = utcnow()
-    values = _required(
+    values = _add_required_columns(
         TI,
         id=to_id_column_type(TI.id, ti_id),
         dag_id=dag_id,
@@ -157,7 +159,7 @@ def add_task(
         updated_at=now - timedelta(seconds=age),
         queued_dttm=now - timedelta(seconds=age + 1 if queued_age is None else queued_age),
         next_method="execute_complete" if ours else None,
-        next_kwargs=known.to_kwargs() if ours else None,
+        next_kwargs=request_state.to_kwargs() if ours else None,
         task_display_name=task_id,
         context_carrier={},
         **({"region_id": UUID(region.region_id)} if region else {}),
@@ -166,7 +168,9 @@ def add_task(
     with create_session() as session:
         session.execute(insert(TI.__table__).values(values))
         if row:
-            session.add(_detail(ti_id, asked, now - timedelta(seconds=age if row_age is None else row_age)))
+            session.add(
+                _build_detail(ti_id, asked, now - timedelta(seconds=age if row_age is None else row_age))
+            )
     return ti_id
 
 
@@ -192,13 +196,13 @@ def add_passes(dag_id: str, run_id: str, task_id: str, *, mapped: bool, **more: 
                     for number in (1, 2)
                 ]
                 session.flush()
-                passes = [Region(str(one.id), 0) for one in inner]
+                passes = [Region(str(region_row.id), 0) for region_row in inner]
     for region in passes:
         add_task(dag_id, run_id, task_id, map_index=0 if mapped else -1, region=region, **more)
     return passes
 
 
-def _detail(ti_id: str, asked: Question, created_at: datetime) -> HITLDetail:
+def _build_detail(ti_id: str, asked: Question, created_at: datetime) -> HITLDetail:
     return HITLDetail(
         ti_id=to_id_column_type(HITLDetail.ti_id, ti_id),
         options=list(asked.options),
@@ -220,11 +224,11 @@ def add_xcom(dag_id: str, task_id: str, key: str, value: object) -> None:
     xcom = importlib.import_module("airflow.models.xcom")
     with create_session() as session:
         if HAS_REGIONS:
-            found = select(TI.id).where(TI.dag_id == dag_id, TI.run_id == "run", TI.task_id == task_id)
-            model, owner = xcom.XComModelV2, {"id": uuid7(), "task_instance_id": session.scalar(found)}
+            query = select(TI.id).where(TI.dag_id == dag_id, TI.run_id == "run", TI.task_id == task_id)
+            model, owner = xcom.XComModelV2, {"id": uuid7(), "task_instance_id": session.scalar(query)}
         else:
-            found = select(DagRun.id).where(DagRun.dag_id == dag_id, DagRun.run_id == "run")
-            model, owner = xcom.XComModel, {"dag_run_id": session.scalar(found), "map_index": -1}
+            query = select(DagRun.id).where(DagRun.dag_id == dag_id, DagRun.run_id == "run")
+            model, owner = xcom.XComModel, {"dag_run_id": session.scalar(query), "map_index": -1}
             owner |= {"dag_id": dag_id, "run_id": "run", "task_id": task_id}
         session.execute(insert(model.__table__).values(key=key, value=value, timestamp=utcnow(), **owner))
 
@@ -233,8 +237,8 @@ def change_task(dag_id: str, run_id: str, task_id: str, **values: Any) -> None:
     """Change a task instance as a scheduler or a person would; ``updated_at`` stays unless it is given."""
     with create_session() as session:
         where = (TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
-        kept = {"updated_at": session.scalar(select(TI.updated_at).where(*where)), **values}
-        session.execute(update(TI.__table__).where(*where).values(kept))
+        new_values = {"updated_at": session.scalar(select(TI.updated_at).where(*where)), **values}
+        session.execute(update(TI.__table__).where(*where).values(new_values))
 
 
 def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
@@ -243,18 +247,27 @@ def clear_task(dag_id: str, run_id: str, task_id: str) -> str:
     with create_session() as session:
         old = session.scalar(select(TI.id).where(TI.dag_id == dag_id, TI.task_id == task_id))
         detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == old))
-        kept = {c.name: getattr(detail, c.name) for c in HITLDetail.__table__.columns if c.name != "ti_id"}
+        detail_values = {
+            c.name: getattr(detail, c.name) for c in HITLDetail.__table__.columns if c.name != "ti_id"
+        }
         session.execute(delete(HITLDetail.__table__).where(HITLDetail.__table__.c.ti_id == old))
         session.execute(
             update(TI.__table__)
             .where(TI.__table__.c.id == old)
             .values(
-                id=to_id_column_type(TI.id, ti_id), state=None, next_method=None, next_kwargs=None,
-                try_number=2, queued_dttm=None, updated_at=utcnow(),
+                id=to_id_column_type(TI.id, ti_id),
+                state=None,
+                next_method=None,
+                next_kwargs=None,
+                try_number=2,
+                queued_dttm=None,
+                updated_at=utcnow(),
             )
-        )  # fmt: skip
+        )
         session.execute(
-            insert(HITLDetail.__table__).values(ti_id=to_id_column_type(HITLDetail.ti_id, ti_id), **kept)
+            insert(HITLDetail.__table__).values(
+                ti_id=to_id_column_type(HITLDetail.ti_id, ti_id), **detail_values
+            )
         )
     return ti_id
 
@@ -269,25 +282,30 @@ def clear_with_history(dag_id: str) -> None:
 
 def ask_again(dag_id: str, run_id: str, task_id: str, asked: Question) -> None:
     """Replace the current attempt's question, and suspend it with a past timestamp."""
-    ti_id = str(stored(dag_id, run_id, task_id)[1].ti_id)
-    known = RequestState(
+    ti_id = str(read_task(dag_id, run_id, task_id)[1].ti_id)
+    request_state = RequestState(
         approval_key=task_id, kind="approval", question=asked, digest=asked.digest, ti_id=ti_id
     )
-    then = utcnow() - timedelta(seconds=60)
+    suspended_at = utcnow() - timedelta(seconds=60)
     with create_session() as session:
         detail = session.scalar(
             select(HITLDetail).where(HITLDetail.ti_id == to_id_column_type(HITLDetail.ti_id, ti_id))
         )
-        detail.subject, detail.created_at = asked.subject, then
+        detail.subject, detail.created_at = asked.subject, suspended_at
     change_task(
-        *(dag_id, run_id, task_id), state=SUSPENDED, next_method="execute_complete",
-        next_kwargs=known.to_kwargs(), updated_at=then,
-    )  # fmt: skip
+        dag_id,
+        run_id,
+        task_id,
+        state=SUSPENDED,
+        next_method="execute_complete",
+        next_kwargs=request_state.to_kwargs(),
+        updated_at=suspended_at,
+    )
 
 
-def count(dag_id: str, run_id: str, task_id: str) -> None:
+def count_vote(dag_id: str, run_id: str, task_id: str) -> None:
     """Count the task's latest vote, and suspend it with a past timestamp."""
-    _, detail = stored(dag_id, run_id, task_id)
+    _, detail = read_task(dag_id, run_id, task_id)
     with create_session() as session:
         raw = session.scalar(select(TI.next_kwargs).where(TI.dag_id == dag_id, TI.task_id == task_id))
     state = RequestState.from_kwargs(raw)
@@ -300,38 +318,43 @@ def count(dag_id: str, run_id: str, task_id: str) -> None:
     )
     counted = evaluate_event(state, answer, detail.responded_at)
     assert isinstance(counted, Counted), counted
-    known = apply_decision(state, counted, detail.responded_at).model_copy(update={"channel": None})
-    then = utcnow() - timedelta(seconds=60)
+    next_state = apply_decision(state, counted, detail.responded_at).model_copy(update={"channel": None})
+    suspended_at = utcnow() - timedelta(seconds=60)
     with create_session() as session:
         row = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == detail.ti_id))
         row.responded_at = row.responded_by = row.chosen_options = None
-        row.params_input, row.created_at = {}, then
+        row.params_input, row.created_at = {}, suspended_at
     change_task(
-        *(dag_id, run_id, task_id), state=SUSPENDED, next_method="execute_complete",
-        next_kwargs=known.to_kwargs(), updated_at=then,
-    )  # fmt: skip
+        dag_id,
+        run_id,
+        task_id,
+        state=SUSPENDED,
+        next_method="execute_complete",
+        next_kwargs=next_state.to_kwargs(),
+        updated_at=suspended_at,
+    )
 
 
 def answer_directly(
     dag_id: str, run_id: str, task_id: str, options: list[str], params: dict[str, Any]
 ) -> None:
     """Answer as Airflow's API does without the plugin."""
-    ti_id = stored(dag_id, run_id, task_id)[1].ti_id
+    ti_id = read_task(dag_id, run_id, task_id)[1].ti_id
     with create_session() as session:
         row = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == ti_id))
         row.responded_at, row.responded_by = utcnow(), {"id": "7", "name": "mona"}
         row.chosen_options, row.params_input = options, params
 
 
-def stored(dag_id: str, run_id: str, task_id: str) -> tuple[str | None, HITLDetail | None]:
+def read_task(dag_id: str, run_id: str, task_id: str) -> tuple[str | None, HITLDetail | None]:
     """Return the task's state and its request."""
     with create_session() as session:
-        found = session.scalar(
+        instance = session.scalar(
             select(TI).where(TI.dag_id == dag_id, TI.run_id == run_id, TI.task_id == task_id)
         )
-        detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == found.id))
+        detail = session.scalar(select(HITLDetail).where(HITLDetail.ti_id == instance.id))
         session.expunge_all()
-        return found.state, detail
+        return instance.state, detail
 
 
 def remove_task(dag_id: str, run_id: str, task_id: str) -> None:

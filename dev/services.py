@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 from types import TracebackType
 
-from dev.processes import Component, end, free_port
+from dev.processes import Component, find_free_port, kill_components
 
 
 class ToolMissing(RuntimeError):
@@ -25,7 +25,7 @@ class ToolMissing(RuntimeError):
         self.tool = tool
 
 
-def _unprivileged() -> str | None:
+def _find_unprivileged_user() -> str | None:
     """Return an unprivileged user for servers that cannot run as root."""
     if os.geteuid() != 0:
         return None
@@ -43,8 +43,8 @@ def find_postgres() -> Path | None:
     candidates = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda p: -float(p.parts[4]))
     if candidates:
         return candidates[0].parent
-    found = shutil.which("initdb")
-    return Path(found).resolve().parent if found else None
+    initdb = shutil.which("initdb")
+    return Path(initdb).resolve().parent if initdb else None
 
 
 def has_tool(name: str) -> bool:
@@ -73,7 +73,7 @@ class Postgres:
         if binaries is None:
             raise ToolMissing("postgresql")
         self.home = Path(tempfile.mkdtemp(prefix="handoff-pg-"))
-        user = _unprivileged()
+        user = _find_unprivileged_user()
         if user is not None:
             shutil.chown(self.home, user)
         data = self.home / "data"
@@ -97,7 +97,7 @@ class Postgres:
                 env=env,
                 cwd=self.home,
             )
-            self.port = free_port()
+            self.port = find_free_port()
             settings = {
                 "listen_addresses": "127.0.0.1",
                 "unix_socket_directories": "",
@@ -163,7 +163,7 @@ class Postgres:
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
         if self._server is not None:
-            end([self._server])
+            kill_components([self._server])
             self._server = None
         shutil.rmtree(self.home, ignore_errors=True)
 
@@ -184,10 +184,10 @@ class Redis:
         if program is None:
             raise ToolMissing("redis-server")
         self.home = Path(tempfile.mkdtemp(prefix="handoff-redis-"))
-        user = _unprivileged()
+        user = _find_unprivileged_user()
         if user is not None:
             shutil.chown(self.home, user)
-        port = free_port()
+        port = find_free_port()
         self.url = f"redis://127.0.0.1:{port}/0"
         options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"]
         self._server = Component(
@@ -217,6 +217,6 @@ class Redis:
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
         if self._server is not None:
-            end([self._server])
+            kill_components([self._server])
             self._server = None
         shutil.rmtree(self.home, ignore_errors=True)

@@ -36,7 +36,7 @@ _LIMITS = {
 
 def _is_valid(node: Any) -> bool:
     if isinstance(node, list):
-        ids = [one[key] for one in node for key in ("action_id", "block_id") if key in one]
+        ids = [child[key] for child in node for key in ("action_id", "block_id") if key in child]
         return len(ids) == len(set(ids)) and all(map(_is_valid, node))
     if not isinstance(node, dict):
         return True
@@ -47,7 +47,7 @@ def _is_valid(node: Any) -> bool:
     return all(map(_is_valid, node.values()))
 
 
-def signed(payload: Any, secret: str = SIGNING_SECRET, age: int = 0) -> dict[str, Any]:
+def sign_interaction(payload: Any, secret: str = SIGNING_SECRET, age: int = 0) -> dict[str, Any]:
     """Return the content and headers with which Slack posts an interaction."""
     body, timestamp = urlencode({"payload": json.dumps(payload)}), str(int(time.time()) - age)
     signature = hmac.new(secret.encode(), f"v0:{timestamp}:{body}".encode(), "sha256").hexdigest()
@@ -91,7 +91,7 @@ class Workspace:
         if method == "chat.update" and len(arguments["text"]) > 4_000:
             return {"error": "msg_too_long"}
         if method == "chat.update":
-            next(one for one in self.messages if one["ts"] == arguments["ts"]).update(arguments)
+            next(posted for posted in self.messages if posted["ts"] == arguments["ts"]).update(arguments)
         elif method == "views.open":
             is_fresh = time.monotonic() < self._triggers.pop(arguments["trigger_id"], 0)
             return {"view": {"id": "V1"}} if is_fresh else {"error": "expired_trigger_id"}
@@ -101,12 +101,16 @@ class Workspace:
 
     def message(self, channel: str) -> dict[str, Any]:
         """Return the newest message in a channel that is not a reply."""
-        found = [one for one in self.messages if one["channel"] == channel and "thread_ts" not in one]
-        return found[-1] if found else {}
+        messages = [
+            message
+            for message in self.messages
+            if message["channel"] == channel and "thread_ts" not in message
+        ]
+        return messages[-1] if messages else {}
 
     def buttons(self, channel: str) -> dict[str, Any]:
         """Return the buttons of that message, by label."""
-        blocks = [one for one in self.message(channel).get("blocks", ()) if one["type"] == "actions"]
+        blocks = [block for block in self.message(channel).get("blocks", ()) if block["type"] == "actions"]
         return {button["text"]["text"]: button for block in blocks for button in block["elements"]}
 
     def click(self, member: str, button: Mapping[str, Any]) -> dict[str, Any]:
@@ -118,11 +122,11 @@ class Workspace:
     def submission(self, member: str, view: Mapping[str, Any], fields: Mapping[str, str]) -> dict[str, Any]:
         """Return the payload of a modal in which the user has changed *fields*, by label."""
         values = {}
-        for block in (one for one in view["blocks"] if one["type"] == "input"):
+        for block in (item for item in view["blocks"] if item["type"] == "input"):
             element, label = block["element"], block["label"]["text"]
             state = {"value": fields.get(label, element.get("initial_value")) or None}
             if "options" in element:
-                options = {one["text"]["text"]: one for one in element["options"]}
+                options = {item["text"]["text"]: item for item in element["options"]}
                 state = {"selected_option": options.get(fields.get(label), element.get("initial_option"))}
             values[block["block_id"]] = {element["action_id"]: {"type": element["type"], **state}}
         ids = {"team": {"id": TEAM}, "user": {"id": member}}
@@ -138,7 +142,7 @@ class Workspace:
             assert ack["envelope_id"] == envelope["envelope_id"]
             content = ack.get("payload")
         else:
-            response = self.post(**signed(payload))
+            response = self.post(**sign_interaction(payload))
             assert response.status_code == 200, response.text
             content = response.content and response.json()
         self.ack_seconds.append(time.monotonic() - start)
@@ -174,7 +178,7 @@ class Workspace:
 
 
 @contextlib.contextmanager
-def workspace() -> Iterator[Workspace]:
+def serve_workspace() -> Iterator[Workspace]:
     """Serve a workspace on a free port."""
     slack = Workspace()
 

@@ -27,7 +27,7 @@ import httpx
 from scripts.environment import NEWEST, VERSIONS
 
 from dev import dagfiles, fab, migrated
-from dev.processes import MARK, Component, end, free_port, undisturbed
+from dev.processes import MARK, Component, find_free_port, ignore_interrupts, kill_components
 from dev.rest import RUN_FINISHED, TASK_MOVING, AirflowApi, Expected, StackError, TaskKey
 from dev.services import Postgres, Redis
 
@@ -112,16 +112,16 @@ class Stack(AirflowApi):
 
     def __enter__(self) -> Stack:
         if self._fab:
-            self.venv = fab.environment(self.version)
+            self.venv = fab.prepare_environment(self.version)
         if not (self.venv / "bin" / "airflow").exists():
             raise StackError(f"no Airflow in {self.venv}: run `make venv AIRFLOW={self.version}`")
         if self._own_home:
             self.home = Path(tempfile.mkdtemp(prefix=f"handoff-{self.version}-"))
         self.home.mkdir(parents=True, exist_ok=True)
-        self.port = free_port()
+        self.port = find_free_port()
         self.url = f"http://127.0.0.1:{self.port}{self.path}"
         try:
-            self.env = self._environment()
+            self.env = self._build_environment()
             self._log("creating the database")
             self._migrate()
             if self._fab:
@@ -142,9 +142,9 @@ class Stack(AirflowApi):
 
     def _close(self, *, failed: bool) -> None:
         self.close_clients()
-        with undisturbed():
+        with ignore_interrupts():
             try:
-                end([*self._components.values(), *self._ended], self.mark)
+                kill_components([*self._components.values(), *self._ended], self.mark)
             finally:
                 self._services.close()
         if failed or os.environ.get("HANDOFF_KEEP_HOME"):
@@ -167,7 +167,7 @@ class Stack(AirflowApi):
         """The command that runs Airflow's CLI."""
         return [str(self.venv / "bin" / "airflow")]
 
-    def _command(self, name: str) -> list[str]:
+    def _build_command(self, name: str) -> list[str]:
         arguments = {
             "api-server": ["api-server", "--host", "127.0.0.1", "--port", str(self.port)],
             "scheduler": ["scheduler", "--skip-serve-logs"],
@@ -175,13 +175,18 @@ class Stack(AirflowApi):
             "dag-processor": ["dag-processor"],
             "triggerer": ["triggerer", "--skip-serve-logs"],
             "worker": [
-                *("celery", "worker", "--skip-serve-logs", "--concurrency", "8"),
-                *("--queues", ",".join(self.queues)),
+                "celery",
+                "worker",
+                "--skip-serve-logs",
+                "--concurrency",
+                "8",
+                "--queues",
+                ",".join(self.queues),
             ],
         }
         return [*self.airflow_command, *arguments[name]]
 
-    def _environment(self) -> dict[str, str]:
+    def _build_environment(self) -> dict[str, str]:
         keep = {k: v for k, v in os.environ.items() if not k.startswith(("AIRFLOW", "HANDOFF_", "PYTEST_"))}
         for name in ("PYTHONPATH", "PYTHONHOME", "VIRTUAL_ENV"):
             keep.pop(name, None)
@@ -214,7 +219,7 @@ class Stack(AirflowApi):
             "API__SECRET_KEY": secrets.token_hex(16),
             "API__WORKERS": "1",
             "API_AUTH__JWT_SECRET": secrets.token_hex(32),
-            "DATABASE__SQL_ALCHEMY_CONN": self._database_url(),
+            "DATABASE__SQL_ALCHEMY_CONN": self._create_database(),
             "DAG_PROCESSOR__DAG_BUNDLE_CONFIG_LIST": json.dumps(bundles),
             "DAG_PROCESSOR__REFRESH_INTERVAL": "5",
             # Reparsing every 30 seconds would use a whole core. Changed files are still parsed immediately.
@@ -256,7 +261,7 @@ class Stack(AirflowApi):
         reserved.bind(("127.0.0.1", 0))
         return int(reserved.getsockname()[1])
 
-    def _database_url(self) -> str:
+    def _create_database(self) -> str:
         if self.database == "sqlite":
             return f"sqlite:///{self.home / 'airflow.db'}?timeout=120"
         if self.database == "postgresql":
@@ -267,11 +272,11 @@ class Stack(AirflowApi):
     def _migrate(self) -> None:
         """Create the tables of Airflow and its auth manager."""
         migrate = partial(self.airflow, "db", "migrate")
-        template = migrated.kept(self.venv, f"{self.database} {self.auth_manager}")
+        template = migrated.get_template_path(self.venv, f"{self.database} {self.auth_manager}")
         if self.database == "sqlite":
-            migrated.sqlite(self.home / "airflow.db", template, migrate)
+            migrated.create_sqlite_database(self.home / "airflow.db", template, migrate)
         elif self._postgres is not None:
-            migrated.postgresql(self._postgres, "airflow", template, migrate)
+            migrated.fill_postgresql_database(self._postgres, "airflow", template, migrate)
         else:
             migrate()
 
@@ -293,14 +298,14 @@ class Stack(AirflowApi):
 
     def start(self, name: str) -> None:
         """Start one component; returns before it is ready."""
-        command = self._command(name)
+        command = self._build_command(name)
         log = self.home / f"{name}.log"
         self._components[name] = Component(name, command, env=self.env, log=log, cwd=self.home)
 
     def stop(self, name: str) -> None:
         """Kill a component and its children, and stop monitoring it."""
         component = self._components.pop(name)
-        end([component])
+        kill_components([component])
         self._ended.append(component)
 
     @property
@@ -320,7 +325,7 @@ class Stack(AirflowApi):
                     + component.tail(60)
                 )
 
-    def tails(self, lines: int = 15) -> str:
+    def read_log_tails(self, lines: int = 15) -> str:
         """Return the last lines of each component's log."""
         return "\n".join(
             f"----- {name} ({component.log})\n{component.tail(lines)}"
@@ -341,11 +346,11 @@ class Stack(AirflowApi):
         deadline = began + timeout
         while True:
             self.check()
-            found = probe()
-            if found:
-                return found
+            result = probe()
+            if result:
+                return result
             if time.monotonic() > deadline:
-                raise StackError(f"after {timeout:.0f} s still waiting for {what}\n{self.tails()}")
+                raise StackError(f"after {timeout:.0f} s still waiting for {what}\n{self.read_log_tails()}")
             time.sleep(every or min(3.0, max(0.3, (time.monotonic() - began) / 7)))
 
     def wait_healthy(self, timeout: float = 600.0) -> None:
@@ -353,7 +358,7 @@ class Stack(AirflowApi):
         watched = {"scheduler": "scheduler", "dag-processor": "dag_processor", "triggerer": "triggerer"}
         wanted = ["metadatabase", *(watched[name] for name in self._components if name in watched)]
 
-        def healthy() -> bool:
+        def is_healthy() -> bool:
             try:
                 answer = client.get(f"{self.url}/api/v2/monitor/health")
                 body = answer.json() if answer.status_code == 200 else {}
@@ -362,7 +367,7 @@ class Stack(AirflowApi):
             return all((body.get(name) or {}).get("status") == "healthy" for name in wanted)
 
         with httpx.Client(timeout=30, trust_env=False) as client:
-            self.until("healthy " + ", ".join(wanted), healthy, timeout=timeout, every=0.3)
+            self.until("healthy " + ", ".join(wanted), is_healthy, timeout=timeout, every=0.3)
 
     def wait_tasks(
         self, dag_id: str, run_id: str, expected: Expected, *, timeout: float = 180.0
@@ -382,7 +387,9 @@ class Stack(AirflowApi):
             if self.has_ended(dag_id, run_id, instances):
                 ended_at.append(time.monotonic())
                 if ended_at[-1] - ended_at[0] > 5:
-                    raise StackError(f"{dag_id} {run_id} has ended; expected {expected}\n{self.tails()}")
+                    raise StackError(
+                        f"{dag_id} {run_id} has ended; expected {expected}\n{self.read_log_tails()}"
+                    )
             else:
                 ended_at.clear()
             return None
@@ -412,13 +419,13 @@ class Stack(AirflowApi):
     def wait_settled(self, dag_id: str, run_id: str, *, timeout: float = 180.0) -> list[dict[str, Any]]:
         """Wait until the run is blocked on a request or has finished."""
 
-        def settled() -> list[dict[str, Any]] | None:
+        def find_settled_instances() -> list[dict[str, Any]] | None:
             instances = self.task_instances(dag_id, run_id)
             if self.is_settled(instances) or self.has_ended(dag_id, run_id, instances):
                 return instances
             return None
 
-        return self.until(f"{dag_id} {run_id} to suspend", settled, timeout=timeout)  # type: ignore[no-any-return]
+        return self.until(f"{dag_id} {run_id} to suspend", find_settled_instances, timeout=timeout)  # type: ignore[no-any-return]
 
     def match_instances(
         self, instances: Iterable[dict[str, Any]], expected: Expected
@@ -426,12 +433,12 @@ class Stack(AirflowApi):
         """Return the given task instances if all are in their expected states."""
         by_key: dict[TaskKey, dict[str, Any]] = {(t["task_id"], t["map_index"]): t for t in instances}
         by_key |= {task_id: t for (task_id, map_index), t in by_key.items() if map_index == -1}  # type: ignore[misc]
-        found = {
+        matches = {
             key: by_key[key]
             for key, states in expected.items()
             if key in by_key and by_key[key]["state"] in _as_set(states)
         }
-        return found if len(found) == len(expected) else None
+        return matches if len(matches) == len(expected) else None
 
     def is_settled(self, instances: Iterable[Mapping[str, Any]]) -> bool:
         """Return whether a task is waiting for input and no task is active."""

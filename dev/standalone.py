@@ -27,12 +27,12 @@ class Standalone(Stack):
         """One command starts them all."""
         return ("standalone",)
 
-    def _command(self, name: str) -> list[str]:
+    def _build_command(self, name: str) -> list[str]:
         return [str(self.venv / "bin" / "airflow"), name]
 
-    def _environment(self) -> dict[str, str]:
+    def _build_environment(self) -> dict[str, str]:
         return {
-            **super()._environment(),
+            **super()._build_environment(),
             "AIRFLOW__API__HOST": "127.0.0.1",
             "AIRFLOW__API__PORT": str(self.port),
             # Airflow's log servers listen on every interface, unless their port is in use.
@@ -40,7 +40,7 @@ class Standalone(Stack):
             "AIRFLOW__LOGGING__TRIGGER_LOG_SERVER_PORT": str(self._reserve_port()),
         }
 
-    def _database_url(self) -> str:
+    def _create_database(self) -> str:
         # Keep the default lock timeout of five seconds.
         return f"sqlite:///{self.home / 'airflow.db'}"
 
@@ -57,13 +57,13 @@ class Standalone(Stack):
             statuses = Counter(replies)
         took = round(time.monotonic() - began, 1)
 
-        def still() -> bool:
+        def is_idle() -> bool:
             states = {task["state"] for task in self.task_instances(dag_id, run_id)}
             # On Airflow 3.1 and 3.2 with SQLite, the trigger resumes answered tasks one at a time.
             return not states & {"scheduled", "queued", "running", self.suspended_state}
 
         with contextlib.suppress(StackError):  # A scheduler that has died leaves them as they are.
-            self.until("the run to stand still", still, timeout=180, every=1)
+            self.until("the run to stand still", is_idle, timeout=180, every=1)
         ended = [task["state"] for task in self.task_instances(dag_id, run_id)].count("success")
         other = {str(status): n for status, n in statuses.items() if status != 200}
         return {
@@ -71,15 +71,15 @@ class Standalone(Stack):
             "other": other,
             "answers_s": took,
             "resumed": ended,
-            "dead": sorted(self.unhealthy()),
+            "dead": sorted(self.find_unhealthy_components()),
         }
 
-    def unhealthy(self) -> dict[str, Any]:
+    def find_unhealthy_components(self) -> dict[str, Any]:
         """Return the components that are unhealthy or have died."""
-        found = self.get("monitor/health")
+        health = self.get("monitor/health")
         parts = {
             name: part.get("status")
-            for name, part in found.items()
+            for name, part in health.items()
             if part.get("status") not in ("healthy", None)
         }
         children = psutil.Process(self.pids["standalone"]).children()

@@ -26,7 +26,7 @@ class Invoice(BaseModel):
     amount: Decimal = Field(gt=0, decimal_places=2)
 
 
-def invoices(count):
+def build_invoices(count):
     """Return the same invoices every time. About one in fifty is over 10,000."""
     choose = random.Random(count)
     return [

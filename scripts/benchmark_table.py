@@ -24,7 +24,7 @@ HEADLINES = (
 )
 
 
-def row(
+def render_row(
     name: str, airflow: str, unit: str, value: float, peer: tuple[str, float] | None = None, target: str = ""
 ) -> str:
     """Return a table row, marked if it misses its target.
@@ -33,7 +33,7 @@ def row(
     :param target: A comparison such as ``<= 0.6``. It applies to the ratio, or to *value* without a baseline.
     """
 
-    def amount(number: float) -> str:
+    def format_amount(number: float) -> str:
         return f"{number:{',.0f' if number >= 100 else '.3g'}} {unit}".strip()
 
     ratio = value / peer[1] if peer and peer[1] else None
@@ -41,14 +41,14 @@ def row(
         operator, limit = target.split()
         compared = value if ratio is None else ratio
         met = compared <= float(limit) if operator == "<=" else compared >= float(limit)
-        target = f"{'≤' if operator == '<=' else '≥'} {limit if peer else amount(float(limit))}"
+        target = f"{'≤' if operator == '<=' else '≥'} {limit if peer else format_amount(float(limit))}"
         target += "" if met else " **missed**"
-    baseline = f"{amount(peer[1])} ({peer[0]})" if peer else ""
-    cells = (name, airflow, amount(value), baseline, "" if ratio is None else f"{ratio:.2f}", target)
+    baseline = f"{format_amount(peer[1])} ({peer[0]})" if peer else ""
+    cells = (name, airflow, format_amount(value), baseline, "" if ratio is None else f"{ratio:.2f}", target)
     return f"| {' | '.join(cells)} |"
 
 
-def answers(results: Any) -> Iterator[str]:
+def render_answers_rows(results: Any) -> Iterator[str]:
     """Yield the rows for answer latency and reliability."""
     for result in results:
         count, airflow = result["count"], result["airflow"]
@@ -56,97 +56,113 @@ def answers(results: Any) -> Iterator[str]:
         match result["part"]:
             case "batch":
                 name = f"Bulk answer to {count} requests, slowest of {len(result['seconds'])}"
-                yield row(name, airflow, "s", max(result["seconds"]), target="<= 1")
+                yield render_row(name, airflow, "s", max(result["seconds"]), target="<= 1")
             case "policy":
                 name, medians = f"Answer to completion with a policy, {count} tasks", result["median_s"]
-                yield row(name, airflow, "s", medians["policy"], ("no policy", medians["plain"]), "<= 1.1")
+                yield render_row(
+                    name, airflow, "s", medians["policy"], ("no policy", medians["plain"]), "<= 1.1"
+                )
             case "resume":
                 name = f"Answer to completion, {count} tasks"
-                yield row(name, airflow, "s", handoff["median_s"], (STANDARD, standard["median_s"]))
+                yield render_row(name, airflow, "s", handoff["median_s"], (STANDARD, standard["median_s"]))
             case "settle":
                 name = f"Immediate answers lost out of {count}, {result['executor']}"
                 refused = count - handoff["got_200"]  # Handoff must accept every answer.
-                yield row(name, airflow, "", handoff["lost"] + refused, (STANDARD, standard["lost"]), "<= 0")
+                yield render_row(
+                    name, airflow, "", handoff["lost"] + refused, (STANDARD, standard["lost"]), "<= 0"
+                )
             case "standalone":
                 name = f"Tasks not resumed out of {count}, concurrent answers on SQLite"
                 peer = (STANDARD, count - standard["resumed"])
-                yield row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
+                yield render_row(name, airflow, "", count - handoff["resumed"], peer, "<= 0")
             case "woken":
                 peer = ("a suspended task", result["ordinary_median_s"])
-                yield row(
+                yield render_row(
                     "Answer to a task that waits for a slot", airflow, "s", result["median_s"], peer, "<= 2"
                 )
             case "votes":
-                yield row("Eight simultaneous votes until all are counted", airflow, "s", result["median_s"])
+                yield render_row(
+                    "Eight simultaneous votes until all are counted", airflow, "s", result["median_s"]
+                )
 
 
-def hitl(results: Any) -> Iterator[str]:
+def render_hitl_rows(results: Any) -> Iterator[str]:
     """Yield the rows for triggerer load and resume latency."""
     for figure in sorted(results["figures"], key=lambda figure: (figure["name"], figure["airflow"])):
         name = figure["name"][0].upper() + figure["name"][1:]
         baseline = {"Maximum": "documented limit", "Fallback": "one core"}.get(name.split()[0], STANDARD)
         peer = (baseline, figure["standard"])
-        yield row(name, figure["airflow"], figure["unit"], figure["handoff"], peer, f"<= {figure['bar']}")
+        yield render_row(
+            name, figure["airflow"], figure["unit"], figure["handoff"], peer, f"<= {figure['bar']}"
+        )
 
 
-def inbox(results: Any) -> Iterator[str]:
+def render_inbox_rows(results: Any) -> Iterator[str]:
     """Yield the row for the inbox."""
     slowest = max(seconds for page in results["seconds"].values() for seconds in page.values())
     name = f"Slowest inbox response, {results['rows']:,} pending"
-    yield row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
+    yield render_row(name, results["airflow"], "s", slowest, target=f"<= {results['bar_seconds']}")
 
 
-def tables(results: Any) -> Iterator[str]:
+def render_tables_rows(results: Any) -> Iterator[str]:
     """Yield the rows for requests with a table."""
     for key, name, limit in (
         ("page", "Page of a 2,000-row request", 3),
         ("inbox", "Inbox with 100 of them", 1),
     ):
         peer = ("plain request", results[key]["plain"])
-        yield row(f"{name}: CPU time", results["airflow"], "ms", results[key]["table"], peer, f"<= {limit}")
+        yield render_row(
+            f"{name}: CPU time", results["airflow"], "ms", results[key]["table"], peer, f"<= {limit}"
+        )
 
 
-def table_page(results: Any) -> Iterator[str]:
+def render_table_page_rows(results: Any) -> Iterator[str]:
     """Yield the rows for a filtered page of a table."""
     peer = ("plain request", results["filtered"]["plain"])
     for rows, limit in ((2_000, 4), (20_000, 12)):
         name = f"Filtered page of {rows:,} rows with sums: CPU time"
-        yield row(name, results["airflow"], "ms", results["filtered"][str(rows)], peer, f"<= {limit}")
+        yield render_row(name, results["airflow"], "ms", results["filtered"][str(rows)], peer, f"<= {limit}")
     name = "First view of 20,000 rows in an API server process: CPU time"
-    yield row(name, results["airflow"], "ms", results["first_view"]["20000"], peer)
+    yield render_row(name, results["airflow"], "ms", results["first_view"]["20000"], peer)
 
 
-def table_release(results: Any) -> Iterator[str]:
+def render_table_release_rows(results: Any) -> Iterator[str]:
     """Yield the rows for asking about a table, counting two votes and releasing it."""
     for kind, seconds in results["ratio"].items():
         name = f"Two approvals of 10,000 rows ({kind}): CPU time"
-        yield row(name, "3.4", "s", seconds["approved"], ("two plain tasks", seconds["plain"]), "<= 2.5")
+        yield render_row(
+            name, "3.4", "s", seconds["approved"], ("two plain tasks", seconds["plain"]), "<= 2.5"
+        )
     for kind, sizes in results["scaling"].items():
         for key, what, unit in (("seconds", "CPU time", "s"), ("memory", "memory", "MB")):
             name = f"Two approvals of 20,000 rows ({kind}), in the task: {what}"
-            yield row(name, "3.4", unit, sizes["20000"][key], ("2,000 rows", sizes["2000"][key]), "<= 12")
+            yield render_row(
+                name, "3.4", unit, sizes["20000"][key], ("2,000 rows", sizes["2000"][key]), "<= 12"
+            )
     limit = results["limit"]
     name = f"Two approvals of {limit['size']} MB of rows, in the task"
-    yield row(f"{name}: CPU time", "3.4", "s", limit["seconds"])
-    yield row(f"{name}: memory", "3.4", "MB", limit["memory"])
+    yield render_row(f"{name}: CPU time", "3.4", "s", limit["seconds"])
+    yield render_row(f"{name}: memory", "3.4", "MB", limit["memory"])
 
 
-def export(results: Any) -> Iterator[str]:
+def render_export_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the XLSX export and the history search."""
     airflow = results["airflow"]
     for result in results["exports"]:
         name = f"XLSX export of {result['rows']:,} rows"
         peer = ("XlsxWriter", result["xlsxwriter"])
         target = f"<= {results['export_target']}"
-        yield row(f"{name}: CPU time", airflow, "s", result["api_server"] + result["database"], peer, target)
+        yield render_row(
+            f"{name}: CPU time", airflow, "s", result["api_server"] + result["database"], peer, target
+        )
         idle = ("before", result["idle_memory"])
-        yield row(f"{name}: API server peak memory", airflow, "MB", result["peak_memory"], idle)
+        yield render_row(f"{name}: API server peak memory", airflow, "MB", result["peak_memory"], idle)
     peer = ("Airflow's search", results["airflow_search"])
     name = "History search of 50,000 requests, all dates: CPU time"
-    yield row(name, airflow, "s", results["search_all"], peer, f"<= {results['search_target']}")
+    yield render_row(name, airflow, "s", results["search_all"], peer, f"<= {results['search_target']}")
 
 
-def scale(results: Any) -> Iterator[str]:
+def render_scale_rows(results: Any) -> Iterator[str]:
     """Yield the rows for a large database."""
     lists = {
         "inbox": ("Inbox", "airflow", "Airflow's list"),
@@ -156,14 +172,16 @@ def scale(results: Any) -> Iterator[str]:
     for size, result in results["sizes"].items():
         suffix = f", {int(size):,} pending"
         for key, (name, peer, peer_name) in lists.items():
-            yield row(f"{name}: CPU time{suffix}", "3.4", "s", result[key], (peer_name, result[peer]))
-        yield row(f"All of `handoff pending`: CPU time{suffix}", "3.4", "s", result["pending"])
-        yield row(f"`handoff audit`, {result['answers']:,} answers: CPU time", "3.4", "s", result["audit"])
-        yield row(f"Delegation: CPU time{suffix}", "3.4", "s", result["delegation"])
-        yield row(f"API server peak memory{suffix}", "3.4", "MB", result["memory"])
+            yield render_row(f"{name}: CPU time{suffix}", "3.4", "s", result[key], (peer_name, result[peer]))
+        yield render_row(f"All of `handoff pending`: CPU time{suffix}", "3.4", "s", result["pending"])
+        yield render_row(
+            f"`handoff audit`, {result['answers']:,} answers: CPU time", "3.4", "s", result["audit"]
+        )
+        yield render_row(f"Delegation: CPU time{suffix}", "3.4", "s", result["delegation"])
+        yield render_row(f"API server peak memory{suffix}", "3.4", "MB", result["memory"])
 
 
-def language(results: Any) -> Iterator[str]:
+def render_language_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the coordinators."""
     labels = {
         "launch": ("Launch to first request", "s"),
@@ -182,66 +200,72 @@ def language(results: Any) -> Iterator[str]:
     for figure in results["figures"]:
         name, unit = labels[figure["name"]]
         if figure["name"] == "tail":
-            yield row(name, airflow, unit, figure["ours"]["p99"], ("Airflow", figure["stock"]["p99"]))
+            yield render_row(name, airflow, unit, figure["ours"]["p99"], ("Airflow", figure["stock"]["p99"]))
         else:
-            yield row(name, airflow, unit, figure["ours"], ("Airflow", figure["stock"]), figure["bar"])
+            yield render_row(name, airflow, unit, figure["ours"], ("Airflow", figure["stock"]), figure["bar"])
 
 
-def sdks(results: Any) -> Iterator[str]:
+def render_sdks_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the SDKs."""
     launch, trips = results["launch_ms"], results["round_trips_per_second"]
-    yield row("Rust launch, static", "", "ms", launch["rust"], ("static C", launch["c-static"]), "<= 1.2")
-    yield row("Rust round trips per second", "", "", trips["rust"], ("C", trips["c-static"]), ">= 0.8")
+    yield render_row(
+        "Rust launch, static", "", "ms", launch["rust"], ("static C", launch["c-static"]), "<= 1.2"
+    )
+    yield render_row("Rust round trips per second", "", "", trips["rust"], ("C", trips["c-static"]), ">= 0.8")
     libraries = {"rust": "rmp-serde", "go": "vmihailenco/msgpack"}
     payloads = {"rows": "100,000 flat rows", "orders": "20,000 nested orders"}
     for key, times in results["codec_cpu_ms"].items():
         (language, action, payload), (low, high) = key.split("_"), times["range"]
         name = f"{language.title()}: {action} {payloads[payload]}, CPU (ratios {low:.2f} to {high:.2f})"
-        yield row(name, "", "ms", times["sdk"], (libraries[language], times["library"]), "<= 1.3")
-    yield row("Python launch", "", "ms", launch["python"], ("no SDK", launch["bare-python"]), "<= 1.3")
+        yield render_row(name, "", "ms", times["sdk"], (libraries[language], times["library"]), "<= 1.3")
+    yield render_row("Python launch", "", "ms", launch["python"], ("no SDK", launch["bare-python"]), "<= 1.3")
     name, peer = "Python round trips per second", ("no SDK", trips["bare-python"])
-    yield row(name, "", "", trips["python"], peer, ">= 0.7")
-    yield row(f"{name}, without `msgpack`", "", "", trips["python-alone"], peer, ">= 0.5")
-    yield row("Conformance suite, Rust target", "", "s", results["conformance_seconds"], target="<= 60")
+    yield render_row(name, "", "", trips["python"], peer, ">= 0.7")
+    yield render_row(f"{name}, without `msgpack`", "", "", trips["python-alone"], peer, ">= 0.5")
+    yield render_row(
+        "Conformance suite, Rust target", "", "s", results["conformance_seconds"], target="<= 60"
+    )
 
 
-def native_dags(results: Any) -> Iterator[str]:
+def render_native_dags_rows(results: Any) -> Iterator[str]:
     """Yield the rows for parsing native Dags."""
     figures = results["beyond one Dag"]
     for key, what, unit in (("seconds", "time", "s"), ("mb", "peak memory", "MB")):
         name, peer = f"Parsing 99 additional Rust Dags: {what}", ("Python", figures[f"python {key}"])
-        yield row(name, "3.4", unit, figures[f"rust {key}"], peer, "<= 0.5")
+        yield render_row(name, "3.4", unit, figures[f"rust {key}"], peer, "<= 0.5")
 
 
-def latest(results: Any) -> tuple[str, Any]:
+def get_latest_result(results: Any) -> tuple[str, Any]:
     """Return the latest Airflow version that has a result, and that result."""
     return [(key, value) for key, value in results.items() if key[0].isdigit()][-1]
 
 
-def runtime(results: Any) -> Iterator[str]:
+def render_runtime_rows(results: Any) -> Iterator[str]:
     """Yield the row for ``ExternalRuntimeOperator``."""
-    airflow, result = latest(results)
+    airflow, result = get_latest_result(results)
     seconds, peer = result["started"]["hosted_s"], ("subprocess", result["started"]["bare_s"])
-    yield row("`@task.runtime` startup", airflow, "s", seconds, peer)
+    yield render_row("`@task.runtime` startup", airflow, "s", seconds, peer)
 
 
-def taskflow(results: Any) -> Iterator[str]:
+def render_taskflow_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the decorators and the test fixture."""
-    airflow, result = latest(results["parsing"])
+    airflow, result = get_latest_result(results["parsing"])
     peer = ("no decorators", result["without_s"])
-    yield row("Parsing a Dag that does not use Handoff", airflow, "s", result["with_s"], peer, "<= 1.05")
-    airflow, result = latest(results["tests"])
-    yield row("30 tests with the `human` fixture", airflow, "s", result["tests_s"], target="<= 60")
+    yield render_row(
+        "Parsing a Dag that does not use Handoff", airflow, "s", result["with_s"], peer, "<= 1.05"
+    )
+    airflow, result = get_latest_result(results["tests"])
+    yield render_row("30 tests with the `human` fixture", airflow, "s", result["tests_s"], target="<= 60")
 
 
-def telemetry(results: Any) -> Iterator[str]:
+def render_telemetry_rows(results: Any) -> Iterator[str]:
     """Yield the row for disabled telemetry."""
-    airflow, result = latest(results)
+    airflow, result = get_latest_result(results)
     total, peer = result["request_ms"] + result["server_us"] / 1000, ("no-ops", result["request_without_ms"])
-    yield row("Request with telemetry disabled", airflow, "ms", total, peer, f"<= {results['limit']}")
+    yield render_row("Request with telemetry disabled", airflow, "ms", total, peer, f"<= {results['limit']}")
 
 
-def chaos(results: Any) -> Iterator[str]:
+def render_chaos_rows(results: Any) -> Iterator[str]:
     """Yield the rows for fault injection."""
     faults = dict(results["faults"])
     tasks, restarts = faults.pop("task process"), faults.pop("database")
@@ -249,41 +273,41 @@ def chaos(results: Any) -> Iterator[str]:
         f"Invariant violations in {sum(results['runs'].values())} runs, with {tasks} task process kills, "
         f"{sum(faults.values())} component kills and {restarts} database restarts"
     )
-    yield row(name, "3.4", "", len(results["violations"]), target="<= 0")
-    yield row("Orphaned processes afterwards", "3.4", "", len(results["orphans"]), target="<= 0")
+    yield render_row(name, "3.4", "", len(results["violations"]), target="<= 0")
+    yield render_row("Orphaned processes afterwards", "3.4", "", len(results["orphans"]), target="<= 0")
 
 
-def table() -> str:
-    """Return the table, with one section per results file. Each function is named after its file."""
+def render_table() -> str:
+    """Return the table, with one section per results file."""
     lines = ["| Measurement | Airflow | Handoff | Baseline | Ratio | Target |", "|---|---|---|---|---|---|"]
-    sections = (
-        answers,
-        hitl,
-        inbox,
-        tables,
-        table_page,
-        table_release,
-        export,
-        scale,
-        language,
-        runtime,
-        sdks,
-        native_dags,
-        taskflow,
-        telemetry,
-        chaos,
-    )
-    for section in sections:
-        results = json.loads((RESULTS / f"{section.__name__}.json").read_text(encoding="utf-8"))
+    sections = {
+        "answers": render_answers_rows,
+        "hitl": render_hitl_rows,
+        "inbox": render_inbox_rows,
+        "tables": render_tables_rows,
+        "table_page": render_table_page_rows,
+        "table_release": render_table_release_rows,
+        "export": render_export_rows,
+        "scale": render_scale_rows,
+        "language": render_language_rows,
+        "runtime": render_runtime_rows,
+        "sdks": render_sdks_rows,
+        "native_dags": render_native_dags_rows,
+        "taskflow": render_taskflow_rows,
+        "telemetry": render_telemetry_rows,
+        "chaos": render_chaos_rows,
+    }
+    for name, render_rows in sections.items():
+        results = json.loads((RESULTS / f"{name}.json").read_text(encoding="utf-8"))
         machine = f" ({results['machine']})" if "machine" in results else ""
-        target = "chaos" if section is chaos else f"bench-{section.__name__.replace('_', '-')}"
+        target = "chaos" if name == "chaos" else f"bench-{name.replace('_', '-')}"
         lines.append(f"| **`make {target}`**{machine} | | | | | |")
-        lines += section(results)
+        lines += render_rows(results)
     return "\n".join(lines) + "\n"
 
 
-def headlines() -> str:
+def render_headlines() -> str:
     """Return the rows of :data:`HEADLINES`, without the column of targets."""
-    heading, rule, *rows = table().splitlines()
+    heading, rule, *rows = render_table().splitlines()
     chosen = [next(line for line in rows if line.startswith(f"| {name}")) for name in HEADLINES]
     return "".join(f"{line.rsplit('|', 2)[0]}|\n" for line in (heading, rule, *chosen))

@@ -44,17 +44,17 @@ _IMPORTERS = frozenset({"import_module", "__import__", "find_spec", "import_stri
 _READERS = frozenset({"version", "distribution", "metadata", "get_distribution"})
 
 
-def violations(source: str) -> Iterator[tuple[int, str]]:
+def find_violations(source: str) -> Iterator[tuple[int, str]]:
     """Yield the line number and message of each violation in a module."""
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
             for alias in node.names:
-                yield from _path(node, alias.name)
+                yield from _check_module_path(node, alias.name)
         elif isinstance(node, ast.ImportFrom) and node.module and node.level == 0:
             for alias in node.names:
-                yield from _imported(node, node.module, alias.name)
+                yield from _check_imported_name(node, node.module, alias.name)
         elif isinstance(node, ast.Call):
-            yield from _call(node)
+            yield from _check_call(node)
         elif isinstance(node, ast.Attribute) and node.attr == "__version__":
             if "airflow" in ast.unparse(node.value) and "airflow_handoff" not in ast.unparse(node.value):
                 yield node.lineno, VERSION_ADVICE
@@ -62,31 +62,31 @@ def violations(source: str) -> Iterator[tuple[int, str]]:
             yield node.lineno, VERSION_ADVICE
 
 
-def _imported(node: ast.ImportFrom, module: str, name: str) -> Iterator[tuple[int, str]]:
+def _check_imported_name(node: ast.ImportFrom, module: str, name: str) -> Iterator[tuple[int, str]]:
     if module.split(".")[0] == "airflow" and (name == "__version__" or name.startswith("AIRFLOW_V_")):
         yield node.lineno, VERSION_ADVICE
     elif module == "airflow":
-        yield from _path(node, f"airflow.{name}")
-    elif _inside(f"{module}.{name}", PRIVATE):
+        yield from _check_module_path(node, f"airflow.{name}")
+    elif _is_inside(f"{module}.{name}", PRIVATE):
         yield node.lineno, f"{module}.{name}: {PATH_ADVICE}"
     else:
-        yield from _path(node, module)
+        yield from _check_module_path(node, module)
 
 
-def _path(node: ast.AST, path: str) -> Iterator[tuple[int, str]]:
+def _check_module_path(node: ast.AST, path: str) -> Iterator[tuple[int, str]]:
     if path.split(".")[0] != "airflow" or path == "airflow":
         return
     private_name = any(part.startswith("_") for part in path.split("."))
-    if private_name or _inside(path, PRIVATE) or not _inside(path, PUBLIC):
+    if private_name or _is_inside(path, PRIVATE) or not _is_inside(path, PUBLIC):
         yield getattr(node, "lineno", 0), f"{path}: {PATH_ADVICE}"
 
 
-def _call(node: ast.Call) -> Iterator[tuple[int, str]]:
+def _check_call(node: ast.Call) -> Iterator[tuple[int, str]]:
     called = ast.unparse(node.func).split(".")[-1]
     texts = [a.value for a in node.args if isinstance(a, ast.Constant) and isinstance(a.value, str)]
     for text in texts:
         if called in _IMPORTERS:
-            yield from _path(node, text)
+            yield from _check_module_path(node, text)
         elif _reads_version(called, text, node):
             yield node.lineno, VERSION_ADVICE
 
@@ -97,22 +97,22 @@ def _reads_version(called: str, text: str, node: ast.Call) -> bool:
     return called in _READERS and _DISTRIBUTION.fullmatch(text) is not None
 
 
-def _inside(path: str, roots: tuple[str, ...]) -> bool:
+def _is_inside(path: str, roots: tuple[str, ...]) -> bool:
     return any(path == root or path.startswith(root + ".") for root in roots)
 
 
 def main() -> int:
     """Check the package, print the violations and return the exit code."""
     package = ROOT / "provider" / "airflow_handoff"
-    found = 0
+    violation_count = 0
     for path in sorted(package.rglob("*.py")):
         subpackage = path.relative_to(package).parts[0]
-        for line, sentence in violations(path.read_text()):
+        for line, sentence in find_violations(path.read_text()):
             if sentence.endswith(EXEMPT.get(subpackage, ())):
                 continue
-            found += 1
+            violation_count += 1
             print(f"{path.relative_to(ROOT)}:{line}: {sentence}")
-    return 1 if found else 0
+    return 1 if violation_count else 0
 
 
 if __name__ == "__main__":

@@ -160,25 +160,27 @@ def run_demo(stack: Stack, clock: Clock) -> bool:
         run_id = stack.trigger(DEMO.dag_id, DEMO.conf, "demo")
         clock.log(f"triggered {DEMO.dag_id}, run {run_id}")
         progress = Progress(stack, run_id, clock)
-        stack.until("the question", lambda: _suspended(stack, progress), every=POLL_SECONDS)
+        stack.until("the question", lambda: _is_waiting(stack, progress), every=POLL_SECONDS)
     (request,) = stack.hitl(DEMO.dag_id, run_id)
     with clock.phase("wait for the answer"):
         print_request(request, clock)
         if sys.stdin.isatty():
             print_ways_to_answer(stack, run_id, request)
-        chosen = decide(stack, run_id, clock)
+        chosen = prompt_for_answer(stack, run_id, clock)
     with clock.phase("finish the run"):
         if chosen is not None:
-            user = _respondent(stack, request)
-            answer = stack.answer(DEMO.dag_id, run_id, DEMO.question, chosen, _form(request), user=user)
+            user = _choose_respondent(stack, request)
+            answer = stack.answer(
+                DEMO.dag_id, run_id, DEMO.question, chosen, _get_form_defaults(request), user=user
+            )
             if answer.status_code != 200:
                 raise StackError(f"The answer was not accepted: {answer.status_code} {answer.text}")
             clock.log(f"{user} answered {chosen}")
         stack.until("the end", lambda: _has_finished(stack, progress), every=POLL_SECONDS)
-    return report(stack, run_id, clock)
+    return print_report(stack, run_id, clock)
 
 
-def _suspended(stack: Stack, progress: Progress) -> bool:
+def _is_waiting(stack: Stack, progress: Progress) -> bool:
     states = progress()
     if "failed" in states.values():
         raise StackError(stack.describe(DEMO.dag_id, progress.run_id))
@@ -191,12 +193,12 @@ def _has_finished(stack: Stack, progress: Progress) -> bool:
     return state in ("success", "failed")
 
 
-def _respondent(stack: Stack, request: Mapping[str, Any]) -> str:
+def _choose_respondent(stack: Stack, request: Mapping[str, Any]) -> str:
     assigned = [user["id"] for user in request.get("assigned_users") or ()]
     return next((name for name in assigned if name in stack.users), "manager")
 
 
-def _form(request: Mapping[str, Any]) -> dict[str, Any]:
+def _get_form_defaults(request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the form's default values."""
     fields = request.get("params") or {}
     return {name: field["value"] for name, field in fields.items() if field.get("value") is not None}
@@ -209,7 +211,7 @@ def print_request(request: Mapping[str, Any], clock: Clock) -> None:
     for line in render_text(request.get("body")).partition("\n\nFiles\n")[0].splitlines():
         print(f"    {line}")
     print(f"  options: {', '.join(request['options'])}")
-    for name, value in _form(request).items():
+    for name, value in _get_form_defaults(request).items():
         if name not in PATCH_FIELDS:
             print(f"  form:    {name} = {value!r}")
     print()
@@ -217,15 +219,15 @@ def print_request(request: Mapping[str, Any], clock: Clock) -> None:
 
 def print_ways_to_answer(stack: Stack, run_id: str, request: Mapping[str, Any]) -> None:
     """Print the page's link, and the commands that answer the request."""
-    user = _respondent(stack, request)
+    user = _choose_respondent(stack, request)
     page = build_answer_page_url(stack.url, dag_id=DEMO.dag_id, run_id=run_id, task_id=DEMO.question)
     path = f"/api/v2/dags/{DEMO.dag_id}/dagRuns/{run_id}/taskInstances/{DEMO.question}/-1/hitlDetails"
     print(f"  page:    {page}\n           log in as {user}, password {stack.passwords[user]}")
     if KEEPS:
-        print(f"  link:    {signed_link(stack, run_id, user)}")
+        print(f"  link:    {create_signed_link(stack, run_id, user)}")
         print(f"           signed for {user}, valid for one hour, no login required")
     print("  command:")
-    body = json.dumps({"chosen_options": [APPROVE], "params_input": _form(request)})
+    body = json.dumps({"chosen_options": [APPROVE], "params_input": _get_form_defaults(request)})
     token = stack.client(user).headers["Authorization"].split()[1]
     print(f"    export HANDOFF_URL={stack.url} HANDOFF_TOKEN={token}")
     print(f"    .venv/bin/handoff approve {run_id} {DEMO.question}")
@@ -234,7 +236,7 @@ def print_ways_to_answer(stack: Stack, run_id: str, request: Mapping[str, Any]) 
     print(f"    curl -X PATCH {headers} -d '{body}' \"$HANDOFF_URL{path}\"\n", flush=True)
 
 
-def signed_link(stack: Stack, run_id: str, user: str) -> str:
+def create_signed_link(stack: Stack, run_id: str, user: str) -> str:
     """Create a signed link, as a notifier would."""
     path = f"/handoff/v1/dags/{DEMO.dag_id}/runs/{run_id}/requests/{DEMO.question}"
     seen = stack.client(user).get(path).json()
@@ -247,7 +249,7 @@ def signed_link(stack: Stack, run_id: str, user: str) -> str:
     return build_signed_link_url(stack.url, LinkKeys.parse(LINK_KEY).sign_claim(claim))
 
 
-def decide(stack: Stack, run_id: str, clock: Clock) -> str | None:
+def prompt_for_answer(stack: Stack, run_id: str, clock: Clock) -> str | None:
     """Prompt for an answer, or return ``None`` if the request is answered elsewhere first.
 
     Without a terminal, the answer is Approve.
@@ -262,11 +264,11 @@ def decide(stack: Stack, run_id: str, clock: Clock) -> str | None:
         if stack.hitl(DEMO.dag_id, run_id)[0]["response_received"]:
             clock.log("answered elsewhere")
             return None
-        chosen = _typed()
+        chosen = _read_typed_answer()
     return chosen
 
 
-def _typed() -> str | None:
+def _read_typed_answer() -> str | None:
     """Return the answer that was typed within half a second, if any."""
     if not select.select([sys.stdin], [], [], 0.5)[0]:
         return None
@@ -282,7 +284,7 @@ def _typed() -> str | None:
     return None
 
 
-def report(stack: Stack, run_id: str, clock: Clock) -> bool:
+def print_report(stack: Stack, run_id: str, clock: Clock) -> bool:
     """Print the task states and the outcome, and return whether they are as expected."""
     instances = stack.task_instances(DEMO.dag_id, run_id)
     answered = stack.hitl(DEMO.dag_id, run_id)[0]
@@ -318,7 +320,7 @@ def print_matrix_excerpt() -> None:
     print("\n  ✓ verified by the conformance suite   ? claimed   — not supported", flush=True)
 
 
-def keep(stack: Stack) -> None:
+def keep_running(stack: Stack) -> None:
     """Keep Airflow running until Ctrl-C."""
     print(f"\nAirflow is running at {stack.url}")
     for name, role in stack.users.items():
@@ -359,7 +361,7 @@ def main() -> int:
             good = run_demo(stack, clock)
             if options.keep:
                 print_matrix_excerpt()
-                keep(stack)
+                keep_running(stack)
     except KeyboardInterrupt:
         print("\nStopped all processes.", flush=True)
         return 130

@@ -161,9 +161,20 @@ def compile_constraints(name: str, *, upgrade: bool) -> None:
         pins.write_text(resolve_airflow(environment.airflow, python, day, environment.packages))
         options.append(f"--constraint={pins.relative_to(ROOT)}")
     run_uv(
-        *("pip", "compile", "pyproject.toml", "-", *options, *get_resolver_options(environment.airflow)),
-        *("--universal", "--python-version", python, "--output-file", get_constraints_path(name)),
-        *("--no-annotate", "--custom-compile-command", "make constraints"),
+        "pip",
+        "compile",
+        "pyproject.toml",
+        "-",
+        *options,
+        *get_resolver_options(environment.airflow),
+        "--universal",
+        "--python-version",
+        python,
+        "--output-file",
+        get_constraints_path(name),
+        "--no-annotate",
+        "--custom-compile-command",
+        "make constraints",
         stdin="\n".join(environment.requirements),
     )
     print(f"Wrote {get_constraints_path(name)}", flush=True)
@@ -179,8 +190,15 @@ def create_environment(name: str, part: str | None) -> None:
         run_uv("venv", "--seed", "--clear", "--python", find_python(python), venv)
     groups = PARTS[part] if part else environment.groups
     run_uv(
-        *("pip", "install", "--python", venv, "--constraint", get_constraints_path(name)),
-        *("--editable", f".[{','.join(EXTRAS)}]", *(f"--group={group}" for group in groups)),
+        "pip",
+        "install",
+        "--python",
+        venv,
+        "--constraint",
+        get_constraints_path(name),
+        "--editable",
+        f".[{','.join(EXTRAS)}]",
+        *(f"--group={group}" for group in groups),
         *environment.requirements,
         *get_resolver_options(environment.airflow),
     )

@@ -270,33 +270,33 @@ RELEVANT = {
 }
 
 
-def locate(pattern: str, package: Path = PACKAGE) -> Path:
+def locate_pattern(pattern: str, package: Path = PACKAGE) -> Path:
     """Return the file that contains a pattern.
 
     :raises LookupError: Unless the pattern occurs exactly once.
     """
     files = sorted(package.rglob("*.py"))
-    found = [file for file in files for _ in range(file.read_text().count(pattern))]
-    if len(found) != 1:
-        raise LookupError(f"Expected {pattern!r} once in {package}, found it {len(found)} times.")
-    return found[0]
+    matches = [file for file in files for _ in range(file.read_text().count(pattern))]
+    if len(matches) != 1:
+        raise LookupError(f"Expected {pattern!r} once in {package}, found it {len(matches)} times.")
+    return matches[0]
 
 
-def mutate(name: str, directory: Path) -> Path:
+def apply_mutation(name: str, directory: Path) -> Path:
     """Copy the provider into a directory, apply a mutation to the copy, and return the changed file."""
     pattern, replacement = MUTATIONS[name]
     package = directory / PACKAGE.name
     shutil.copytree(PACKAGE, package)  # With its bytecode, so that only the changed file is compiled.
-    file = locate(pattern, package)
+    file = locate_pattern(pattern, package)
     file.write_text(file.read_text().replace(pattern, replacement))
     return file
 
 
-def search(name: str | None, command: list[str]) -> str | None:
+def find_first_failure(name: str | None, command: list[str]) -> str | None:
     """Run the tests against a mutation, or the unchanged provider, and return the first failure."""
     with tempfile.TemporaryDirectory(prefix="handoff-mutation-") as directory:
         if name:
-            mutate(name, Path(directory))
+            apply_mutation(name, Path(directory))
         command = [sys.executable, "-m", *command]
         environment = os.environ | {"PYTHONPATH": directory}
         done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
@@ -316,22 +316,22 @@ def main() -> int:
     )
     arguments, options = parser.parse_known_args()
     for name in arguments.mutations:
-        locate(MUTATIONS[name][0])  # Fail at once if a line was reworded.
+        locate_pattern(MUTATIONS[name][0])  # Fail at once if a line was reworded.
 
-    def command(name: str, *, narrow: bool) -> list[str]:
+    def build_command(name: str, *, narrow: bool) -> list[str]:
         if name in TESTS:
             return ["pytest", "-q", "-x", "-m", "not full", *TESTS[name][2]]
         having = RELEVANT.get(name, ()) if narrow and not arguments.all_plans else ()
         histories = ["tests.model.generated", "--seed", "0", "--histories", "50", *options]
         return [*histories, *(("--having", *having) if having else ())]
 
-    baselines = dict.fromkeys(tuple(command(name, narrow=False)) for name in arguments.mutations)
-    for one in () if arguments.no_baseline else baselines:
-        if failure := search(None, list(one)):
+    baselines = dict.fromkeys(tuple(build_command(name, narrow=False)) for name in arguments.mutations)
+    for baseline in () if arguments.no_baseline else baselines:
+        if failure := find_first_failure(None, list(baseline)):
             sys.exit(f"The unchanged provider fails: {failure}")
     missed = 0
     for name in arguments.mutations:
-        failure = search(name, command(name, narrow=True))
+        failure = find_first_failure(name, build_command(name, narrow=True))
         missed += failure is None
         print(f"{name}: {failure or 'MISSED'}", flush=True)
     print(f"{len(arguments.mutations) - missed} of {len(arguments.mutations)} mutations were noticed.")

@@ -101,8 +101,17 @@ def check_installation(
         run_uv("venv", "--allow-existing", "--python", find_python(installation.python), venv)
         # This fails if Handoff needs another version of any of Airflow's packages.
         run_uv(
-            *("pip", "install", "--exact", "--python", venv, "--requirement", requirements),
-            *(f"{wheel}[{EXTRAS}]", "--group", "fab", *get_resolver_options(installation.release)),
+            "pip",
+            "install",
+            "--exact",
+            "--python",
+            venv,
+            "--requirement",
+            requirements,
+            f"{wheel}[{EXTRAS}]",
+            "--group",
+            "fab",
+            *get_resolver_options(installation.release),
         )
     except InstallError as error:
         print(error, file=sys.stderr)

@@ -9,7 +9,7 @@ from airflow.sdk import dag, task
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from dev.invoices import PaymentRun, payment_run
+from dev.invoices import PaymentRun, build_payment_run
 
 
 @dag(schedule=None)
@@ -19,12 +19,12 @@ def review_sizes() -> None:
     @task.approval
     def plain() -> dict[str, object]:
         """Pay this invoice?"""
-        return payment_run(1).invoices[0].model_dump()
+        return build_payment_run(1).invoices[0].model_dump()
 
     @task.approval(row_key="invoices.number", edit=["invoices.due", "invoices.amount"], allow_exclude=True)
     def table() -> PaymentRun:
         """Approve the payment run"""
-        return payment_run(2000)
+        return build_payment_run(2000)
 
     plain()
     table()

@@ -9,7 +9,7 @@ from airflow.sdk import dag, task
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from dev.supplier_invoices import Invoice, invoices
+from dev.supplier_invoices import Invoice, build_invoices
 
 
 @dag(schedule=None)
@@ -19,12 +19,12 @@ def table_pages() -> None:
     @task.approval
     def plain() -> dict[str, object]:
         """Pay this invoice?"""
-        return invoices(1)[0].model_dump()
+        return build_invoices(1)[0].model_dump()
 
     @task.approval(row_key="number", edit=["due", "amount"], allow_exclude=True)
     def table(rows: int) -> list[Invoice]:
         """Approve the payment run"""
-        return invoices(rows)
+        return build_invoices(rows)
 
     plain()
     for rows in (2_000, 20_000):

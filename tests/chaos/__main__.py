@@ -15,7 +15,7 @@ from pathlib import Path
 
 import psutil
 import tests.conftest  # noqa: F401 - keeps Airflow's imports away from the caller's AIRFLOW_HOME
-from dev.receivers import mail_server, smtp_environment
+from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, ROOT
 from tests.chaos.faults import FaultyCluster
 from tests.chaos.users import Users
@@ -33,7 +33,7 @@ def environment(smtp_port):
     }
     return {
         "PYTHONPATH": str(ROOT),
-        **smtp_environment(smtp_port),
+        **build_smtp_environment(smtp_port),
         "AIRFLOW__HANDOFF__SECRET_KEY": secrets.token_hex(32),
         "AIRFLOW__SDK__COORDINATORS": json.dumps({"program": coordinator}),
         "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps({"program": "program"}),
@@ -109,7 +109,7 @@ def main():
     options = parser.parse_args()
     users, dags = {"admin": "admin"} | dict.fromkeys(USERS, "user"), Path(__file__).with_name("dags")
     with (
-        mail_server() as (port, _),
+        run_mail_server() as (port, _),
         FaultyCluster(
             NEWEST, dags, users=users, queues=("default", "program"), env=environment(port)
         ) as cluster,

@@ -57,7 +57,7 @@ def reviewing(result, returns=None, **arguments):
 def test_two_approvers_correct_and_exclude_rows(human):
     """The second correction keeps the first, and cancels its vote."""
     arguments = {"row_key": "invoices.number", "edit": True, "allow_exclude": True, "required_approvals": 2}
-    proposed = invoices.payment_run(30)
+    proposed = invoices.build_payment_run(30)
     human.will("review", "Approve", by="ada", exclude={"INV-4106": "Paid"}, form={"reference": "Q1"})
     human.will("review", "Approve", by="bob", changes={"INV-4103": {"amount": Decimal("1200.5")}})
     human.will("review", "Approve", by="ada")
@@ -90,16 +90,16 @@ def test_excluding_a_difference_keeps_the_old_row(human):
 
 def test_old_rows_become_models_like_the_new_ones(human):
     """A database returns dictionaries, and the annotation may say that the function returns a question."""
-    question = Question(result=invoices.payment_run(2).invoices, before=invoices.rows(3, seed=1))
+    question = Question(result=invoices.build_payment_run(2).invoices, before=invoices.build_rows(3, seed=1))
     human.will("review", "Approve", exclude={"INV-4100": "Keep", "INV-4102": "Keep"})
     run = human.run(reviewing(question, list[Invoice] | Question, row_key="number", allow_exclude=True))
-    old = invoices.payment_run(3, seed=1).invoices
+    old = invoices.build_payment_run(3, seed=1).invoices
     assert run.xcom("review") == [old[0], question.result[1], old[2]]
 
 
 def test_a_column_is_editable_without_a_row_key(human):
     """Rows are then identified by their number, and cannot be added or removed."""
-    proposed = {"invoices": invoices.rows(3), "reference": "January"}
+    proposed = {"invoices": invoices.build_rows(3), "reference": "January"}
     human.will("review", "Approve", changes={2: {"iban": "DE1"}}, refused=True)
     human.will("review", "Approve", form={"invoices": []}, refused=True)
     human.will("review", "Approve", changes={2: {"due": date(2027, 3, 1)}})
@@ -129,14 +129,14 @@ def test_a_revision_replaces_the_rows_and_the_attachments(human):
     """The rows are still compared with the same ``before``."""
 
     def revise(context, comment):
-        return Question(result=invoices.rows(2, seed=1), attachments={"why.txt": comment})
+        return Question(result=invoices.build_rows(2, seed=1), attachments={"why.txt": comment})
 
-    first = Question(result=invoices.rows(3), before=invoices.rows(1), attachments={"a.txt": "a"})
+    first = Question(result=invoices.build_rows(3), before=invoices.build_rows(1), attachments={"a.txt": "a"})
     human.will("review", "Reject", comment="Fewer")
     human.will("review", "Approve", exclude={"INV-4100": "Keep"})
     run = human.run(reviewing(first, row_key="number", allow_exclude=True, revise=revise, max_rounds=2))
     assert [one.attachments for one in run.asked] == [{"a.txt": b"a"}, {"why.txt": b"Fewer"}]
-    assert run.xcom("review") == [invoices.rows(1)[0], invoices.rows(2, seed=1)[1]]
+    assert run.xcom("review") == [invoices.build_rows(1)[0], invoices.build_rows(2, seed=1)[1]]
 
 
 def test_a_text_is_compared_with_before(human):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 
-from dev.mysql import mysql
+from dev.mysql import run_mysql
 from dev.services import Postgres
 
 if os.environ.get("HANDOFF_DATABASE") == "mysql":
@@ -17,7 +17,7 @@ if os.environ.get("HANDOFF_DATABASE") == "mysql":
 def database(kind, folder):
     """Yield the URL of an empty ``postgresql`` or ``mysql`` database, or else of SQLite in *folder*."""
     if kind == "mysql":
-        with mysql() as url:
+        with run_mysql() as url:
             yield url
     elif kind == "postgresql":
         with Postgres() as server:

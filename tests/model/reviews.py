@@ -78,7 +78,7 @@ class Review(Payments):
 
 def payments(airflow, count=120, **arguments):
     """Start a payment run with editable due dates and amounts."""
-    return Review(airflow, invoices.payment_run(count), PaymentRun, **{**INVOICES, **arguments})
+    return Review(airflow, invoices.build_payment_run(count), PaymentRun, **{**INVOICES, **arguments})
 
 
 def released(run):

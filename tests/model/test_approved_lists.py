@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import task_group
-from dev.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, add_step, invoices, pay, review
 
 from airflow_handoff.operators.hitl import ApprovalSummaryOperator
 
@@ -40,7 +40,7 @@ def start(airflow, expand, **arguments):
     def build():
         approved = review.override(**arguments)(invoices())
         expand(approved)
-        approved >> step("archive")
+        approved >> add_step("archive")
 
     return Payments(airflow, build)
 
@@ -60,7 +60,7 @@ def test_rejection_has_its_usual_effect(airflow, expansion, rejection):
     ("between", "arguments", "payment"),
     [
         (lambda: ApprovalSummaryOperator(task_id="between"), {}, "skipped"),
-        (lambda: step("between"), {"on_reject": "branch:between"}, "upstream_failed"),
+        (lambda: add_step("between"), {"on_reject": "branch:between"}, "upstream_failed"),
     ],
     ids=["summary", "rejection branch"],
 )

@@ -54,7 +54,7 @@ def test_author_is_kept_if_a_row_above_is_removed(airflow):
 @pytest.mark.parametrize("crashes", [False, True])
 def test_excluder_who_then_rejects_is_still_the_author(airflow, crashes):
     policy = {"required_approvals": 2, "required_rejections": 2, "retries": 1, "retry_delay": 0}
-    run = Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES, **policy)
+    run = Review(airflow, invoices.build_payment_run(3), PaymentRun, **INVOICES, **policy)
     run.approve("ada", excluded_rows={"INV-4101": "Paid twice"})
     assert run.send("ada", "Reject").is_success
     assert "asked again after a change" not in run.open("dan").text

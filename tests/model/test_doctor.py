@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 from airflow.models import Log
 from airflow.utils.session import create_session
-from dev.payments import Payments, step
+from dev.payments import Payments, add_step
 from sqlalchemy import delete
 from starlette.testclient import TestClient
 
@@ -46,7 +46,7 @@ def test_cleaned_audit_log_is_reported(airflow):
     airflow.clock.shift(timedelta(hours=2))
     with create_session() as session:
         session.execute(delete(Log))
-    Payments(airflow, lambda: step("later"))
+    Payments(airflow, lambda: add_step("later"))
     assert "audit-log-short" in findings(airflow)
     with create_session() as session:
         early = Log(event="cli_scheduler")

@@ -6,7 +6,7 @@ import pytest
 from airflow.models import DagRun, TaskInstance
 from airflow.sdk import task
 from airflow.utils.session import create_session
-from dev.payments import Payments, pay, step
+from dev.payments import Payments, add_step, pay
 from sqlalchemy import update
 
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -20,7 +20,7 @@ def payment(approval=None):
     """Return a builder of ``total >> form >> pay``, with an approval of this name before ``pay``."""
 
     def build():
-        last = step("total") >> HITLEntryOperator(task_id="form", subject="Cost center?")
+        last = add_step("total") >> HITLEntryOperator(task_id="form", subject="Cost center?")
         if approval:
             last = last >> ApprovalOperator(task_id=approval, subject="Pay?")
         last >> pay("A")
@@ -58,7 +58,7 @@ def test_task_that_became_an_approval_cannot_be_marked(airflow):
     """Airflow 3.2 and 3.3 leave the old version on a task that has no state."""
 
     def build():
-        HITLEntryOperator(task_id="form", subject="Cost center?") >> step("review") >> pay("A")
+        HITLEntryOperator(task_id="form", subject="Cost center?") >> add_step("review") >> pay("A")
 
     run = Payments(airflow, build)
     old = airflow.task_instance(run.dag_id, "review").dag_version_id

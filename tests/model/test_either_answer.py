@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import DAG, task
-from dev.payments import Payments, pay, step
+from dev.payments import Payments, add_step, pay
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import (
@@ -31,7 +31,7 @@ class Recorded(ApprovalOperator):
 
 
 def recording(airflow, cls=ApprovalOperator, **arguments):
-    return Payments(airflow, lambda: pay(cls(**{**CONTINUE, **arguments}).output) >> step("later"))
+    return Payments(airflow, lambda: pay(cls(**{**CONTINUE, **arguments}).output) >> add_step("later"))
 
 
 @pytest.mark.parametrize("option", ["Approve", "Reject"])
@@ -70,7 +70,9 @@ def test_a_subclass_that_chooses_its_own_branch_runs_only_that_one(airflow):
 
     run = Payments(
         airflow,
-        lambda: Inverted(task_id="ask", subject="?", options=["one", "two"]) >> [step("one"), step("two")],
+        lambda: (
+            Inverted(task_id="ask", subject="?", options=["one", "two"]) >> [add_step("one"), add_step("two")]
+        ),
     )
     run.answer("ask", "one")
     assert (run.state("one"), run.state("two")) == ("skipped", "success")
@@ -87,7 +89,7 @@ def test_nothing_runs_while_the_request_is_pending(airflow):
 def test_each_mapped_answer_reaches_its_task(airflow):
     def build():
         asked = ApprovalOperator.partial(task_id="ask", on_reject="continue").expand(subject=["A", "B"])
-        pay.expand(value=asked.output) >> step("later")
+        pay.expand(value=asked.output) >> add_step("later")
 
     run = Payments(airflow, build)
     run.answer("ask", "Reject", index=0)

@@ -14,7 +14,7 @@ from airflow_handoff.hitl.question import Respondent
 from airflow_handoff.server.pages import link as link_page
 from airflow_handoff.server.services.signing import load_link_keys
 
-RESULT = {"reference": "Confidential reference", "invoices": invoices.rows(3)}
+RESULT = {"reference": "Confidential reference", "invoices": invoices.build_rows(3)}
 CONTENT = ("INV-410", RESULT["invoices"][0]["iban"], "Confidential", "statement.txt", "Closing balance")
 ARGUMENTS = {
     "row_key": "invoices.number",

@@ -49,7 +49,7 @@ def both(cli):
 
 
 def table(airflow, **arguments):
-    return Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES, **arguments)
+    return Review(airflow, invoices.build_payment_run(3), PaymentRun, **INVOICES, **arguments)
 
 
 def send(run, user, **data):

@@ -17,7 +17,7 @@ from airflow.utils.session import create_session
 from dev import invoices
 from dev.invoices import PaymentRun
 from dev.payments import Payments
-from dev.receivers import web_server
+from dev.receivers import run_web_server
 from sqlalchemy import delete
 from tests.model.exports import (
     FILES,
@@ -41,8 +41,8 @@ from airflow_handoff.notifications.webhook import RequestWebhook
 
 
 def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, cli):
-    run = Review(airflow, invoices.payment_run(150), PaymentRun, edit=True)
-    rows = json.loads(invoices.payment_run(150).model_dump_json(round_trip=True))["invoices"]
+    run = Review(airflow, invoices.build_payment_run(150), PaymentRun, edit=True)
+    rows = json.loads(invoices.build_payment_run(150).model_dump_json(round_trip=True))["invoices"]
     old, rows[140]["amount"], rows[149]["supplier"] = rows[140]["amount"], "12005.00", "=1+1"
     removed = rows.pop(2)
     run.approve("ada", invoices=rows)
@@ -67,7 +67,7 @@ def test_150_rows_without_a_key_are_exported_after_the_run_is_deleted(airflow, c
 
 
 def test_table_is_exported_and_downloaded_after_the_run_is_deleted(airflow, cli, tmp_path):
-    proposed = invoices.payment_run(400)
+    proposed = invoices.build_payment_run(400)
     run = Review(airflow, proposed, PaymentRun, required_approvals=2, attachments=FILES, **INVOICES)
     corrections = {
         f"INV-{number}": {"amount": "1200.50", "due": "2027-03-01"} for number in range(4200, 4400)
@@ -135,16 +135,16 @@ def test_excluding_a_difference_exports_the_old_values(airflow):
 
 
 def test_rows_are_exported_only_if_they_were_released_and_recorded(airflow, monkeypatch):
-    rejected = Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES)
+    rejected = Review(airflow, invoices.build_payment_run(3), PaymentRun, **INVOICES)
     rejected.send("ada", "Reject")
-    cleaned = Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES)
+    cleaned = Review(airflow, invoices.build_payment_run(3), PaymentRun, **INVOICES)
     cleaned.approve("ada")
     with create_session() as session:
         session.execute(delete(Log).filter_by(dag_id=cleaned.dag_id, event="handoff_file"))
     empty = Review(airflow, [], row_key="sku")
     empty.approve("ada")
     monkeypatch.setenv("AIRFLOW__HANDOFF__AUDIT_SNAPSHOTS", "False")
-    private = Review(airflow, invoices.payment_run(3), PaymentRun, **INVOICES)
+    private = Review(airflow, invoices.build_payment_run(3), PaymentRun, **INVOICES)
     private.approve("ada", excluded_rows={"INV-4100": "Paid"})
     for run in (rejected, cleaned, empty, private):
         sheets = export_sheets(run)
@@ -178,7 +178,7 @@ def hooks(airflow, monkeypatch):
     """Return the notifiers of all channels, and the requests that Teams and the webhook receive."""
     airflow.emails.clear()
     airflow.slack.messages.clear()
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         monkeypatch.setenv(
             "AIRFLOW_CONN_HOOK", json.dumps({"conn_type": "http", "host": url, "password": "key-1"})
         )
@@ -196,7 +196,7 @@ def hooks(airflow, monkeypatch):
 )
 def test_messages_summarize_a_table(airflow, hooks, cli, edit):
     arguments = {**INVOICES, **hooks[0], "edit": edit, "required_approvals": 2, "attachments": FILES}
-    run = Review(airflow, invoices.payment_run(60), PaymentRun, **arguments)
+    run = Review(airflow, invoices.build_payment_run(60), PaymentRun, **arguments)
     run.approve("ada", row_changes={f"INV-{number}": {"amount": "1.00"} for number in range(4100, 4112)})
     assert list(airflow.slack.buttons("UBOB")) == ["Review request"]
     (row,) = listed(run, "inbox", "bob")
@@ -212,14 +212,16 @@ def test_messages_summarize_a_table(airflow, hooks, cli, edit):
     assert all(
         part in emails[-1] for part in ("60 rows", "INV-4109, Amount", "and 2 more", "statement.pdf (293 KB)")
     )
-    iban = invoices.rows(1)[0]["iban"]
+    iban = invoices.build_rows(1)[0]["iban"]
     for message in (*emails, json.dumps(airflow.slack.messages), *(str(one["body"]) for one in hooks[1])):
         assert "60 rows" in message
         assert not re.search(f"{iban}|row.changes|excluded.rows|Approve:", message, re.IGNORECASE), message
 
 
 def test_approver_who_is_asked_again_reads_what_the_other_changed(airflow, hooks):
-    run = Review(airflow, invoices.payment_run(20), PaymentRun, required_approvals=2, **INVOICES, **hooks[0])
+    run = Review(
+        airflow, invoices.build_payment_run(20), PaymentRun, required_approvals=2, **INVOICES, **hooks[0]
+    )
     patch = {f"INV-{number}": {"amount": "1.00"} for number in range(4100, 4112)}
     run.approve("ada", row_changes=patch, excluded_rows={"INV-4115": "Fraud"})
     response = run.send("bob", row_changes=patch | {"INV-4119": {"amount": "7.00"}}, excluded_rows={})
@@ -243,7 +245,7 @@ def test_email_has_the_decision_before_the_rows(airflow, hooks, body):
         return {"amount": 5}
 
     def second() -> PaymentRun:
-        return invoices.payment_run(60)
+        return invoices.build_payment_run(60)
 
     hooks[0]["notifiers"].append(RequestMail(people=["eve@example.com"], signed=False))  # She has no account.
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from airflow import settings
-from dev.payments import Payments, pay, step
+from dev.payments import Payments, add_step, pay
 from sqlalchemy import event
 
 import airflow_handoff
@@ -22,15 +22,15 @@ from airflow_handoff.server.services.lists import approval_keys
 
 def guarded(**arguments):
     (
-        step("total")
+        add_step("total")
         >> ApprovalOperator(task_id="ask", subject="Pay?", **arguments)
-        >> step("prepare")
+        >> add_step("prepare")
         >> pay("A")
     )
 
 
 def unguarded():
-    step("prepare") >> pay("B")
+    add_step("prepare") >> pay("B")
 
 
 def fail(*_):

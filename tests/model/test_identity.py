@@ -11,7 +11,7 @@ from airflow.sdk import DAG
 from airflow.utils.session import create_session
 from cryptography.fernet import Fernet
 from dev.payments import Payments, pay
-from dev.receivers import mail_server, smtp_environment
+from dev.receivers import build_smtp_environment, run_mail_server
 from sqlalchemy import event, update
 from sqlalchemy.exc import OperationalError
 from tests.model.run import CHANNELS, Run
@@ -118,8 +118,8 @@ def test_deleting_the_revocations_enables_links_again(airflow):
 def test_later_links_go_to_the_changed_connection(airflow, monkeypatch):
     run = Run(airflow, APPROVAL, remind_after=timedelta(hours=1))
     run.advance()
-    with mail_server() as (port, emails):
-        monkeypatch.setenv(*smtp_environment(port).popitem())
+    with run_mail_server() as (port, emails):
+        monkeypatch.setenv(*build_smtp_environment(port).popitem())
         airflow.clock.shift(timedelta(hours=2))
         run.advance()
     assert "/handoff/link?" in emails[0].get_body("plain").get_content()

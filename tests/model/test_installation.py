@@ -13,7 +13,7 @@ import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Param, task
-from dev.payments import Payments, pay, step
+from dev.payments import Payments, add_step, pay
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
@@ -76,7 +76,7 @@ def test_four_operators_take_their_answers(airflow):
         )
         branch = hitl.HITLBranchOperator(task_id="branch", subject="How?", options=["wire", "cheque"])
         approval = hitl.ApprovalOperator(task_id="approval", subject="Pay?")
-        branch >> [step("wire"), step("cheque")]
+        branch >> [add_step("wire"), add_step("cheque")]
         approval >> pay([choice.output, form.output])
 
     run = Payments(airflow, build)

@@ -11,7 +11,7 @@ from random import Random
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import TaskGroup, task
-from dev.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, add_step, invoices, pay, review
 from tests.model.generated import dags, rules, search
 from tests.model.generated.history import History
 from tests.model.release import add_release_tasks, build_page_url
@@ -52,7 +52,9 @@ class CustomApproval(ApprovalOperator):
 
 
 def build_approval(children="ab", operator=ApprovalOperator, **arguments):
-    return lambda: operator(task_id="ask", subject="Pay?", **arguments) >> [step(name) for name in children]
+    return lambda: (
+        operator(task_id="ask", subject="Pay?", **arguments) >> [add_step(name) for name in children]
+    )
 
 
 def build_branch():
@@ -61,17 +63,21 @@ def build_branch():
         task_id="ask", subject="Ship?", options=list(mapping), options_mapping=mapping
     )
     with TaskGroup("ship") as group:
-        step("pack") >> step("send")
-    branch >> [group, step("hold")]
+        add_step("pack") >> add_step("send")
+    branch >> [group, add_step("hold")]
 
 
 def build_summary():
-    ApprovalOperator(task_id="ask", subject="Pay?") >> ApprovalSummaryOperator(task_id="sum") >> step("pay")
+    (
+        ApprovalOperator(task_id="ask", subject="Pay?")
+        >> ApprovalSummaryOperator(task_id="sum")
+        >> add_step("pay")
+    )
 
 
 def build_failure_handler():
     approval = ApprovalOperator(task_id="ask", subject="Pay?", fail_on_reject=True)
-    approval >> [step("pay"), step("alert", trigger_rule="one_failed")]
+    approval >> [add_step("pay"), add_step("alert", trigger_rule="one_failed")]
 
 
 @pytest.mark.parametrize(
@@ -119,11 +125,11 @@ def test_sentences(airflow, build, expected):
 def test_arguments_of_a_mapped_approval(airflow):
     def build():
         pay.expand(value=review.expand(invoice=invoices()))
-        ApprovalOperator.partial(task_id="strict", fail_on_reject=True).expand(subject=["A"]) >> step("a")
-        ApprovalOperator.partial(task_id="mixed", subject="B").expand(fail_on_reject=[True]) >> step("b")
-        task.approval(task_id="decorated", fail_on_reject=True)(lambda item: item).expand(item=[1]) >> step(
-            "c"
-        )
+        ApprovalOperator.partial(task_id="strict", fail_on_reject=True).expand(subject=["A"]) >> add_step("a")
+        ApprovalOperator.partial(task_id="mixed", subject="B").expand(fail_on_reject=[True]) >> add_step("b")
+        task.approval(task_id="decorated", fail_on_reject=True)(lambda item: item).expand(
+            item=[1]
+        ) >> add_step("c")
 
     run = Payments(airflow, build)
     assert read_sentences(run, "review", 1).endswith("Reject skips it.")

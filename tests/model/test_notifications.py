@@ -6,7 +6,7 @@ import json
 from datetime import datetime, timedelta, timezone
 
 import pytest
-from dev.receivers import web_server
+from dev.receivers import run_web_server
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL
 
@@ -75,7 +75,7 @@ def test_a_wrong_slack_member_does_not_repeat_the_message(airflow):
 
 def test_a_later_retry_keeps_the_idempotency_key(airflow, monkeypatch):
     """The channel that was notified the first time gets no second message."""
-    with web_server(503, 503, 503) as (url, caught):
+    with run_web_server(503, 503, 503) as (url, caught):
         monkeypatch.setenv(
             "AIRFLOW_CONN_HOOK", json.dumps({"conn_type": "http", "host": url, "password": "key-1"})
         )

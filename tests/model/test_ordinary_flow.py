@@ -10,7 +10,7 @@ import pytest
 from airflow.models.dagrun import DagRun
 from airflow.providers.standard.operators import hitl as standard
 from airflow.utils.session import create_session
-from dev.payments import Payments, step
+from dev.payments import Payments, add_step
 from sqlalchemy import update
 from tests.model.release import add_release_tasks, build_page_url, open_page
 from tests.model.reviews import payments
@@ -71,7 +71,9 @@ def test_the_inbox_has_only_the_columns_that_differ(airflow):
 
 @pytest.mark.skipif(not HAS_PARTITIONS, reason="requires partitions")
 def test_a_partition_is_named_and_has_only_its_own_newer_runs(airflow, cli):
-    run = Payments(airflow, lambda: ApprovalOperator(task_id="ask", subject="Publish?") >> step("publish"))
+    run = Payments(
+        airflow, lambda: ApprovalOperator(task_id="ask", subject="Publish?") >> add_step("publish")
+    )
 
     def add_partition(run_id, key):
         if run_id != "R":

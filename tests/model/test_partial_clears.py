@@ -7,7 +7,7 @@ import itertools
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import task, task_group
-from dev.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, add_step, invoices, pay, review
 
 from airflow_handoff._store import dags
 from airflow_handoff.compat.versions import HAS_REGIONS
@@ -111,12 +111,12 @@ def test_tasks_that_approve_nothing_do_not_restrict_clearing(airflow, operator):
 
 def test_clearing_a_payment_with_its_setup_task_is_allowed(airflow):
     def build():
-        login = step("login").as_setup()
+        login = add_step("login").as_setup()
         (
             login
             >> ApprovalOperator(task_id="approve", subject="Pay?")
             >> pay("A")
-            >> step("logout").as_teardown(setups=login)
+            >> add_step("logout").as_teardown(setups=login)
         )
 
     run = Payments(airflow, build)
@@ -126,9 +126,9 @@ def test_clearing_a_payment_with_its_setup_task_is_allowed(airflow):
 
 def test_teardown_that_airflow_adds_to_a_clear_is_exempt(airflow):
     def build():
-        login = step("login").as_setup()
-        login >> step("export") >> step("close").as_teardown(setups=login)
-        login >> step("load") >> step("logout").as_teardown(setups=login) >> review("A")
+        login = add_step("login").as_setup()
+        login >> add_step("export") >> add_step("close").as_teardown(setups=login)
+        login >> add_step("load") >> add_step("logout").as_teardown(setups=login) >> review("A")
 
     assert Payments(airflow, build).clear("export", include_downstream=True).status_code == 200
 
@@ -163,7 +163,7 @@ def test_run_can_be_deleted(airflow):
 
 @pytest.mark.skipif(not HAS_REGIONS, reason="requires the bulk endpoint for runs")
 def test_denied_bulk_mark_changes_only_the_other_runs(airflow):
-    pending, other = Payments(airflow, quoting()), Payments(airflow, lambda: step("work"))
+    pending, other = Payments(airflow, quoting()), Payments(airflow, lambda: add_step("work"))
     other.call("bob", "PATCH", other.path, state="failed")
     runs = [{"dag_id": run.dag_id, "dag_run_id": "R", "state": "success"} for run in (pending, other)]
     body = {"actions": [{"action": "update", "entities": runs}]}
@@ -179,7 +179,7 @@ def test_denied_bulk_mark_changes_only_the_other_runs(airflow):
 def test_shared_empty_operator_can_be_cleared_with_another_branch(airflow):
     def build():
         EmptyOperator(task_id="start") >> [
-            step("report"),
+            add_step("report"),
             ApprovalOperator(task_id="approve", subject="Pay?"),
         ]
 
@@ -192,7 +192,7 @@ def test_shared_empty_operator_can_be_cleared_with_another_branch(airflow):
 def test_input_of_a_branch_can_be_cleared_if_nobody_was_asked(airflow, chosen, status):
     def build():
         branch = task.branch(task_id="branch")(lambda: chosen)()
-        step("plan") >> branch >> [step("other"), ApprovalOperator(task_id="approve", subject="Pay?")]
+        add_step("plan") >> branch >> [add_step("other"), ApprovalOperator(task_id="approve", subject="Pay?")]
 
     run = Payments(airflow, build)
     assert run.clear("plan").status_code == status

@@ -10,7 +10,7 @@ from airflow.models import Log
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import task
 from airflow.utils.session import create_session
-from dev.payments import Payments, pay, review, step
+from dev.payments import Payments, add_step, pay, review
 from sqlalchemy import select
 from tests.model.generated import endpoints
 
@@ -80,8 +80,8 @@ def test_xcoms_of_other_tasks_are_protected_only_if_handoff_reads_them(airflow):
     def build():
         first = standard.ApprovalOperator(task_id="first", subject="Pay?")
         second = ApprovalOperator(task_id="second", subject="Pay?", distinct_from=["first"])
-        step("total") >> first >> second
-        [second, step("counted")] >> ApprovalSummaryOperator(task_id="summary") >> pay("A")
+        add_step("total") >> first >> second
+        [second, add_step("counted")] >> ApprovalSummaryOperator(task_id="summary") >> pay("A")
         standard.ApprovalOperator(task_id="unrelated", subject="Pay?")
 
     run = Payments(airflow, build)

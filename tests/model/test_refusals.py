@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from airflow.api_fastapi.core_api.datamodels.task_instances import BulkTaskInstanceBody
-from dev.payments import Payments, pay, step
+from dev.payments import Payments, add_step, pay
 
 from airflow_handoff.operators.hitl import ApprovalOperator
 
@@ -38,7 +38,7 @@ ACTIONS = {
 
 def build():
     """Add ``plan >> ask >> step >> pay``."""
-    step("plan") >> ApprovalOperator(task_id="ask", subject="Pay?") >> step("step") >> pay(42)
+    add_step("plan") >> ApprovalOperator(task_id="ask", subject="Pay?") >> add_step("step") >> pay(42)
 
 
 def snapshot(run):

@@ -10,7 +10,7 @@ from decimal import Decimal
 import pytest
 from airflow.sdk import Param, task
 from dev.payments import Payments, pay
-from dev.receivers import web_server
+from dev.receivers import run_web_server
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 from pydantic import BaseModel, Field, model_validator
@@ -36,7 +36,7 @@ INVOICE = Invoice(payee="Holm", due=date(2027, 1, 15), lines=[Line(item="Desk", 
 @pytest.fixture(autouse=True)
 def teams(monkeypatch):
     """The cards that were posted."""
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         monkeypatch.setenv("AIRFLOW_CONN_TEAMS", json.dumps({"conn_type": "http", "host": url}))
         yield caught
 

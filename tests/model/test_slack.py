@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 from airflow.sdk import Param
-from dev.slack_workspace import TEAM, signed
+from dev.slack_workspace import TEAM, sign_interaction
 from tests.model.run import Run
 from tests.model.scenarios import APPROVAL, QUORUM, RESULT_QUORUM
 
@@ -56,11 +56,17 @@ def test_a_click_and_a_login_are_one_vote(run, channels):
 def test_unauthenticated_interactions_change_nothing(run, slack):
     """This covers wrong and expired signatures, and other workspaces."""
     click = slack.click("UADA", slack.buttons(CHANNEL)["Approve"])
-    for request in (signed(click, "wrong"), signed(click, age=400), {"content": signed(click)["content"]}):
+    for request in (
+        sign_interaction(click, "wrong"),
+        sign_interaction(click, age=400),
+        {"content": sign_interaction(click)["content"]},
+    ):
         assert slack.post(**request).status_code == 401
-    assert slack.post(**signed({**click, "actions": []})).status_code == 400
+    assert slack.post(**sign_interaction({**click, "actions": []})).status_code == 400
     assert "not saved" in slack.deliver({**click, "team": {"id": "T2"}})["text"]
-    assert slack.post(**signed(slack.click("UADA", slack.buttons(CHANNEL)["Review request"]))).is_success
+    assert slack.post(
+        **sign_interaction(slack.click("UADA", slack.buttons(CHANNEL)["Review request"]))
+    ).is_success
     run.advance()
     assert run.voters() == []
     assert slack.feedback.empty()

@@ -13,7 +13,7 @@ from airflow.models.xcom import XComModel
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, BaseOperator, task, task_group
 from airflow.utils.session import create_session
-from dev.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, add_step, invoices, pay, review
 from sqlalchemy import delete, func, select, table
 
 from airflow_handoff._request import skipping
@@ -29,7 +29,7 @@ def ask(**arguments):
 
 
 def chain(**arguments):
-    ask(**arguments) >> step("prepare") >> pay("A")
+    ask(**arguments) >> add_step("prepare") >> pay("A")
 
 
 def summarized():
@@ -101,10 +101,10 @@ def test_request_opens_if_it_does_not_need_the_unfinished_task(airflow):
     def build():
         @task_group(prefix_group_id=False)
         def each(item):
-            retrying(item) >> step("check") >> review(item)
+            retrying(item) >> add_step("check") >> review(item)
 
         found = invoices()
-        [each.expand(item=found), found] >> step("either", trigger_rule="one_success") >> ask()
+        [each.expand(item=found), found] >> add_step("either", trigger_rule="one_success") >> ask()
 
     run = Payments(airflow, build)
     assert [run.state("review", 0), run.state("review", 1), run.state("ask")] == ["pending", None, "pending"]
@@ -174,7 +174,7 @@ def test_op_can_override_with_mark_success(airflow, rejected):
 def test_branch_around_the_approval_is_not_denied(airflow):
     def build():
         choose = task.branch(task_id="choose")(lambda: "direct")()
-        paths = [ask(), step("direct")]
+        paths = [ask(), add_step("direct")]
         choose >> paths >> pay.override(trigger_rule="none_failed_min_one_success")("A")
 
     assert Payments(airflow, build).paid == ["A"]
@@ -183,7 +183,9 @@ def test_branch_around_the_approval_is_not_denied(airflow):
 def test_join_of_two_pending_approvals_is_denied(airflow):
     def build():
         other = ApprovalOperator(task_id="other", subject="Pay?")
-        [ask() >> step("first"), other >> step("second")] >> pay.override(trigger_rule="one_success")("A")
+        [ask() >> add_step("first"), other >> add_step("second")] >> pay.override(trigger_rule="one_success")(
+            "A"
+        )
 
     run = Payments(airflow, build)
     run.mark("first")
@@ -193,7 +195,7 @@ def test_join_of_two_pending_approvals_is_denied(airflow):
 def test_denial_queues_the_failure_callback_and_email_and_uses_no_retry(airflow):
     def build():
         failing = pay.override(retries=3, on_failure_callback=print, email="ops@example.org")
-        ask() >> step("prepare") >> failing("A")
+        ask() >> add_step("prepare") >> failing("A")
 
     def queued():
         with create_session() as session:
@@ -220,7 +222,7 @@ def test_skipping_a_pending_approval_excludes_what_a_rejection_would(airflow, al
         paid = ask(ignore_downstream_trigger_rules=all_levels) >> pay.override(trigger_rule="none_failed")(
             "A"
         )
-        paid >> step("report", trigger_rule="all_done")
+        paid >> add_step("report", trigger_rule="all_done")
 
     run = Payments(airflow, build)
     assert run.mark("ask", "skipped").status_code == 200
@@ -306,7 +308,7 @@ def test_rejection_holds_if_a_subclass_wraps_skip(airflow):
         def skip(self, ti, tasks):
             super().skip(ti=ti, tasks=tasks)
 
-    run = Payments(airflow, lambda: Logged(task_id="ask", subject="Pay?") >> step("prepare") >> pay("A"))
+    run = Payments(airflow, lambda: Logged(task_id="ask", subject="Pay?") >> add_step("prepare") >> pay("A"))
     run.answer("ask", "Reject")
     run.mark("prepare")
     run.clear("pay")
@@ -317,7 +319,7 @@ def test_late_rejection_does_not_undo_a_task_that_has_run(airflow):
     def build():
         deputy = ApprovalOperator(task_id="deputy", subject="Pay?")
         paid = [ask(), deputy] >> pay.override(trigger_rule="one_success")("A")
-        paid >> retrying() >> step("book")
+        paid >> retrying() >> add_step("book")
 
     run = Payments(airflow, build)
     run.answer("ask", "Approve")
@@ -329,8 +331,8 @@ def test_late_rejection_does_not_undo_a_task_that_has_run(airflow):
 
 def test_marked_teardown_does_not_start_the_payment(airflow):
     def build():
-        create = step("create")
-        ask() >> create >> step("work") >> step("drop").as_teardown(setups=create) >> pay("A")
+        create = add_step("create")
+        ask() >> create >> add_step("work") >> add_step("drop").as_teardown(setups=create) >> pay("A")
 
     run = Payments(airflow, build)
     run.mark("drop")
@@ -538,7 +540,7 @@ def test_nothing_is_paid_if_a_subject_is_missing(airflow, skips):
 
 def test_a_version_that_airflow_updates_in_place_is_read_again(airflow):
     """Airflow does that if the version has no runs, for example after the author has deleted a trial run."""
-    run = Payments(airflow, lambda: step("prepare") >> pay("A"))
+    run = Payments(airflow, lambda: add_step("prepare") >> pay("A"))
     assert run.call("admin", "DELETE", run.path).is_success
     with DAG(run.dag_id) as dag:
         chain()

@@ -6,7 +6,7 @@ from datetime import datetime, timezone
 
 import pytest
 from airflow.sdk import task, task_group
-from dev.payments import Payments, invoices, pay, review, step
+from dev.payments import Payments, add_step, invoices, pay, review
 
 from airflow_handoff.compat.versions import HAS_REGIONS
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator
@@ -86,7 +86,7 @@ def test_deleting_every_item_cannot_shrink_a_majority(airflow):
     ],
 )
 def test_answer_from_before_a_clear_is_ignored(airflow, option, user, state):
-    run = Payments(airflow, lambda: summarize(step("compute") >> ask()))
+    run = Payments(airflow, lambda: summarize(add_step("compute") >> ask()))
     run.answer("ask", option)
     run.paid.clear()
     clear_run(run)
@@ -96,7 +96,7 @@ def test_answer_from_before_a_clear_is_ignored(airflow, option, user, state):
 
 @pytest.mark.full
 def test_states_are_checked_without_the_plugin(airflow, separate_execution_api):
-    run = Payments(airflow, lambda: summarize(step("compute") >> ask()))
+    run = Payments(airflow, lambda: summarize(add_step("compute") >> ask()))
     run.answer("ask", "Approve")
     clear_run(run)
     run.mark("ask", "failed")
@@ -105,7 +105,7 @@ def test_states_are_checked_without_the_plugin(airflow, separate_execution_api):
 
 @pytest.mark.full
 def test_unfinished_indirect_approval_is_undecided(airflow):
-    run = Payments(airflow, lambda: summarize(step("compute") >> ask() >> step("prepare"), of="ask"))
+    run = Payments(airflow, lambda: summarize(add_step("compute") >> ask() >> add_step("prepare"), of="ask"))
     run.answer("ask", "Approve")
     clear_run(run)
     change(run, "PATCH", f"{run.path}/taskInstances/prepare", new_state="success")

@@ -18,7 +18,7 @@ from tests.unit.spreadsheets import read_sheets, records
 
 from airflow_handoff.decorators import Question
 
-ROWS = invoices.rows(300)
+ROWS = invoices.build_rows(300)
 ROSSI = [row for row in ROWS if row["supplier"].startswith("Rossi")]
 
 
@@ -436,7 +436,7 @@ def test_a_draft_belongs_to_one_user_and_one_request(airflow):
 
 
 def test_changes_to_a_list_without_a_key_are_restored(airflow):
-    run = Review(airflow, invoices.payment_run(3), PaymentRun, edit=True)
+    run = Review(airflow, invoices.build_payment_run(3), PaymentRun, edit=True)
     page = run.open("ada").enter("Invoices, row 1, Amount", "5.00").enter("Remove Invoices, row 2", True)
     saved = page.press("Approve").saved
     run.open("ada").restore(saved).press("Approve").press("Approve")

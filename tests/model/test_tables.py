@@ -92,7 +92,7 @@ def test_an_approver_who_is_asked_again_sees_the_new_changes_first(airflow):
 
 def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
     """An API client that sends only its own exclusion includes the earlier one again."""
-    result = {"total": Decimal("60.00"), "reference": "January", "invoices": invoices.rows(3)}
+    result = {"total": Decimal("60.00"), "reference": "January", "invoices": invoices.build_rows(3)}
     run = Review(airflow, result, required_approvals=2, **INVOICES)
     run.approve("ada", excluded_rows={"INV-4100": "Fraud"})
     run.approve("bob", excluded_rows={"INV-4101": "Duplicate"})
@@ -103,7 +103,7 @@ def test_the_summary_names_reverted_changes_and_fixed_totals(airflow):
 
 def test_a_list_that_no_answer_can_hold_is_approved_as_it_is(airflow):
     """It is a numbered table, and its other fields stay editable."""
-    result = {"reference": "January", "invoices": invoices.rows(500)}
+    result = {"reference": "January", "invoices": invoices.build_rows(500)}
     run = Review(airflow, result, edit=True)
     page = run.open("ada")
     assert "of 500" in page.text
@@ -135,7 +135,7 @@ def test_an_input_says_what_it_conceals(airflow, row_key):
 
 def test_a_correction_follows_its_row_without_a_key(airflow):
     """Without ``row_key``, an edit follows its row when another approver removes an earlier one."""
-    run = Review(airflow, invoices.payment_run(60), PaymentRun, edit=True, required_approvals=2)
+    run = Review(airflow, invoices.build_payment_run(60), PaymentRun, edit=True, required_approvals=2)
     bob = run.open("bob").enter("Invoices, row 38, Amount", "125050").enter("Invoices, row 2, Amount", "3.00")
     bob = bob.enter("Invoices, row 3, Amount", "9.00").enter("Remove Invoices, row 60", True).press("Approve")
     assert re.search(r"row 38 \(INV-4137\), Amount: [\d,.]+ → 125,050.00", bob.text), "forgotten-point"
@@ -160,7 +160,7 @@ def test_a_correction_follows_its_row_without_a_key(airflow):
 @pytest.mark.parametrize("edit", [False, True])
 def test_rows_without_a_key_take_one_line_each(airflow, edit):
     """250 rows without ``row_key`` have one numbered line each, after the totals."""
-    page = Review(airflow, invoices.payment_run(250), PaymentRun, edit=edit).open("ada")
+    page = Review(airflow, invoices.build_payment_run(250), PaymentRun, edit=edit).open("ada")
     assert [next(iter(row.values())) for row in page.table()] == [str(number + 1) for number in range(250)]
     assert (page.response.text.count("INV-4100"), page.table()[0]["Vat"][-6:]) == (1, "385.92")
     assert page.text.index("Total EUR") < page.text.index("Supplier")
@@ -183,8 +183,8 @@ def test_the_server_refuses_unknown_rows_and_read_only_columns(airflow):
         response = run.send("ada", **data)
         assert (response.status_code, message in response.text) == (400, True), response.text
     run.approve("ada")
-    run.approve("bob", row_changes={"INV-4100": {"amount": float(invoices.rows(1)[0]["amount"])}})
-    assert run.paid == [invoices.payment_run(3)]
+    run.approve("bob", row_changes={"INV-4100": {"amount": float(invoices.build_rows(1)[0]["amount"])}})
+    assert run.paid == [invoices.build_payment_run(3)]
 
 
 def test_the_task_refuses_them_too(airflow, monkeypatch):
@@ -239,7 +239,7 @@ def test_the_digest_covers_values_and_files_but_not_the_layout(airflow, monkeypa
     def digest(result, **arguments):
         return Review(airflow, result, **arguments).request()["digest"]
 
-    rows, key = invoices.rows(2), {"row_key": "number"}
+    rows, key = invoices.build_rows(2), {"row_key": "number"}
     plain = digest(rows)
     monkeypatch.setattr(taskflow, "render_result", lambda *_: "Another layout")
     assert digest(rows) == plain
@@ -273,7 +273,7 @@ def test_rows_that_airflow_cannot_read_back_fail_before_anyone_is_asked(airflow)
 @pytest.mark.full
 def test_a_request_at_the_limits(airflow, large_xcoms):
     """The files and the patch are larger than an audit log entry on MySQL."""
-    old, new = ([row | {"note": "ü" * 350} for row in invoices.rows(2000, seed)] for seed in (0, 1))
+    old, new = ([row | {"note": "ü" * 350} for row in invoices.build_rows(2000, seed)] for seed in (0, 1))
     files = {name: os.urandom(5 * 2**20) for name in ("a.pdf", "b.pdf")}
     arguments = {"row_key": "number", "edit": ["amount"], "allow_exclude": True, "required_approvals": 2}
     run = Review(airflow, Question(result=new, before=old, attachments=files), **arguments)

@@ -220,7 +220,10 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
     for turn in turns(case, suspended_with(suspended)):
         if "by" in turn.step.expected or turn.step.expected["is"] == "nothing":
             continue  # Only an answer or a due timer resumes the task.
-        rows, now = len(driver.supervisor.of("CreateHITLDetailPayload")), datetime.now(timezone.utc)
+        rows, now = (
+            len(driver.supervisor.list_messages("CreateHITLDetailPayload")),
+            datetime.now(timezone.utc),
+        )
         notified.clear()
         # Only who tells knows who has heard.
         state = turn.state.model_copy(update={"notified": suspended_with(suspended).notified})
@@ -231,7 +234,7 @@ def play(case: Mapping[str, Any], driver: Driver) -> None:
             check_end(turn.step.expected, suspended, driver)
             continue
         # Writing the row clears the answer that it has: never after a timer.
-        written = len(driver.supervisor.of("CreateHITLDetailPayload")) - rows
+        written = len(driver.supervisor.list_messages("CreateHITLDetailPayload")) - rows
         assert written == (turn.answer is not None)
         again = suspended_with(suspended)
         for name in ("votes", "refused", "level", "reminders", "round", "question", "digest", "earlier"):

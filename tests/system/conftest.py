@@ -264,7 +264,7 @@ class Campaign:
             time.sleep(min(10.0, max(0.5, 3 * (time.monotonic() - began))))
         for run in waiting:
             run.trouble = StackError(
-                f"no run became ready for {timeout:.0f} s\n{run.describe()}\n{self.stack.tails()}"
+                f"no run became ready for {timeout:.0f} s\n{run.describe()}\n{self.stack.read_log_tails()}"
             )
 
     def runs_of(self, item: pytest.Item) -> list[Run]:

@@ -19,7 +19,7 @@ from urllib.parse import urlencode
 
 import uvicorn
 from dev import rows
-from dev.processes import free_port
+from dev.processes import find_free_port
 
 from airflow_handoff._request.arguments import build_form_fields
 from airflow_handoff._results.corrections import build_correction_params
@@ -202,7 +202,7 @@ def main() -> None:
         "approve", "Pay 420 EUR for the new chairs?", dag_id="expenses", body=body, assigned_users=(ADA,)
     )
     approval = LinkClaim(*chairs, ADA, rows.utcnow() + timedelta(hours=1))
-    port = free_port()
+    port = find_free_port()
     server = uvicorn.Server(uvicorn.Config(api.app, host="127.0.0.1", port=port, log_level="error"))
     threading.Thread(target=server.run, daemon=True).start()
     while not server.started:

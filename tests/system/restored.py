@@ -35,14 +35,16 @@ def database(name: str, folder: Path) -> Iterator[str]:
     recorded = json.loads((FIXTURES / f"{name}.json").read_text())
     with ExitStack() as services:
         venv = ROOT / f".venv-{find_environment(name)}"
-        template = migrated.kept(venv, f"{recorded['database']} fixture")
+        template = migrated.get_template_path(venv, f"{recorded['database']} fixture")
         if recorded["database"] == "sqlite":
             url = f"sqlite:///{folder / 'airflow.db'}?timeout=120"
-            migrated.sqlite(folder / "airflow.db", template, lambda: migrate(venv, url, folder))
+            migrated.create_sqlite_database(
+                folder / "airflow.db", template, lambda: migrate(venv, url, folder)
+            )
         else:
             server = services.enter_context(Postgres())
             url = server.create("airflow")
-            migrated.postgresql(server, "airflow", template, lambda: migrate(venv, url, folder))
+            migrated.fill_postgresql_database(server, "airflow", template, lambda: migrate(venv, url, folder))
         load(recorded, url)
         yield url
 

@@ -8,7 +8,7 @@ import re
 from typing import Any
 
 import pytest
-from dev.receivers import mail_server
+from dev.receivers import run_mail_server
 from dev.stack import Stack
 
 from tests.system.browser import Browser, press
@@ -21,7 +21,7 @@ PRICE = "document.querySelector('[aria-label=\"Lines, row 1, Unit price\"]')"
 @pytest.mark.needs("chromium", "chromedriver")
 def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) -> None:
     """Downstream receives the exact model, and the emails show its values."""
-    with mail_server() as (port, mails), Browser() as browser:
+    with run_mail_server() as (port, mails), Browser() as browser:
         extra = json.dumps({"disable_ssl": True, "disable_tls": True})
         mail = {"connection_id": "forms_mail", "conn_type": "smtp", "host": "127.0.0.1", "port": port}
         stack.client().post("/api/v2/connections", json={**mail, "extra": extra}).raise_for_status()
@@ -65,7 +65,7 @@ def test_invoice_is_corrected_in_german_and_approved_in_english(stack: Stack) ->
 @pytest.mark.needs("chromium", "chromedriver")
 def test_invoice_passes_two_stages_by_link_and_login(stack: Stack) -> None:
     """The first correction is refused by the model, and the second changes the total."""
-    with mail_server() as (port, mails), Browser() as browser:
+    with run_mail_server() as (port, mails), Browser() as browser:
 
         def read_email(number: int, name: str) -> str:
             browser.until(name, lambda: len(mails) >= number, timeout=180)

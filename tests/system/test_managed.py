@@ -13,7 +13,7 @@ from pathlib import Path
 import httpx
 import pytest
 from dev.managed import ManagedStack
-from dev.receivers import mail_server, smtp_environment
+from dev.receivers import build_smtp_environment, run_mail_server
 
 from tests.system.keys import LINK_KEY
 
@@ -31,7 +31,7 @@ COORDINATOR = {
 @pytest.fixture(scope="module")
 def emails():
     """The port of a mail server, and its messages."""
-    with mail_server() as server:
+    with run_mail_server() as server:
         yield server
 
 
@@ -39,7 +39,7 @@ def emails():
 def managed(emails):
     """The deployment. gunicorn replaces its workers during the tests."""
     env = {
-        **smtp_environment(emails[0]),
+        **build_smtp_environment(emails[0]),
         "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
         "AIRFLOW__SDK__COORDINATORS": json.dumps({"python": COORDINATOR}),
         "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": '{"default": "python"}',
@@ -116,12 +116,12 @@ def test_no_vote_is_lost_while_workers_are_replaced(managed):
     managed.wait_tasks("votes", run_id, {"ask": "awaiting_input"})
     marked = managed.client(users[0]).patch(f"/api/v2/dags/votes/dagRuns/{run_id}", json={"state": "success"})
     assert marked.status_code == 403
-    workers = managed.api_workers()
+    workers = managed.list_api_workers()
     with ThreadPoolExecutor(len(users)) as pool:
         votes = [pool.submit(vote, managed, "votes", run_id, "ask", user) for user in users]
         for one in votes:
             one.result()
-    assert not workers <= managed.api_workers(), "no worker was replaced during the votes"
+    assert not workers <= managed.list_api_workers(), "no worker was replaced during the votes"
     # nginx logs this for a request that a worker read and dropped. An unread one resets the connection.
     assert not re.search(r"prematurely closed.*PATCH.*hitlDetails", (managed.home / "nginx.log").read_text())
     assert managed.wait_run("votes", run_id) == "success"

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from dev.receivers import mail_server
+from dev.receivers import run_mail_server
 
 from airflow_handoff.sdk_path import python_sdk_path
 from tests.system.conftest import Run
@@ -148,7 +148,7 @@ def test_two_of_three_approve_by_email(stack: Any) -> None:
     """The payment runs only after the second approval."""
     available(build_payments)
     runs = [Run(stack, f"payment_{language}", "by_email") for language in ("rust", "go", "python")]
-    with mail_server() as (port, mails):
+    with run_mail_server() as (port, mails):
         extra = json.dumps({"disable_ssl": True, "disable_tls": True, "from_email": "airflow@example.org"})
         smtp = {"connection_id": "smtp_default", "conn_type": "smtp", "host": "127.0.0.1", "port": port}
         stack.client().post("/api/v2/connections", json={**smtp, "extra": extra}).raise_for_status()

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 from dev.node import NODE
-from dev.receivers import mail_server, smtp_environment
+from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, Stack
 
 from tests.runtimes import native
@@ -38,7 +38,7 @@ def work(tmp_path_factory):
 @pytest.fixture(scope="module")
 def smtp():
     """The port of a mail server, and the emails that it receives."""
-    with mail_server() as server:
+    with run_mail_server() as server:
         yield server
 
 
@@ -55,7 +55,7 @@ def airflow(work, smtp):
         for name, (kind, kwargs) in options.items()
     }
     env = {
-        **smtp_environment(smtp[0]),
+        **build_smtp_environment(smtp[0]),
         "AIRFLOW__SDK__COORDINATORS": json.dumps(coordinators),
         "AIRFLOW__SDK__QUEUE_TO_COORDINATOR": json.dumps({name: name for name in options}),
         "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,

@@ -14,7 +14,7 @@ from typing import Any
 
 import httpx
 import pytest
-from dev.slack_workspace import ACK_SECONDS, SIGNING_SECRET, Workspace, workspace
+from dev.slack_workspace import ACK_SECONDS, SIGNING_SECRET, Workspace, serve_workspace
 from dev.stack import NEWEST, Stack
 
 from tests.system.conftest import Run
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.since(NEWEST)
 @pytest.fixture(scope="module")
 def slack(stack: Stack) -> Iterator[Workspace]:
     """A workspace whose app posts to the API server."""
-    with workspace() as slack:
+    with serve_workspace() as slack:
         connection = {**slack.connection, "connection_id": "slack_api_default"}
         connection["extra"] = json.dumps(connection["extra"])
         stack.client().post("/api/v2/connections", json=connection).raise_for_status()

@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 import httpx
 import pytest
-from dev.receivers import mail_server, web_server
+from dev.receivers import run_mail_server, run_web_server
 from dev.stack import Stack
 
 from tests.system.browser import Browser, chosen, fields, press
@@ -154,10 +154,10 @@ def test_email_webhook_and_chat_links_work(stack: Stack) -> None:
     """Links sent by a real task open the page, and the email's button can answer."""
     client = stack.client()
     with (
-        mail_server() as (port, mails),
-        web_server() as (url, hooks),
-        web_server() as (slack, chats),
-        web_server() as (apprise, pushes),
+        run_mail_server() as (port, mails),
+        run_web_server() as (url, hooks),
+        run_web_server() as (slack, chats),
+        run_web_server() as (apprise, pushes),
     ):
         extra = json.dumps({"disable_ssl": True, "disable_tls": True})
         mail = {

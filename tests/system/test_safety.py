@@ -14,8 +14,8 @@ import httpx
 import pytest
 from cryptography.fernet import Fernet
 from dev.cluster import Cluster
-from dev.mysql import mysql
-from dev.receivers import mail_server, smtp_environment
+from dev.mysql import run_mysql
+from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, Stack
 
 from tests.system.keys import LINK_KEY
@@ -28,8 +28,8 @@ UNTIL = "2099-01-01T00:00:00Z"
 @pytest.fixture(scope="module")
 def smtp():
     """The environment for a local mail server, and the emails that it receives."""
-    with mail_server() as (port, emails):
-        yield {**smtp_environment(port), "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY}, emails
+    with run_mail_server() as (port, emails):
+        yield {**build_smtp_environment(port), "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY}, emails
 
 
 class Run:
@@ -172,7 +172,7 @@ def test_separate_execution_api():
 def test_mysql():
     """Votes survive a retry, and a float that MySQL rounds is approved once."""
     with (
-        mysql() as url,
+        run_mysql() as url,
         Stack(
             NEWEST, DAG_FILE.parent, dag_files=[DAG_FILE.name], database=url, auth_manager="fab"
         ) as airflow,

@@ -10,7 +10,7 @@ from pathlib import Path
 import httpx
 import pytest
 from dev import fab, keycloak
-from dev.receivers import mail_server, smtp_environment
+from dev.receivers import build_smtp_environment, run_mail_server
 from dev.stack import NEWEST, Stack
 
 from tests.system.browser import Browser
@@ -44,7 +44,7 @@ def provider():
         }
         for name in NAMES
     ]
-    with keycloak.running(users) as server:
+    with keycloak.run_keycloak(users) as server:
         yield server
 
 
@@ -54,13 +54,13 @@ class Site(Stack):
     def __init__(self, provider, browser, smtp, env, **options):
         port, self.emails = smtp
         env = env | {
-            **smtp_environment(port),
+            **build_smtp_environment(port),
             "AIRFLOW__HANDOFF__SECRET_KEY": LINK_KEY,
         }
         super().__init__(
             NEWEST, Path(__file__).with_name("dags"), dag_files=[f"{DAG}.py"], users={}, env=env, **options
         )
-        self.provider, self.browser, self.venv = provider, browser, fab.environment(NEWEST)
+        self.provider, self.browser, self.venv = provider, browser, fab.prepare_environment(NEWEST)
 
     def log_in(self, user, path="/handoff/inbox"):
         """Open a page while logged out, log in, and expect to arrive at that page."""
@@ -168,7 +168,7 @@ def test_keycloak_auth_manager(provider):
     manager = "airflow.providers.keycloak.auth_manager.keycloak_auth_manager.KeycloakAuthManager"
     with (
         Browser() as browser,
-        mail_server() as smtp,
+        run_mail_server() as smtp,
         Site(provider, browser, smtp, env, auth_manager=manager) as site,
     ):
         site.airflow(
@@ -214,7 +214,7 @@ def test_fab_with_oauth(provider, tmp_path):
     env = {"AIRFLOW__FAB__CONFIG_FILE": str(config), "AIRFLOW__FAB__AUTH_RATE_LIMITED": "False"}
     with (
         Browser() as browser,
-        mail_server() as smtp,
+        run_mail_server() as smtp,
         Site(provider, browser, smtp, env, auth_manager="fab") as site,
     ):
         site.wait_dag(DAG)

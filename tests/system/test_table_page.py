@@ -62,7 +62,7 @@ def after(browser, script, text):
 @pytest.mark.run("table_large")
 def test_twenty_thousand_invoices_take_a_few_clicks(run, axe):
     """The summary, the downstream task and the export agree."""
-    rows = supplier_invoices.invoices(20_000)
+    rows = supplier_invoices.build_invoices(20_000)
     large = [row for row in rows if row.amount > 10_000]
     disputed = [row for row in rows if row.supplier == "Müller Logistik GmbH"]
     moved = [row for row in rows if row.due == date(2027, 1, 29)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from dev.mysql import mysql
+from dev.mysql import run_mysql
 from dev.stack import NEWEST, ROOT, Stack
 
 from tests.system.browser import ENTER, SPACE, TAB, Browser
@@ -160,7 +160,7 @@ def test_a_table_on_mysql():
     """With the documented setting, 2,000 rows are corrected, and asked anew after a clear."""
     dags = ROOT / "tests" / "system" / "dags"
     with (
-        mysql("--sort-buffer-size=16M") as url,
+        run_mysql("--sort-buffer-size=16M") as url,
         Stack(NEWEST, dags, dag_files=["tables.py"], database=url, auth_manager="fab") as stack,
     ):
         run = Run(stack, "table_payments", stack.trigger("table_payments"))

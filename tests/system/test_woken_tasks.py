@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
-from dev.mysql import mysql
+from dev.mysql import run_mysql
 from dev.stack import NEWEST, Stack
 from dev.woken import DAGS, open_requests, read_approval_states, resize_pool, wait_for_approvals
 
@@ -94,7 +94,7 @@ def test_race_on_other_deployments(variant):
     """MySQL locks rows differently, and Celery keeps a task queued for longer."""
     with ExitStack() as services:
         if variant == "mysql":
-            stack = Stack(NEWEST, DAGS, database=services.enter_context(mysql()), auth_manager="fab")
+            stack = Stack(NEWEST, DAGS, database=services.enter_context(run_mysql()), auth_manager="fab")
         else:
             stack = Stack(NEWEST, DAGS, database="postgresql", executor="CeleryExecutor")
         race_with_workers(services.enter_context(stack))

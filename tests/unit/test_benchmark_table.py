@@ -1,7 +1,7 @@
 """The benchmark table reports ratios and missed targets correctly."""
 
 import pytest
-from scripts.benchmark_table import RESULTS, row, table
+from scripts.benchmark_table import RESULTS, render_row, render_table
 
 
 @pytest.mark.parametrize(
@@ -15,10 +15,10 @@ from scripts.benchmark_table import RESULTS, row, table
 )
 def test_row(value, peer, target, cells):
     """A target applies to the ratio, or to the value if there is no ratio."""
-    assert row("Launch", "3.4", "s", value, peer, target) == f"| Launch | 3.4 | {cells} |"
+    assert render_row("Launch", "3.4", "s", value, peer, target) == f"| Launch | 3.4 | {cells} |"
 
 
 def test_every_results_file_is_published():
     """A new benchmark must add its rows."""
-    text = table()
+    text = render_table()
     assert [path.name for path in RESULTS.iterdir() if f"{path.stem.replace('_', '-')}`" not in text] == []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from scripts.check_seams import violations
+from scripts.check_seams import find_violations
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ from scripts.check_seams import violations
 )
 def test_script_detects_private_access(source):
     """Covers dynamic imports, new private paths and indirect version checks."""
-    assert list(violations(source))
+    assert list(find_violations(source))
 
 
 @pytest.mark.parametrize(
@@ -49,4 +49,4 @@ def test_script_detects_private_access(source):
 )
 def test_script_allows_public_access(source):
     """Documented paths and feature flags are allowed everywhere."""
-    assert list(violations(source)) == []
+    assert list(find_violations(source)) == []

@@ -61,7 +61,7 @@ def as_it_was(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 def ending(monkeypatch: pytest.MonkeyPatch, stack: StackDouble) -> int:
     """Run the script with a run that has ended as *stack* says."""
-    monkeypatch.setattr(demo, "run_demo", lambda _, clock: demo.report(stack, "demo", clock))
+    monkeypatch.setattr(demo, "run_demo", lambda _, clock: demo.print_report(stack, "demo", clock))
     return demo.main()
 
 

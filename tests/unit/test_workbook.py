@@ -121,7 +121,7 @@ def test_rows_keep_their_types_in_a_plain_workbook() -> None:
 )
 def test_sums_of_libreoffice_equal_the_control_totals(tmp_path: Path) -> None:
     """LibreOffice converts the export to its own format, in which formulas are easy to add."""
-    rows = invoices.payment_run(2_000).model_dump(mode="json")["invoices"]
+    rows = invoices.build_payment_run(2_000).model_dump(mode="json")["invoices"]
     sums = {
         name: str(sum_column(AmountColumn(name), rows).by_group[SumGroup()]) for name in ("amount", "vat")
     }

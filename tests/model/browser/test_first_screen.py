@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.full, pytest.mark.needs(*PROGRAMS["chromium"])]
 
 
 def test_two_bulk_changes_do_not_hide_a_tenfold_amount(airflow, running_site, request):
-    frame = pd.DataFrame([row.model_dump() for row in supplier_invoices.invoices(20_000)])
+    frame = pd.DataFrame([row.model_dump() for row in supplier_invoices.build_invoices(20_000)])
     frame = frame.assign(amount=frame["amount"].astype(float), due=pd.to_datetime(frame["due"]))
     disputed = frame["number"][frame["supplier"] == "Müller Logistik GmbH"]
     moved = frame["number"][frame["due"] == "2027-01-29"]

@@ -34,7 +34,7 @@ def table_payments():
     def review() -> PaymentRun:
         """Approve the payment run of 4 January"""
         files = {"bank-statement.pdf": PDF, "amounts.png": (Path(__file__).parent / "plot.png").read_bytes()}
-        return Question(result=invoices.payment_run(2000), attachments=files)
+        return Question(result=invoices.build_payment_run(2000), attachments=files)
 
     pay(review())
 
@@ -44,7 +44,7 @@ def table_large():
     @task.approval(row_key="number", edit=["due", "amount"], allow_exclude=True)
     def review() -> list[supplier_invoices.Invoice]:
         """Approve the payment run of January"""
-        return supplier_invoices.invoices(20_000)
+        return supplier_invoices.build_invoices(20_000)
 
     @task
     def totals(rows):
@@ -62,7 +62,7 @@ def table_prices():
     @task.approval(row_key="number", allow_exclude=True, signed_links=True)
     def review():
         """Publish the corrected invoices"""
-        old, new = invoices.rows(240)[:230], invoices.rows(240)[3:]
+        old, new = invoices.build_rows(240)[:230], invoices.build_rows(240)[3:]
         for row in new[::2]:
             row["amount"] += 12
         diff = "@@ -1,3 +1,3 @@\n select number,\n-  amount\n+  amount + fee\n from invoices\n"
@@ -76,7 +76,7 @@ def table_without_key():
     @task.approval(edit=True, required_approvals=2)
     def review() -> PaymentRun:
         """Approve sixty invoices"""
-        return invoices.payment_run(60)
+        return invoices.build_payment_run(60)
 
     @task.approval
     def second_stage(run) -> PaymentRun:

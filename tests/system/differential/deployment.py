@@ -31,10 +31,10 @@ class DefaultAirflow(Stack):
         super().__init__(version, Path(__file__).parent / "dags")
         self.venv = venv
 
-    def _environment(self) -> dict[str, str]:
+    def _build_environment(self) -> dict[str, str]:
         kept = {
             name: value
-            for name, value in super()._environment().items()
+            for name, value in super()._build_environment().items()
             if not name.startswith("AIRFLOW__") or name.removeprefix("AIRFLOW__") in _KEPT
         }
         return {

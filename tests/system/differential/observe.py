@@ -123,7 +123,7 @@ def _backfill(stack: Stack) -> Iterator[str]:
     response = stack.client().post("/api/v2/backfills", json=body)
     yield from _response("backfill", response)
     runs = stack.get("dags/daily/dagRuns")
-    assert runs["total_entries"] == 3, f"{stack.venv}: {response.text}\n{stack.tails()}"
+    assert runs["total_entries"] == 3, f"{stack.venv}: {response.text}\n{stack.read_log_tails()}"
     yield from _flattened("backfilled runs ", runs)
 
 

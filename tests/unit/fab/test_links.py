@@ -39,8 +39,8 @@ def _keys(api: Api, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 def mailed(dag_id: str, person: Respondent, *, made_at: datetime | None = None, **asked: Any) -> str:
     """Create a request for Carol and Bob, and return the address of a link that one of them was sent."""
-    question = rows.question(SECRET, form={}, assigned_users=(CAROL, BOB))
-    found = rows.stored(dag_id, "run", "ask")[1] if asked.pop("again", False) else None
+    question = rows.build_question(SECRET, form={}, assigned_users=(CAROL, BOB))
+    found = rows.read_task(dag_id, "run", "ask")[1] if asked.pop("again", False) else None
     ti_id = str(found.ti_id) if found else rows.add_task(
         dag_id, "run", "ask", asked=question, signed_links=True, **asked
     )  # fmt: skip
@@ -56,7 +56,7 @@ async def approve(api: Api, page: httpx.Response) -> httpx.Response:
 
 def responded_by(dag_id: str) -> Any:
     """Who has answered."""
-    row = rows.stored(dag_id, "run", "ask")[1]
+    row = rows.read_task(dag_id, "run", "ask")[1]
     assert row is not None
     return row.responded_by
 
@@ -96,7 +96,10 @@ async def test_an_op_can_reassign_an_abandoned_request(api: Api, dag_id: str) ->
 
     assert apiserver.filter_known_users({"4", "carol", "99", "craol"}) == {"4", "carol"}
     rows.add_task(
-        dag_id, "run", "gate", asked=rows.question(form={}, assigned_users=(Respondent.from_value("carol"),))
+        dag_id,
+        "run",
+        "gate",
+        asked=rows.build_question(form={}, assigned_users=(Respondent.from_value("carol"),)),
     )
     path = f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate/hand-over"
     body = {"from": "carol", "to": "alice"}

@@ -49,7 +49,7 @@ async def test_marking_success_cannot_replace_an_answer(
 
     refused = await mark("bob")
     assert "Marking gate.ask" in refused.text
-    assert rows.stored(dag_id, "run", "gate.ask")[0] == rows.SUSPENDED
+    assert rows.read_task(dag_id, "run", "gate.ask")[0] == rows.SUSPENDED
     taken = await mark("olaf")
     assert taken.status_code == 200, taken.text
-    assert rows.stored(dag_id, "run", "gate.ask")[0] == "success", taken.text
+    assert rows.read_task(dag_id, "run", "gate.ask")[0] == "success", taken.text

@@ -54,7 +54,9 @@ def _groups(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
 def ask(dag_id: str) -> None:
     """Create a request for each of :data:`PEOPLE`."""
     for task_id, people in PEOPLE.items():
-        asked = rows.question(task_id, form={}, assigned_users=tuple(map(Respondent.from_value, people)))
+        asked = rows.build_question(
+            task_id, form={}, assigned_users=tuple(map(Respondent.from_value, people))
+        )
         rows.add_task(dag_id, "run", task_id, asked=asked)
 
 
@@ -99,7 +101,7 @@ async def test_the_auth_manager_decides_who_may_answer(
             assert await answer(api, dag_id, task_id, refused) == 403, (task_id, refused)
         assert await answer(api, dag_id, task_id, who) == 200, task_id
         number = {"alice": "2", "carol": "4", "olaf": "5"}[who]
-        assert rows.stored(dag_id, "run", task_id)[1].responded_by == {"id": number, "name": who}  # type: ignore[union-attr]
+        assert rows.read_task(dag_id, "run", task_id)[1].responded_by == {"id": number, "name": who}  # type: ignore[union-attr]
 
 
 async def test_requests_that_the_user_may_answer_are_identified(api: Api, dag_id: str) -> None:
@@ -174,4 +176,4 @@ async def test_answer_records_username(api: Api, dag_id: str, give: Callable[...
     """Groups list usernames, not the full names that Airflow 3.4 records."""
     ask(dag_id)
     assert await give(api, dag_id, "by_name", "alice") == 200
-    assert rows.stored(dag_id, "run", "by_name")[1].responded_by == {"id": "2", "name": "alice"}
+    assert rows.read_task(dag_id, "run", "by_name")[1].responded_by == {"id": "2", "name": "alice"}

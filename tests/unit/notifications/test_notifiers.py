@@ -18,9 +18,9 @@ import pytest
 pytest.importorskip("airflow.sdk", reason="needs Airflow")
 
 from airflow.sdk import DAG
-from dev.harness import TIMEOUT, event, supervised
-from dev.receivers import mail_server, web_server
-from dev.slack_workspace import workspace
+from dev.harness import TIMEOUT, build_event, mock_supervisor
+from dev.receivers import run_mail_server, run_web_server
+from dev.slack_workspace import serve_workspace
 from tests.rules.play import aged, suspended_with
 
 from airflow_handoff.hitl.delivery.revocations import decode_users_key
@@ -192,7 +192,7 @@ def test_email_has_text_and_html_with_working_links(monkeypatch: pytest.MonkeyPa
     pytest.importorskip("airflow.providers.smtp")
     from airflow_handoff.notifications.smtp import RequestMail
 
-    with mail_server() as (port, caught):
+    with run_mail_server() as (port, caught):
         extra = json.dumps({"disable_ssl": True, "disable_tls": True})
         conn = {"conn_type": "smtp", "host": "127.0.0.1", "port": port, "extra": extra}
         monkeypatch.setenv("AIRFLOW_CONN_MAIL", json.dumps(conn))
@@ -213,7 +213,7 @@ def test_webhook_is_signed_and_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     from airflow_handoff.notifications import webhook
 
     monkeypatch.setattr(webhook.time, "sleep", lambda seconds: None)
-    with web_server(503, 429) as (url, caught):
+    with run_web_server(503, 429) as (url, caught):
         conn = {"conn_type": "http", "host": f"{url}/hook", "password": "webhook-secret"}
         monkeypatch.setenv("AIRFLOW_CONN_HOOK", json.dumps(conn))
         webhook.RequestWebhook(webhook_conn_id="hook")(context(BOB))
@@ -230,7 +230,7 @@ def test_webhook_is_signed_and_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     content = json.loads(last["body"])
     assert (last["path"], content["subject"], content["person"]["id"]) == ("/hook", "Pay <b>7</b>?", "bob")
     assert claim_of(content["link"]).user == BOB
-    with web_server(302) as (url, caught):
+    with run_web_server(302) as (url, caught):
         monkeypatch.setenv("AIRFLOW_CONN_HOOK", json.dumps({**conn, "host": url}))
         with pytest.raises(NotSent):
             webhook.RequestWebhook(webhook_conn_id="hook")(context(BOB))
@@ -242,7 +242,7 @@ def test_a_slack_message_has_a_button_for_each_link(monkeypatch: pytest.MonkeyPa
     pytest.importorskip("airflow.providers.slack")
     from airflow_handoff.notifications.slack import RequestSlackMessage
 
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         extra = json.dumps({"base_url": f"{url}/api/"})
         conn = {"conn_type": "slack", "password": "xoxb-1", "extra": extra}
         monkeypatch.setenv("AIRFLOW_CONN_CHAT", json.dumps(conn))
@@ -266,7 +266,7 @@ def test_apprise_message_uses_the_recipient_tag(monkeypatch: pytest.MonkeyPatch)
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         config = {"path": url.replace("http://", "json://"), "tag": "bobs-phone"}
         extra = json.dumps({"config": json.dumps([config])})
         monkeypatch.setenv("AIRFLOW_CONN_APP", json.dumps({"conn_type": "apprise", "extra": extra}))
@@ -286,7 +286,7 @@ def test_undelivered_apprise_message_raises(monkeypatch: pytest.MonkeyPatch, tag
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
-    with web_server(500) as (url, _):
+    with run_web_server(500) as (url, _):
         config = {"path": url.replace("http://", "json://"), "tag": "bobs-phone"}
         extra = json.dumps({"config": json.dumps([config])})
         monkeypatch.setenv("AIRFLOW_CONN_APP", json.dumps({"conn_type": "apprise", "extra": extra}))
@@ -300,7 +300,7 @@ def apprised(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., list[str
     pytest.importorskip("airflow.providers.apprise")
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
 
         def send(address: str, *tags: str, **rest: Any) -> list[str]:
             caught.clear()
@@ -386,7 +386,7 @@ def test_long_chat_messages_are_truncated(monkeypatch: pytest.MonkeyPatch) -> No
     assert 2_800 < len(body["text"]["text"]) <= 3_000
     assert body["text"]["text"].endswith(" words…")
     assert buttons["elements"][-1]["url"] == notification.link
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         extra = json.dumps({"base_url": f"{url}/api/"})
         conn = {"conn_type": "slack", "password": "xoxb-1", "extra": extra}
         monkeypatch.setenv("AIRFLOW_CONN_CHAT", json.dumps(conn))
@@ -424,7 +424,7 @@ def test_long_apprise_messages_are_truncated(
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
     monkeypatch.setattr("apprise.plugins.custom_json.NotifyJSON.body_maxlen", most, raising=False)
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         config = {"path": url.replace("http://", "json://"), "tag": "bob"}
         extra = json.dumps({"config": [config]})
         monkeypatch.setenv("AIRFLOW_CONN_APP", json.dumps({"conn_type": "apprise", "extra": extra}))
@@ -446,7 +446,7 @@ def test_apprise_message_says_if_it_omits_the_result(
     from airflow_handoff.notifications.apprise import RequestAppriseMessage
 
     result = ShownResult(value=json.dumps({"payee": "Holm"}), is_private=is_private)
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         extra = json.dumps({"config": [{"path": url.replace("http://", "json://"), "tag": "bob"}]})
         monkeypatch.setenv("AIRFLOW_CONN_APP", json.dumps({"conn_type": "apprise", "extra": extra}))
         RequestAppriseMessage(apprise_conn_id="app", addresses={"bob": "bob"})(context(BOB, result=result))
@@ -465,7 +465,7 @@ def test_slack_rate_limit_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
 
     slept: list[float] = []
     monkeypatch.setattr(builtin_handlers, "time", SimpleNamespace(sleep=slept.append))
-    with web_server(429, retry_after="2") as (url, caught):
+    with run_web_server(429, retry_after="2") as (url, caught):
         extra = json.dumps({"base_url": f"{url}/api/"})
         conn = {"conn_type": "slack", "password": "xoxb-1", "extra": extra}
         monkeypatch.setenv("AIRFLOW_CONN_CHAT", json.dumps(conn))
@@ -515,7 +515,7 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
             cancelled_notifiers=tell,
             signed_links=True,
         )
-    with supervised() as driver, web_server() as (url, chats):
+    with mock_supervisor() as driver, run_web_server() as (url, chats):
         conn = {"conn_type": "slack", "password": "xoxb-1", "extra": {"base_url": f"{url}/api/"}}
         monkeypatch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(conn))
         driver.triggered_by, driver.try_number = "zoe", 2
@@ -531,7 +531,7 @@ def test_emails_describe_each_event(monkeypatch: pytest.MonkeyPatch) -> None:
         }
         assert driver.resume(task, suspended, withdrawn).state == "failed"
         driver.resume(
-            task, suspended, event("Approve", user={"id": "mira", "name": "mira"}, comment="<b>Fine.")
+            task, suspended, build_event("Approve", user={"id": "mira", "name": "mira"}, comment="<b>Fine.")
         )
     marks = {
         name: [
@@ -589,15 +589,15 @@ def test_failed_delivery_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     with DAG("d"):
         people = {"assigned_users": [ADA.model_dump()]}
         task = HITLOperator(task_id="pay", subject="Pay?", options=["a"], notifiers=RequestMail(), **people)
-    with mail_server() as (closed, _):
+    with run_mail_server() as (closed, _):
         connect(closed)
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         suspended = driver.start(task)
         notifier_result = str(suspended_with(suspended).undelivered)
         assert "connection smtp_default" in notifier_result
         assert suspended.timeout is not None
         assert suspended.timeout <= 60
-        with mail_server() as (port, caught):
+        with run_mail_server() as (port, caught):
             connect(port)
             suspended = driver.resume(task, suspended, TIMEOUT)
         assert [one["Subject"] for one in caught] == ["Pay?"]
@@ -611,7 +611,7 @@ def test_webhook_retries(monkeypatch: pytest.MonkeyPatch, asked: str | None, wai
 
     slept: list[float] = []
     monkeypatch.setattr(http, "time", SimpleNamespace(sleep=slept.append))
-    with web_server(503, retry_after=asked) as (url, caught):
+    with run_web_server(503, retry_after=asked) as (url, caught):
         monkeypatch.setenv(
             "AIRFLOW_CONN_HOOK", json.dumps({"conn_type": "http", "host": url, "password": "s"})
         )
@@ -654,7 +654,7 @@ def test_webhook_extras_become_headers(monkeypatch: pytest.MonkeyPatch) -> None:
     """Options of the HTTP hook are excluded."""
     from airflow_handoff.notifications import webhook
 
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         address = url.replace("http://", "http://:secret@")
         monkeypatch.setenv("AIRFLOW_CONN_HOOK", f"{address}/a%2Fb?x=1&timeout=5")
         webhook.RequestWebhook(webhook_conn_id="hook")(context(BOB))
@@ -708,7 +708,7 @@ def test_email_names_logical_date_run_deadline_and_values(monkeypatch: pytest.Mo
 )
 def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, body: str) -> None:
     """Only a personal webhook gets signed links, and the card stays within 28 KB."""
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         for name in ("CHANNEL", "BOB"):
             monkeypatch.setenv(f"AIRFLOW_CONN_{name}", json.dumps({"conn_type": "http", "host": url}))
         RequestTeamsMessage(shared="channel", addresses={"bob": "bob"})(context(BOB, body=body))
@@ -724,7 +724,7 @@ def test_teams_gets_a_card_with_link_buttons(monkeypatch: pytest.MonkeyPatch, bo
 
 def test_teams_url_as_a_connection_uri_keeps_its_query(monkeypatch: pytest.MonkeyPatch) -> None:
     """Airflow parses the query into extras."""
-    with web_server() as (url, caught):
+    with run_web_server() as (url, caught):
         monkeypatch.setenv(
             "AIRFLOW_CONN_TEAMS_DEFAULT", f"{url}/workflows/1?api-version=1&sp=%2Frun&sig=abcdef123"
         )
@@ -737,7 +737,7 @@ def test_teams_signature_is_masked(monkeypatch: pytest.MonkeyPatch, is_uri: bool
     """Airflow masks neither a connection's host nor an extra named ``sig``."""
     masked: list[str] = []
     monkeypatch.setattr("airflow_handoff.compat.secrets.mask_in_logs", masked.append)
-    with web_server() as (url, _):
+    with run_web_server() as (url, _):
         url += "/workflows/1?api-version=1&sig=abcdef123"
         connection = url if is_uri else json.dumps({"conn_type": "http", "host": url})
         monkeypatch.setenv("AIRFLOW_CONN_TEAMS_DEFAULT", connection)
@@ -754,7 +754,7 @@ def test_slack_uses_custom_text_and_stays_within_the_size_limit(monkeypatch: pyt
     state = asked["task"].current_request
     question = state.question.model_copy(update={"options": tuple(f"{n:060}" for n in range(24))})
     asked["task"].current_request = state.model_copy(update={"question": question})
-    with workspace() as slack:
+    with serve_workspace() as slack:
         monkeypatch.setenv("AIRFLOW_CONN_SLACK_API_DEFAULT", json.dumps(slack.connection))
         RequestSlackMessage(shared="#pay", text="See {{ handoff.link }}")(asked)
         RequestSlackMessage(addresses={"bob": "UBOB"})(asked)
@@ -801,7 +801,7 @@ def test_webhook_applies_connection_options_and_masks_its_url(masked: list[str])
 
     from airflow_handoff.notifications import http
 
-    with web_server(401) as (proxy, proxied), web_server() as (url, direct):
+    with run_web_server(401) as (proxy, proxied), run_web_server() as (url, direct):
         conn = Connection(
             conn_id="hook", conn_type="http", host=f"{url}?sig=abc", extra=json.dumps({"proxy": proxy})
         )

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from dev.harness import Driver, supervised
+from dev.harness import Driver, mock_supervisor
 
 
 @pytest.fixture
 def driver() -> Iterator[Driver]:
     """Airflow's task runner with a double for the supervisor."""
-    with supervised() as made:
+    with mock_supervisor() as made:
         yield made

@@ -6,7 +6,7 @@ import copy
 from typing import Any, NamedTuple
 
 from airflow.sdk import DAG, BaseOperator
-from dev.harness import SUSPENDED, TIMEOUT, event, supervised
+from dev.harness import SUSPENDED, TIMEOUT, build_event, mock_supervisor
 
 from airflow_handoff.compat.params import ParamValidationError
 from airflow_handoff.operators import hitl as ours
@@ -47,7 +47,7 @@ def observe(module, case):
         dag.resolve_template_files()
     except Exception as error:
         return {"import": repr(error)}
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         try:
             begun = driver.start(task, conf=case.conf)
         except ParamValidationError as error:  # Airflow validates the params before the task starts.
@@ -61,7 +61,7 @@ def observe(module, case):
             if name not in dag.params or name in case.arguments.get("params", ())
         }
         values = {name: field["value"] for name, field in (row.params or {}).items()}
-        answer = event(case.option or row.options[0])
+        answer = build_event(case.option or row.options[0])
         answer["params_input"] = values if case.values is None else case.values
         kwargs = begun.kwargs if module is ours else {}
         done = driver.resume_with(
@@ -70,7 +70,7 @@ def observe(module, case):
         result = driver.supervisor.xcom("ask")
         skipped = {
             one if isinstance(one, str) else one[0]
-            for message in driver.supervisor.of("SkipDownstreamTasks")
+            for message in driver.supervisor.list_messages("SkipDownstreamTasks")
             for one in message.tasks
         }
     if isinstance(result, dict):

@@ -9,7 +9,7 @@ from typing import Any
 import pydantic
 import pytest
 from airflow.sdk import DAG
-from dev.harness import RUN_ID, SUSPENDED, Driver, event
+from dev.harness import RUN_ID, SUSPENDED, Driver, build_event
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.delivery import callback
@@ -30,7 +30,7 @@ def waits(**arguments: Any) -> ExternalCallbackOperator:
 def posted(status: str, payload: Any) -> dict[str, Any]:
     """The event that a post resumes the task with."""
     by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
-    return {**event(callback.RECEIVED, status=status, payload=payload), "responded_by_user": by}
+    return {**build_event(callback.RECEIVED, status=status, payload=payload), "responded_by_user": by}
 
 
 def keep_early(driver: Driver, *posts: dict[str, Any]) -> str:
@@ -86,7 +86,7 @@ def test_user_decides_on_a_fatal_result(driver: Driver) -> None:
     assert list(driver.supervisor.row.options) == ["Approve", "Reject"]
     assert "| **Reason** | lost |" in driver.supervisor.row.body
     assert driver.supervisor.row.params == {}
-    ended = driver.resume(task, asked, event("Approve"))
+    ended = driver.resume(task, asked, build_event("Approve"))
     assert ended.state == "success", ended.error
     assert driver.supervisor.xcom("paid") == {"reason": "lost"}
 
@@ -103,8 +103,8 @@ def test_early_callbacks_are_processed_first(driver: Driver) -> None:
     ended = driver.start(task)
     assert ended.state == "success", ended.error
     assert driver.supervisor.xcom("paid") == {"id": 3}
-    assert not driver.supervisor.of("CreateHITLDetailPayload")
-    assert [message.key for message in driver.supervisor.of("DeleteVariable")] == [name]
+    assert not driver.supervisor.list_messages("CreateHITLDetailPayload")
+    assert [message.key for message in driver.supervisor.list_messages("DeleteVariable")] == [name]
 
 
 def test_callback_during_row_creation_is_processed(driver: Driver) -> None:
@@ -128,12 +128,12 @@ def test_progress_keeps_the_wait_alive(driver: Driver) -> None:
     late = (datetime.now(timezone.utc) + timedelta(seconds=500)).isoformat()
     moved = {**suspended.handoff, "deadline": late, "progress": [["2026-03-01T12:00:00+00:00", "half way"]]}
     timeout = {"error": "Timeout", "error_type": "timeout"}
-    rows = len(driver.supervisor.of("CreateHITLDetailPayload"))
+    rows = len(driver.supervisor.list_messages("CreateHITLDetailPayload"))
     again = driver.resume_with(task, {"handoff": moved, "event": timeout})
     assert again.state == SUSPENDED
     assert again.timeout is not None
     assert 400 < again.timeout <= 500
-    assert len(driver.supervisor.of("CreateHITLDetailPayload")) == rows, (
+    assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == rows, (
         "a row that is written loses its answer"
     )
     over = {**moved, "deadline": "2026-03-01T12:00:00+00:00"}

@@ -11,7 +11,7 @@ import airflow.providers.standard
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
-from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, build_event
 from tests.standard_provider import needs_current_standard_provider
 
 from airflow_handoff.operators import hitl as ours
@@ -112,7 +112,7 @@ def test_the_summary_after_an_answer_has_every_standard_key(name: str, driver: D
     params = {"n": 1} if "params" in ARGUMENTS[name] else {}
     ends = []
     for module in (standard, ours):
-        done = driver.resume_with(made(module, name), {"event": event(option, **params)})
+        done = driver.resume_with(made(module, name), {"event": build_event(option, **params)})
         assert done.state == "success", done.error
         ends.append((done.task.hitl_summary, driver.supervisor.xcom("ask")))
     (theirs, returned), (mine, also) = ends
@@ -155,10 +155,10 @@ def test_a_subclass_keeps_its_own_execute_complete_and_its_hooks(module: Any, dr
     suspended = driver.start(task)
     assert suspended.state == SUSPENDED
     if module is ours:
-        done = driver.resume(task, suspended, event("a", n=2))
+        done = driver.resume(task, suspended, build_event("a", n=2))
         late = driver.resume(task, suspended, TIMEOUT)
     else:
-        done = driver.resume_with(task, {"event": event("a", n=2)})
+        done = driver.resume_with(task, {"event": build_event("a", n=2)})
         late = driver.resume_with(task, {"event": TIMEOUT})
     assert driver.supervisor.xcom("ask") == {"mine": ["a"]}
     assert (done.state, late.state) == ("success", "failed")
@@ -170,12 +170,12 @@ def test_subclass_validation_reopens_the_request(driver: Driver) -> None:
     with DAG("d"):
         task = subclass(ours)(task_id="ask", subject="s", options=["a"], params={"n": 1})
     first = driver.start(task)
-    second = driver.resume(task, first, event("a", n=13))
-    third = driver.resume(task, second, event("a", n=13))
+    second = driver.resume(task, first, build_event("a", n=13))
+    third = driver.resume(task, second, build_event("a", n=13))
     assert (second.state, third.state) == (SUSPENDED, SUSPENDED)
     assert [r["reasons"] for r in third.handoff["refused"]] == [["not thirteen"]] * 2
     assert third.handoff["refused"][0]["respondent"] == ADA
-    assert driver.resume(task, third, event("a", n=14)).state == "success"
+    assert driver.resume(task, third, build_event("a", n=14)).state == "success"
 
 
 @needs_current_standard_provider

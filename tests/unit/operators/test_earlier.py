@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG
-from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, build_event
 
 from airflow_handoff.hitl.delivery import callback
 from airflow_handoff.operators.callback import ExternalCallbackOperator
@@ -41,7 +41,7 @@ def test_answer_without_a_policy_is_recovered(driver: Driver) -> None:
     found = driver.supervisor.xcom("ask")
     assert (found["chosen_options"], found["params_input"]) == (["b"], {"n": 4})
     assert (found["responded_by_user"], found["comment"]) == (ADA, "fine")
-    assert len(driver.supervisor.of("CreateHITLDetailPayload")) == 1
+    assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == 1
 
 
 @pytest.mark.parametrize(
@@ -168,7 +168,7 @@ def test_recovered_delegate_vote_keeps_its_slot(driver: Driver) -> None:
     put_off(driver, driver.start(gate), vote)
     again = driver.start(gate)
     assert [vote["on_behalf_of"] for vote in again.handoff["votes"]] == [ADA]
-    refused = driver.resume(gate, again, event("Approve", user=ADA))
+    refused = driver.resume(gate, again, build_event("Approve", user=ADA))
     assert refused.state == SUSPENDED
     assert "cleo for ada approved" in str(refused.handoff["refused"])
 
@@ -212,14 +212,17 @@ def test_fatal_callback_awaiting_a_decision_is_recovered(driver: Driver, answere
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
     by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
-    fatal = {**event(callback.RECEIVED, status="fatal", payload={"reason": "lost"}), "responded_by_user": by}
+    fatal = {
+        **build_event(callback.RECEIVED, status="fatal", payload={"reason": "lost"}),
+        "responded_by_user": by,
+    }
     asked = driver.resume(paid, driver.start(paid), fatal)
     put_off(driver, asked, *([{"chosen_options": ["Approve"], "stands": True}] if answered else []))
     driver.supervisor.xcoms.pop(("ask", -1, "fatal"))
     again = driver.start(paid)
     if not answered:
         assert again.handoff["kind"] == "approval", "it is a person who is asked again"
-        again = driver.resume(paid, again, event("Approve"))
+        again = driver.resume(paid, again, build_event("Approve"))
     assert again.state == "success", again.error
     assert driver.supervisor.xcom("ask") == {"reason": "lost"}
     assert driver.supervisor.variables == {}
@@ -230,7 +233,7 @@ def test_fatal_callback_is_discarded_by_a_clear(driver: Driver) -> None:
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
     by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
-    fatal = {**event(callback.RECEIVED, status="fatal", payload=None), "responded_by_user": by}
+    fatal = {**build_event(callback.RECEIVED, status="fatal", payload=None), "responded_by_user": by}
     assert driver.resume(paid, driver.start(paid), fatal).handoff["kind"] == "approval"
     driver.ti_id = uuid.uuid4()
     assert driver.start(paid).handoff["kind"] == "callback"
@@ -296,8 +299,8 @@ def test_repeated_question_does_not_reuse_its_answer(driver: Driver) -> None:
     suspended = driver.start(choose(UntilDoneOperator, retries=1))
     put_off(driver, suspended, {"chosen_options": ["a"], "stands": True})
     for again in (
-        driver.resume(choose(UntilDoneOperator, retries=1), suspended, event("a")),
+        driver.resume(choose(UntilDoneOperator, retries=1), suspended, build_event("a")),
         driver.start(choose(UntilDoneOperator, retries=1)),  # The worker died with this answer.
     ):
         assert again.state == SUSPENDED, again.error
-    assert driver.resume(choose(UntilDoneOperator, retries=1), again, event("b")).state == "success"
+    assert driver.resume(choose(UntilDoneOperator, retries=1), again, build_event("b")).state == "success"

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG
-from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome, event
+from dev.harness import SUSPENDED, TIMEOUT, Driver, Outcome, build_event
 from pydantic import BaseModel
 
 from airflow_handoff.hitl.delivery import callback
@@ -47,9 +47,9 @@ def exchanged(driver: Driver, task: Any, answer: dict[str, Any]) -> Outcome:
 @pytest.mark.parametrize(
     ("arguments", "answer"),
     [
-        ({}, event("Approve")),
-        ({"edit": ["amount"]}, event("Approve", amount=42)),
-        ({"required_approvals": 1, "assigned_users": ["1", "2"]}, event("Approve")),
+        ({}, build_event("Approve")),
+        ({"edit": ["amount"]}, build_event("Approve", amount=42)),
+        ({"required_approvals": 1, "assigned_users": ["1", "2"]}, build_event("Approve")),
         ({"response_timeout": 60, "on_timeout": "auto_approve"}, TIMEOUT),
     ],
     ids=["plain", "edited", "policy", "timeout"],
@@ -71,7 +71,7 @@ def test_tampered_result_is_asked_again(
 
 def test_rejection_ignores_a_tampered_result(driver: Driver) -> None:
     """There is nothing to compare."""
-    assert exchanged(driver, held(MIRA), event("Reject")).state == "success"
+    assert exchanged(driver, held(MIRA), build_event("Reject")).state == "success"
     assert driver.supervisor.xcom("ask") is None
 
 
@@ -79,7 +79,7 @@ def test_request_from_an_earlier_release_completes(driver: Driver) -> None:
     """Its state has no digest of the result."""
     task = held(MIRA)
     old = {name: value for name, value in driver.start(task).handoff.items() if name != "held"}
-    assert driver.resume_with(task, {"handoff": old, "event": event("Approve")}).state == "success"
+    assert driver.resume_with(task, {"handoff": old, "event": build_event("Approve")}).state == "success"
     assert driver.supervisor.xcom("ask") == MIRA
 
 
@@ -107,10 +107,10 @@ def test_fatal_callback_releases_the_displayed_payload(driver: Driver) -> None:
     with DAG("d"):
         paid = ExternalCallbackOperator(task_id="ask", on_fatal="hitl_escalate")
     by = {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
-    fatal = {**event(callback.RECEIVED, status="fatal", payload=MIRA), "responded_by_user": by}
+    fatal = {**build_event(callback.RECEIVED, status="fatal", payload=MIRA), "responded_by_user": by}
     asked = driver.resume(paid, driver.start(paid), fatal)
     driver.supervisor.xcoms["ask", -1, "fatal"] = OLAF
-    assert driver.resume(paid, asked, event("Approve")).state == "success"
+    assert driver.resume(paid, asked, build_event("Approve")).state == "success"
     assert driver.supervisor.xcom("ask") == MIRA
 
 
@@ -133,8 +133,8 @@ def test_repeated_request_shows_the_new_result(driver: Driver) -> None:
 
     with DAG("d"):
         task = create_decorator(ApprovalFunctionOperator, draft, {"task_id": "ask"})().operator
-    again = exchanged(driver, task, event("Approve"))
+    again = exchanged(driver, task, build_event("Approve"))
     assert "pay Zoe" in driver.supervisor.row.body
     assert "pay Mira" not in driver.supervisor.row.body
-    assert driver.resume(task, again, event("Approve")).state == "success"
+    assert driver.resume(task, again, build_event("Approve")).state == "success"
     assert driver.supervisor.xcom("ask") == "pay Zoe"

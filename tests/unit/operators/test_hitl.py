@@ -16,7 +16,7 @@ from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseNotifier, BaseOperator, Param, TaskGroup
 from airflow.sdk.bases.xcom import BaseXCom
 from airflow.sdk.execution_time import task_runner, xcom
-from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, build_event
 
 from airflow_handoff.compat.errors import AirflowFailException, AirflowProviderDeprecationWarning
 from airflow_handoff.exceptions import InvalidQuestion
@@ -137,13 +137,13 @@ def test_dynamic_options_are_validated_before_the_row_is_written(driver: Driver)
         )
     driver.supervisor.xcoms["upstream", -1, "return_value"] = ["a", "b"]
     assert driver.start(task).handoff["question"]["options"] == ["a", "b"]
-    written = len(driver.supervisor.of("CreateHITLDetailPayload"))
+    written = len(driver.supervisor.list_messages("CreateHITLDetailPayload"))
     driver.supervisor.xcoms["upstream", -1, "return_value"] = ["a", "c"]
     failed = driver.start(task)
     assert failed.state == "failed"
     assert isinstance(failed.error, InvalidQuestion)
     assert "subset" in str(failed.error)
-    assert len(driver.supervisor.of("CreateHITLDetailPayload")) == written
+    assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == written
 
 
 @pytest.mark.parametrize(
@@ -247,7 +247,7 @@ def test_body_must_fit_on_the_page(driver: Driver) -> None:
     """Nobody is asked to approve more than the page shows."""
     failed = driver.start(choose(body="x" * 200_001))
     assert "has 200,001 characters" in str(failed.error)
-    assert not driver.supervisor.of("CreateHITLDetailPayload")
+    assert not driver.supervisor.list_messages("CreateHITLDetailPayload")
 
 
 def test_dag_params_are_not_form_fields(driver: Driver) -> None:
@@ -283,7 +283,7 @@ def test_reserved_keys_from_the_trigger_are_rejected(driver: Driver) -> None:
     """Input that Airflow cannot serialize arrives as a string."""
     task = choose()
     suspended = driver.start(task)
-    answer = {**event("a"), "params_input": '{"__classname__": "x"}'}
+    answer = {**build_event("a"), "params_input": '{"__classname__": "x"}'}
     again = driver.resume(task, suspended, answer)
     assert again.state == SUSPENDED
     assert "__classname__" in again.handoff["refused"][0]["reasons"][0]
@@ -403,7 +403,7 @@ def test_timeout_defaults_have_no_respondent(driver: Driver) -> None:
     task = choose(defaults="b", params={"n": 7}, response_timeout=timedelta(hours=1))
     suspended = driver.start(task)
     assert driver.supervisor.row.defaults == ["b"]
-    done = driver.resume(task, suspended, event("b", user=None, timedout=True, n=7))
+    done = driver.resume(task, suspended, build_event("b", user=None, timedout=True, n=7))
     assert done.state == "success"
     returned = driver.supervisor.xcom("ask")
     assert (returned["chosen_options"], returned["params_input"]) == (["b"], {"n": 7})
@@ -436,7 +436,7 @@ def test_an_entry_whose_fields_have_defaults_is_ok_on_timeout(driver: Driver) ->
     task = ask(HITLEntryOperator, params={"p": 1}, response_timeout=timedelta(hours=1))
     suspended = driver.start(task)
     assert driver.supervisor.row.defaults == ["OK"]
-    assert driver.resume(task, suspended, event("OK", user=None, timedout=True)).state == "success"
+    assert driver.resume(task, suspended, build_event("OK", user=None, timedout=True)).state == "success"
 
 
 def test_other_errors_can_be_retried(driver: Driver) -> None:
@@ -451,7 +451,7 @@ def test_request_of_the_standard_operator_resumes(driver: Driver) -> None:
     """The question comes from the arguments. Invalid answers do not move the deadline."""
     task = choose(response_timeout=timedelta(days=400 * 365))
     driver.start(task)
-    assert driver.resume_with(task, {"event": event("a")}).state == "success"
+    assert driver.resume_with(task, {"event": build_event("a")}).state == "success"
     again = driver.resume_with(task, {"event": {"error": "n: too small", "error_type": "validation"}})
     assert again.state == SUSPENDED
     assert again.handoff["refused"][0]["reasons"] == ["n: too small"]
@@ -473,7 +473,7 @@ def test_approval_continues(driver: Driver) -> None:
     """Nothing is skipped."""
     done = driver.answer(ask(ApprovalOperator), "Approve")
     assert done.state == "success"
-    assert not driver.supervisor.of("SkipDownstreamTasks")
+    assert not driver.supervisor.list_messages("SkipDownstreamTasks")
     assert driver.supervisor.xcom("ask", "handoff")["outcome"] == "approved"
     assert done.task.hitl_summary["approved"] is True
 
@@ -490,7 +490,7 @@ def test_reject_skips_downstream_and_keeps_the_answer(
         task >> WorkOperator(task_id="clean").as_teardown()
     done = driver.answer(task, "Reject")
     assert done.state == "success"
-    (message,) = driver.supervisor.of("SkipDownstreamTasks")
+    (message,) = driver.supervisor.list_messages("SkipDownstreamTasks")
     assert sorted(message.tasks) == [(name, -1) for name in skipped]
     assert driver.supervisor.xcom("ask")["chosen_options"] == ["Reject"]
     assert driver.supervisor.xcom("ask", "skipmixin_key") == {"skipped": skipped, "followed": ["clean"]}
@@ -546,7 +546,7 @@ def test_rejection_in_a_mapped_group(driver: Driver) -> None:
     task = mapped_group().get_task("each.ask")
     driver.supervisor.counts.update({("each.work", 1): 1})
     assert driver.answer(task, "Reject", map_index=1).state == "success"
-    (message,) = driver.supervisor.of("SkipDownstreamTasks")
+    (message,) = driver.supervisor.list_messages("SkipDownstreamTasks")
     assert sorted(message.tasks) == [("after", -1), ("each.work", 1)]
 
 
@@ -565,7 +565,7 @@ def test_rejection_in_a_mapped_group_waits_for_expansion(driver: Driver) -> None
     driver.supervisor._GetTICount = late  # type: ignore[method-assign]
     driver.answer(task, "Reject", map_index=1)
     assert len(polls) == 3
-    assert ("each.work", 1) in driver.supervisor.of("SkipDownstreamTasks")[0].tasks
+    assert ("each.work", 1) in driver.supervisor.list_messages("SkipDownstreamTasks")[0].tasks
 
 
 def test_rejection_fails_if_it_cannot_skip(driver: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -575,7 +575,7 @@ def test_rejection_fails_if_it_cannot_skip(driver: Driver, monkeypatch: pytest.M
     done = driver.answer(mapped_group().get_task("each.ask"), "Reject", map_index=1)
     assert done.state == "failed"
     assert "Clear it to decide again" in str(done.error)
-    assert driver.supervisor.of("SkipDownstreamTasks") == []
+    assert driver.supervisor.list_messages("SkipDownstreamTasks") == []
     assert driver.supervisor.xcom("each.ask", map_index=1)["chosen_options"] == ["Reject"]
 
 
@@ -616,11 +616,11 @@ def test_mapped_rejection_policy(driver: Driver, policy: str, answers: str, stop
     driver.supervisor.counts["ask"] = 3
     stopped = None
     for index, letter in enumerate(answers):
-        before = len(driver.supervisor.of("SkipDownstreamTasks"))
+        before = len(driver.supervisor.list_messages("SkipDownstreamTasks"))
         assert (
             driver.answer(task, "Approve" if letter == "A" else "Reject", map_index=index).state == "success"
         )
-        if len(driver.supervisor.of("SkipDownstreamTasks")) > before and stopped is None:
+        if len(driver.supervisor.list_messages("SkipDownstreamTasks")) > before and stopped is None:
             stopped = index
     assert stopped == stopped_at
     assert driver.supervisor.xcom("ask", map_index=1)["chosen_options"]
@@ -637,7 +637,7 @@ def test_a_task_that_runs_already_is_not_skipped(driver: Driver) -> None:
 
     driver.supervisor._GetTICount = started  # type: ignore[method-assign]
     assert driver.answer(task, "Reject", map_index=0).state == "success"
-    assert not driver.supervisor.of("SkipDownstreamTasks")[0].tasks
+    assert not driver.supervisor.list_messages("SkipDownstreamTasks")[0].tasks
 
 
 def test_an_unmapped_reject_skips_every_instance_of_a_mapped_task(driver: Driver) -> None:
@@ -647,7 +647,11 @@ def test_an_unmapped_reject_skips_every_instance_of_a_mapped_task(driver: Driver
         task >> WorkOperator.partial(task_id="work").expand(doc_md=["x", "y"])
     driver.supervisor.counts["work"] = 2
     driver.answer(task, "Reject")
-    assert driver.supervisor.of("SkipDownstreamTasks")[0].tasks == [("work", -1), ("work", 0), ("work", 1)]
+    assert driver.supervisor.list_messages("SkipDownstreamTasks")[0].tasks == [
+        ("work", -1),
+        ("work", 0),
+        ("work", 1),
+    ]
 
 
 # Branches
@@ -670,7 +674,7 @@ def branch(**arguments: Any) -> tuple[Any, Any]:
 
 def skipped(driver: Driver) -> list[tuple[str, int]]:
     """Return the most recently skipped tasks."""
-    return sorted(driver.supervisor.of("SkipDownstreamTasks")[-1].tasks)
+    return sorted(driver.supervisor.list_messages("SkipDownstreamTasks")[-1].tasks)
 
 
 def test_branch_in_a_task_group(driver: Driver) -> None:
@@ -718,7 +722,7 @@ def test_dynamic_branches_are_checked_before_the_row_is_written(driver: Driver) 
     _, task = branch(options=["{{ 'one' }}", "{{ 'zzz' }}"])
     failed = driver.start(task)
     assert isinstance(failed.error, InvalidQuestion)
-    assert not driver.supervisor.of("CreateHITLDetailPayload")
+    assert not driver.supervisor.list_messages("CreateHITLDetailPayload")
 
 
 @pytest.mark.parametrize(
@@ -746,7 +750,7 @@ def test_a_branch_in_a_mapped_group_skips_its_own_index(driver: Driver) -> None:
     task = dag.get_task("each.ask")
     driver.supervisor.counts.update({"each.ask": 2, ("each.one", 0): 1, ("each.one", 1): 1})
     driver.answer(task, "one", map_index=0)
-    assert not driver.supervisor.of("SkipDownstreamTasks")
+    assert not driver.supervisor.list_messages("SkipDownstreamTasks")
     driver.answer(task, "one", map_index=1)
     assert skipped(driver) == [("shared", -1)]
     driver.answer(task, "shared", map_index=1)
@@ -824,7 +828,7 @@ def test_notifiers_run_before_the_row_is_written(driver: Driver) -> None:
     rows: list[int] = []
     task = choose(
         notifiers=RecordingNotifier(
-            lambda context: rows.append(len(driver.supervisor.of("CreateHITLDetailPayload")))
+            lambda context: rows.append(len(driver.supervisor.list_messages("CreateHITLDetailPayload")))
         )
     )
     driver.start(task)
@@ -833,7 +837,7 @@ def test_notifiers_run_before_the_row_is_written(driver: Driver) -> None:
     after = kinds[kinds.index("CreateHITLDetailPayload") + 1 :]
     # Airflow stores the task's extra links after it suspends.
     assert after in (["DeferTask", "SetXCom"], ["AwaitInputTask", "SetXCom"])
-    link = driver.supervisor.of("SetXCom")[-1]
+    link = driver.supervisor.list_messages("SetXCom")[-1]
     assert link.key == "_link_handoff_answer_page"
 
 
@@ -989,7 +993,7 @@ def test_the_outcome_is_sent_for_the_note_of_the_run(driver: Driver) -> None:
     driver.answer(ask(ApprovalOperator), "Approve")
     assert driver.supervisor.xcom("ask", "handoff_note") is None
     task = ask(ApprovalOperator, note_on_run=True)
-    ada = event("Approve", user={"id": "1", "name": "_ada_l\n\n# <b>"})
+    ada = build_event("Approve", user={"id": "1", "name": "_ada_l\n\n# <b>"})
     driver.resume(task, driver.start(task), ada)
     assert driver.supervisor.xcom("ask", "handoff_note") == r"ask: approved by \_ada_l # \<b\>"
     driver.answer(task, "Reject", map_index=1)

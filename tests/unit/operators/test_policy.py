@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from airflow.sdk import DAG, BaseOperator, TaskGroup
-from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, Outcome, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, Driver, Outcome, build_event
 
 from airflow_handoff._airflow import traces
 from airflow_handoff.decorators import Question
@@ -49,7 +49,7 @@ def vote(
     driver: Driver, task: Any, suspended: Outcome, user: Any, option: str = "Approve", **params: Any
 ) -> Outcome:
     """Let *user* answer."""
-    return driver.resume(task, suspended, event(option, user=user, **params))
+    return driver.resume(task, suspended, build_event(option, user=user, **params))
 
 
 def late(driver: Driver, task: Any, suspended: Outcome, after: timedelta) -> Outcome:
@@ -171,7 +171,7 @@ def test_resolver_error_fails_before_the_request_opens(driver: Driver, who: str,
     )
     assert words in str(failed.error)
     assert "not created" in str(failed.error)
-    assert not driver.supervisor.of("CreateHITLDetailPayload")
+    assert not driver.supervisor.list_messages("CreateHITLDetailPayload")
 
 
 @pytest.mark.parametrize("timer", [False, True])
@@ -214,7 +214,7 @@ def test_plugin_can_refresh_assignees(driver: Driver, grown: bool) -> None:
     assert state["people_at"] > "2026-01-02"
     assert (state["reminders"], notified) == (0, ["asked"])
     assert suspended.timeout == pytest.approx(3600, abs=60)
-    assert len(driver.supervisor.of("CreateHITLDetailPayload")) == 1 + grown
+    assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == 1 + grown
     names = [user.id for user in driver.supervisor.row.assigned_users]
     assert names == (["1", "2", "3"] if grown else ["1", "2"])
 
@@ -242,7 +242,7 @@ def test_approved_by_rule(driver: Driver, rule: Any) -> None:
     assert done.state == "success", done.error
     read = Answer.model_validate(driver.supervisor.xcom("ask"))
     assert (read.approved, read.outcome, read.respondent) == (True, "approved_by_rule", None)
-    assert not driver.supervisor.of("CreateHITLDetailPayload")
+    assert not driver.supervisor.list_messages("CreateHITLDetailPayload")
 
 
 def test_auto_approval_does_not_need_the_resolver(driver: Driver) -> None:
@@ -292,7 +292,7 @@ def test_no_reminder_is_sent_after_an_answer(driver: Driver) -> None:
     suspended = driver.start(task)
     long_ago = (datetime.now(timezone.utc) - 5 * HOUR).isoformat()
     overdue = {**suspended.handoff, "asked_at": long_ago, "wakes_at": long_ago}
-    assert driver.resume_with(task, {"handoff": overdue, "event": event("Approve")}).state == "success"
+    assert driver.resume_with(task, {"handoff": overdue, "event": build_event("Approve")}).state == "success"
     assert notified == []
 
 
@@ -332,7 +332,7 @@ def test_timers_do_not_rewrite_the_row(driver: Driver) -> None:
     assert asked(suspended)["level"] == 1
     suspended = late(driver, task, suspended, HOUR)
     assert asked(suspended)["level"] == 2
-    assert len(driver.supervisor.of("CreateHITLDetailPayload")) == 1
+    assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == 1
     done = vote(driver, task, suspended, CLEO)
     assert done.state == "success"
     assert driver.supervisor.xcom("ask")["votes"][0]["level"] == 2
@@ -494,9 +494,9 @@ def test_decision_of_an_earlier_attempt_is_recovered(driver: Driver) -> None:
     votes.append({**votes[0], "respondent": BOB})
     driver.try_number = 2
     driver.supervisor.xcoms["ask", -1, "handoff_votes_after_try_0"] = votes
-    rows = len(driver.supervisor.of("CreateHITLDetailPayload"))
+    rows = len(driver.supervisor.list_messages("CreateHITLDetailPayload"))
     assert driver.start(task).state == "success"
-    assert len(driver.supervisor.of("CreateHITLDetailPayload")) == rows
+    assert len(driver.supervisor.list_messages("CreateHITLDetailPayload")) == rows
 
 
 def test_clear_discards_votes(driver: Driver) -> None:
@@ -507,7 +507,7 @@ def test_clear_discards_votes(driver: Driver) -> None:
     )
     driver.try_number, driver.max_tries = 2, 2
     assert asked(driver.start(task))["votes"] == []
-    assert not [m for m in driver.supervisor.of("GetXCom") if m.key.startswith("handoff_votes")]
+    assert not [m for m in driver.supervisor.list_messages("GetXCom") if m.key.startswith("handoff_votes")]
     assert notified == ["cancelled"]
 
 
@@ -772,7 +772,7 @@ def test_delegations_are_read_on_suspend(driver: Driver) -> None:
     suspended = driver.start(task)
     assert [user.id for user in driver.supervisor.row.assigned_users] == ["1", "2", "dan"]
     state = {**suspended.handoff, "delegations": [["ada", "dan", "2100-01-01T00:00:00+00:00"]]}
-    answer = event("Approve", user={"id": "dan", "name": "dan"})
+    answer = build_event("Approve", user={"id": "dan", "name": "dan"})
     suspended = driver.resume_with(task, {"handoff": state, "event": answer})
     assert "dan for ada approved" in driver.supervisor.row.body
     assert asked(suspended)["votes"][0]["on_behalf_of"]["name"] == "ada"

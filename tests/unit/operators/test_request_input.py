@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, Param, task
-from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, event
+from dev.harness import ADA, SUSPENDED, TIMEOUT, WHEN, Driver, Outcome, build_event
 
 from airflow_handoff.decorators import ask, once
 from airflow_handoff.operators import hitl as ours
@@ -55,10 +55,10 @@ def test_both_run_again_from_the_top(driver: Driver) -> None:
 
     for each in (made(talk_theirs, task), made(talk, task.asking)):
         first = driver.start(each)
-        second = resume(driver, each, first, event("b", n=2))
+        second = resume(driver, each, first, build_event("b", n=2))
         assert (first.state, second.state) == (SUSPENDED, SUSPENDED)
         assert driver.supervisor.row.subject == "Sure?"
-        assert resume(driver, each, second, event("yes")).state == "success"
+        assert resume(driver, each, second, build_event("yes")).state == "success"
         assert driver.supervisor.xcom("talk") == [["b"], {"n": 2}, ["yes"]]
     assert ran == ["theirs"] * 3 + ["ours"] * 3
 
@@ -68,7 +68,7 @@ def test_a_bad_answer_asks_again(driver: Driver) -> None:
     form = {"n": Param(5, type="integer", minimum=3)}
     there = made(lambda: theirs(subject="How many?", options=["OK"], params=form), task)
     here = made(lambda: ask("How many?", form=form).form, task.asking)
-    ends = [resume(driver, each, driver.start(each), event("OK", n=1)).state for each in (there, here)]
+    ends = [resume(driver, each, driver.start(each), build_event("OK", n=1)).state for each in (there, here)]
     assert ends == ["up_for_retry", SUSPENDED]
 
 
@@ -88,7 +88,7 @@ def test_a_question_may_be_asked_twice(driver: Driver) -> None:
     """``request_input()`` requires a key for each."""
     there = made(lambda: [theirs(subject="More?", options=["no"]) for _ in range(2)], task)
     here = made(lambda: [ask("More?", options=["no"]).choice for _ in range(2)], task.asking)
-    ends = [resume(driver, each, driver.start(each), event("no")).state for each in (there, here)]
+    ends = [resume(driver, each, driver.start(each), build_event("no")).state for each in (there, here)]
     assert ends == ["up_for_retry", SUSPENDED]
 
 

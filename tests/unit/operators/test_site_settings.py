@@ -16,7 +16,7 @@ import jinja2
 import pytest
 from airflow.exceptions import AirflowClusterPolicyViolation
 from airflow.sdk import DAG, BaseOperator, task
-from dev.harness import SUSPENDED, supervised
+from dev.harness import SUSPENDED, mock_supervisor
 from tests.unit.operators.site_settings import (
     EXAMPLES,
     HOUR,
@@ -65,7 +65,7 @@ TIMES = ("asked_at", "wakes_at", "people_at", "deadline", "ti_id")
 
 def start(ask, conf=None):
     """Run a task until it suspends or ends, and return that with the messages that it has sent."""
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         return driver.start(ask, map_index=0 if ask.is_mapped else -1, conf=conf), driver.supervisor
 
 
@@ -79,7 +79,7 @@ def observe_effect(subject, way, setting, others, **dag_arguments):
         except (TypeError, ValueError) as error:
             return error
     if outcome.state == "failed" and not hasattr(outcome.task, "of"):
-        assert not supervisor.of("CreateHITLDetailPayload")
+        assert not supervisor.list_messages("CreateHITLDetailPayload")
         return outcome.error
     effect = {name: getattr(outcome.task, name, None) for name in READ_BY_OPERATOR}
     if outcome.state != SUSPENDED:  # A summary
@@ -304,7 +304,7 @@ def test_lists_and_the_policy_can_be_changed_in_place():
 def test_invalid_attribute_fails_before_the_request_opens(name, setting):
     outcome, supervisor = start(build_task(SUBJECTS[name], "attribute", setting, {}))
     assert isinstance(outcome.error, InvalidQuestion)
-    assert not supervisor.of("CreateHITLDetailPayload")
+    assert not supervisor.list_messages("CreateHITLDetailPayload")
 
 
 @pytest.mark.parametrize("way", ["attribute", "partial"])
@@ -380,7 +380,7 @@ def test_documented_cluster_policy_only_tightens_rules(name, way, setting, expec
     ask = build_task(SUBJECTS[name], way, setting, {}, tags=["payments"])
     for dag_task in ask.dag.tasks:
         TASK_POLICY(dag_task)
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         driver.triggered_by = "rita"
         stored = driver.start(ask, map_index=0 if ask.is_mapped else -1).handoff["policy"]
     assert (stored["required_approvals"], stored["excluded"][0]["person"]["id"]) == (expected, "rita")
@@ -414,7 +414,7 @@ def test_approved_result_is_never_replaced_by_none(way, is_pushed):
     ask = build_task(SUBJECTS["approval"], way, {"do_xcom_push": False}, {})
     assert start(ask)[0].state == SUSPENDED
     ask.dag.get_task("pay").op_args = [ask.output]
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         if is_pushed:
             driver.answer(ask, "Approve")
             assert driver.supervisor.xcom("ask")[0]["amount"] == 1.5

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from airflow.sdk import DAG
 from airflow.sdk.execution_time import comms
-from dev.harness import SUSPENDED, Driver, event
+from dev.harness import SUSPENDED, Driver, build_event
 
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.operators.hitl import HITLOperator
@@ -43,23 +43,26 @@ def _ask() -> HITLOperator:
 def test_auth_manager_decision_is_trusted(driver: Driver) -> None:
     """Airflow has already checked the user against the same assignees."""
     task = _ask()
-    assert driver.resume(task, driver.start(task), event("a", user=EVE)).state == "success"
+    assert driver.resume(task, driver.start(task), build_event("a", user=EVE)).state == "success"
 
 
 def test_auth_manager_decision_is_trusted_for_a_standard_request(driver: Driver) -> None:
     """Its row has the same assignees."""
-    assert driver.resume_with(_ask(), {"event": event("a", user=EVE)}).state == "success"
+    assert driver.resume_with(_ask(), {"event": build_event("a", user=EVE)}).state == "success"
 
 
 def test_task_checks_assignees_if_the_row_is_outdated(driver: Driver) -> None:
     """Airflow checked only the assignees of an earlier round."""
     driver.supervisor.kept_people = [EVE]
     task = _ask()
-    again = driver.resume(task, driver.start(task), event("a", user=EVE))
+    again = driver.resume(task, driver.start(task), build_event("a", user=EVE))
     assert again.state == SUSPENDED
     assert "eve is not assigned" in str(again.handoff["refused"])
     reported = {**again.handoff, "admitted": ["9"]}
-    assert driver.resume_with(task, {"handoff": reported, "event": event("a", user=EVE)}).state == "success"
+    assert (
+        driver.resume_with(task, {"handoff": reported, "event": build_event("a", user=EVE)}).state
+        == "success"
+    )
 
 
 @pytest.mark.skipif(HAS_AWAITING_INPUT, reason="this Airflow needs no trigger")

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 from airflow.providers.standard.operators import hitl as standard
 from airflow.sdk import DAG, BaseOperator, Param
-from dev.harness import SINCE_32, SUSPENDED, event, supervised
+from dev.harness import SINCE_32, SUSPENDED, build_event, mock_supervisor
 from tests.standard_provider import needs_current_standard_provider
 from tests.unit.operators.standard_cases import Case, computing, observe, subclass
 
@@ -147,13 +147,13 @@ def made(module, name="HITLOperator", dag=None, **arguments):
 def test_dag_params_are_not_form_fields():
     """Where the standard provider requires them in an answer, Handoff accepts them."""
     for module, fields in ((standard, {"n"} if SINCE_32 else {"n", "x"}), (ours, {"n"})):
-        with supervised() as driver:
+        with mock_supervisor() as driver:
             task = made(module, dag={"params": {"x": 1}}, params={"n": 1})
             begun = driver.start(task)
             assert set(driver.supervisor.row.params) == fields
             sent = {"n": 2} if SINCE_32 else {"n": 2, "x": 3}
             driver.resume_with(
-                task, {**(begun.kwargs if module is ours else {}), "event": event("one", **sent)}
+                task, {**(begun.kwargs if module is ours else {}), "event": build_event("one", **sent)}
             )
             assert driver.supervisor.xcom("ask")["params_input"] == sent
 
@@ -162,20 +162,20 @@ def test_dag_params_are_not_form_fields():
 def test_empty_defaults_are_no_defaults():
     """Airflow answers with the defaults of the row unless they are null."""
     for module, stored, expected in ((standard, [], "success"), (ours, None, "failed")):
-        with supervised() as driver:
+        with mock_supervisor() as driver:
             task = made(module, defaults=[], response_timeout=timedelta(hours=1))
             begun = driver.start(task)
             assert driver.supervisor.row.defaults == stored
             kwargs = begun.kwargs if module is ours else {}
-            assert driver.resume_with(task, {**kwargs, "event": event(timedout=True)}).state == expected
+            assert driver.resume_with(task, {**kwargs, "event": build_event(timedout=True)}).state == expected
 
 
 @pytest.mark.parametrize(("module", "rows"), [(standard, 1), (ours, 0)])
 def test_notifiers_run_before_the_request_is_stored(module, rows):
     """The notifier counts the stored rows."""
     seen = []
-    with supervised() as driver:
-        count = [lambda context: seen.append(len(driver.supervisor.of("CreateHITLDetailPayload")))]
+    with mock_supervisor() as driver:
+        count = [lambda context: seen.append(len(driver.supervisor.list_messages("CreateHITLDetailPayload")))]
         driver.start(made(module, notifiers=count))
     assert seen == [rows]
 
@@ -183,8 +183,8 @@ def test_notifiers_run_before_the_request_is_stored(module, rows):
 @pytest.mark.parametrize(("name", "option"), [("ApprovalOperator", "Reject"), ("HITLBranchOperator", "one")])
 def test_a_rejection_or_branch_returns_the_answer(name, option):
     """The standard operators stop before they return it."""
-    with supervised() as driver:
-        assert driver.resume_with(made(standard, name), {"event": event(option)}).state == "success"
+    with mock_supervisor() as driver:
+        assert driver.resume_with(made(standard, name), {"event": build_event(option)}).state == "success"
         assert driver.supervisor.xcom("ask") in (None, [option])
         driver.answer(made(ours, name), option)
         assert driver.supervisor.xcom("ask")["chosen_options"] == [option]

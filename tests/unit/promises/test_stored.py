@@ -196,7 +196,7 @@ def test_audit_lines(rows: Rows) -> None:
 def test_the_layout_in_v2_digests_is_unchanged() -> None:
     """A retry must reproduce the body that 698f95c9 rendered, or its votes are lost."""
     result = {
-        "run": invoices.payment_run(7),
+        "run": invoices.build_payment_run(7),
         "tags": ["a", "b"],
         "text": "a\nb",
         "odd": [{"a": 1}, {"b": None}],

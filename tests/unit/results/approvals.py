@@ -9,7 +9,7 @@ import json
 from types import SimpleNamespace
 
 from airflow.sdk import DAG, task
-from dev.harness import SUSPENDED, event
+from dev.harness import SUSPENDED, build_event
 
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.state import RequestState, ShownResult
@@ -43,7 +43,7 @@ class Approval:
     def problem(self):
         """Why the task failed before it asked."""
         assert isinstance(self.outcome.error, InvalidQuestion), (self.outcome.state, self.outcome.error)
-        assert not self.driver.supervisor.of("CreateHITLDetailPayload")
+        assert not self.driver.supervisor.list_messages("CreateHITLDetailPayload")
         return str(self.outcome.error)
 
     @property
@@ -67,7 +67,7 @@ class Approval:
     def approve(self, user="ada", **values):
         """Approve as the page does, which sends every field of the form."""
         defaults = {name: one.value for name, one in self.state.question.form.items() if one.has_default}
-        answer = event("Approve", user={"id": user, "name": user}, **(defaults | values))
+        answer = build_event("Approve", user={"id": user, "name": user}, **(defaults | values))
         self.outcome = self.driver.resume(self.task, self.outcome, answer)
         return self
 

@@ -3,7 +3,7 @@
 from unittest import mock
 
 import pytest
-from dev.harness import supervised
+from dev.harness import mock_supervisor
 
 from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
 
@@ -11,7 +11,7 @@ from airflow_handoff.operators.taskflow import ApprovalFunctionOperator
 @pytest.fixture
 def driver():
     """Airflow's task runner with a double for the supervisor."""
-    with supervised() as made:
+    with mock_supervisor() as made:
         yield made
 
 

@@ -22,7 +22,7 @@ from typing import Any, Literal
 import numpy as np
 import pandas as pd
 from airflow.sdk import DAG, task
-from dev.harness import supervised
+from dev.harness import mock_supervisor
 from pydantic import BaseModel, RootModel
 from tests.unit.results.approvals import Approval
 
@@ -216,7 +216,7 @@ def _pass_as_parquet(value):
 
 def release_result(case, arguments):
     """Approve a result, and describe what is released. Return ``None`` if nothing is."""
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         try:
             approval = Approval(driver, case.function, case.returns, **arguments)
         except InvalidQuestion:  # An earlier release does not accept these arguments.

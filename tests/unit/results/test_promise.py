@@ -330,7 +330,7 @@ def test_the_column_decides_whether_a_time_has_a_zone(driver, zone):
 @pytest.mark.slow
 def test_a_long_list_without_a_key_is_a_numbered_table(driver, edit):
     """As one form field, it would not fit an answer."""
-    rows = invoices.rows(3000)
+    rows = invoices.build_rows(3000)
     approval = Approval(driver, {"month": "January", "invoices": rows}, edit=edit)
     assert approval.state.table.rows == 3000
     if edit:
@@ -442,7 +442,7 @@ def test_an_annotation_decides_what_the_values_cannot(driver):
 def test_the_columns_to_sum_must_exist(driver):
     """They are named like those in ``edit``."""
     arguments = {"row_key": "invoices.number", "sum_by": "currency"}
-    run = invoices.payment_run(2)
+    run = invoices.build_payment_run(2)
     table = Approval(driver, run, type(run), sum_columns=["invoices.amount"], **arguments).state.table
     assert (table.sum_columns, table.sum_by) == (("amount",), "currency")
     assert "'net'" in Approval(driver, run, type(run), sum_columns=["net"], **arguments).problem

@@ -29,7 +29,7 @@ def script(monkeypatch):
 @pytest.mark.slow
 def test_nothing_is_out_of_date(script):
     """``python scripts/generate.py`` writes what differs."""
-    assert [path.name for path, text in script.outputs().items() if path.read_text() != text] == []
+    assert [path.name for path, text in script.render_outputs().items() if path.read_text() != text] == []
 
 
 @pytest.mark.slow
@@ -48,7 +48,7 @@ def test_a_new_message_is_one_class(script, monkeypatch):
     )  # annotations of a local class cannot be resolved
     for module in (script, reference):
         monkeypatch.setattr(module, "REQUESTS", {**reference.REQUESTS, "WaterPlants": WaterPlants})
-    made = {path.name: text for path, text in script.outputs().items() if path.read_text() != text}
+    made = {path.name: text for path, text in script.render_outputs().items() if path.read_text() != text}
     assert sorted(made) == ["messages.go", "messages.md", "messages.rs", "requests.py"]
     assert ", [WaterPlants](#waterplants) |" in made["messages.md"]
     assert "Water the plants. Reply: [OKResponse](#okresponse)." in made["messages.md"]
@@ -61,9 +61,11 @@ def test_a_new_message_is_one_class(script, monkeypatch):
 def test_rust_structs_do_not_gain_fields(script):
     """Struct literals keep compiling if the schema adds an optional field. A required one is an error."""
     grown = msgspec.defstruct("GetVariable", [("key", str), ("team", str | None, None)])
-    assert [field.name for field in script.rust_fields("GetVariable", grown)] == ["key"]
+    assert [field.name for field in script.list_rust_fields("GetVariable", grown)] == ["key"]
     with pytest.raises(SystemExit, match="team"):
-        script.rust_fields("GetVariable", msgspec.defstruct("GetVariable", [("key", str), ("team", str)]))
+        script.list_rust_fields(
+            "GetVariable", msgspec.defstruct("GetVariable", [("key", str), ("team", str)])
+        )
 
 
 @pytest.mark.skipif(not HAS_COORDINATORS, reason="older Airflows know fewer messages")

@@ -15,7 +15,7 @@ from unittest import mock
 import httpx
 from click.testing import CliRunner
 from dev import rows
-from dev.harness import event
+from dev.harness import build_event
 from starlette.testclient import TestClient
 from tests.model.reviews import Page
 from tests.unit.results.approvals import Approval
@@ -123,9 +123,9 @@ class Journey:
             reply = page.press("Approve")
             if "Nothing is saved yet" in reply.text:
                 reply = reply.press("Approve")
-        row = rows.stored(*self._key)[1]
+        row = rows.read_task(*self._key)[1]
         assert row.responded_at, reply.text
-        answer = event("Approve", user=row.responded_by)
+        answer = build_event("Approve", user=row.responded_by)
         answer |= {"params_input": row.params_input, "responded_at": row.responded_at}
         approval = self.approval
         approval.outcome = approval.driver.resume(approval.task, approval.outcome, answer)

@@ -40,7 +40,7 @@ def test_doctor_names_the_missing_import(api: Any, name: str, monkeypatch: pytes
 async def test_renamed_model_blocks_only_handoff_requests(api: Any, dag_id: str, monkeypatch: Any) -> None:
     """Answers to other providers still reach Airflow."""
     rows.add_task(dag_id, "run", "ours")
-    rows.add_task(dag_id, "run", "standard", ours=False, asked=rows.question(form={}))
+    rows.add_task(dag_id, "run", "standard", ours=False, asked=rows.build_question(form={}))
     monkeypatch.delattr("airflow.models.hitl.HITLDetail")
     _build_request_query.cache_clear()
     select_task_columns.cache_clear()
@@ -73,7 +73,7 @@ async def test_renamed_authentication_blocks_only_mark_success(
     await mark("plain")
     with pytest.raises(Exception, match="403"):
         await mark("ours")
-    assert rows.stored(dag_id, "run", "plain")[0] == "success"
+    assert rows.read_task(dag_id, "run", "plain")[0] == "success"
 
 
 def test_untested_version_is_a_warning(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:

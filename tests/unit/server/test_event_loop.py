@@ -75,4 +75,4 @@ async def test_an_answer_that_sqlite_rolled_back_is_retried(api, dag_id, monkeyp
     assert (await api.approve(dag_id, "gate")).status_code == 200
     stuck = await api.approve(dag_id, "stuck")
     assert (stuck.status_code, stuck.headers["retry-after"]) == (503, "5")
-    assert rows.stored(dag_id, "run", "stuck")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "stuck")[1].responded_at is None

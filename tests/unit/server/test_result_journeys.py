@@ -15,7 +15,7 @@ import pytest
 from airflow.models import DagModel, Log
 from airflow.utils.session import create_session
 from dev import rows
-from dev.harness import supervised
+from dev.harness import mock_supervisor
 from pydantic import BaseModel, field_validator
 from sqlalchemy import delete, select
 from tests.unit.results.approvals import Approval
@@ -34,7 +34,7 @@ IN_CI = ("SQL without rows", "no columns", "pct_change", "epoch floats", "comple
 @pytest.fixture
 def driver():
     """Airflow's task runner with a double for the supervisor."""
-    with supervised() as made:
+    with mock_supervisor() as made:
         yield made
 
 

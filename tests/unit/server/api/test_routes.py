@@ -18,7 +18,7 @@ async def _status(api, dag_id, user="admin"):
 
 async def test_a_waiting_run_is_interrupted(api, dag_id):
     """Metadata only: neither subject nor body nor form."""
-    asked = rows.question("secret subject", body="secret body")
+    asked = rows.build_question("secret subject", body="secret body")
     rows.add_task(dag_id, "run", "gate", asked=asked, approval_key="manager")
     status = await _status(api, dag_id)
     assert status["status"] == "Interrupted"
@@ -43,7 +43,7 @@ async def test_failed_run_reports_the_reason(api, dag_id, code, outcome, elsewhe
     rows.add_xcom(dag_id, "gate", "handoff", elsewhere or record)
     if elsewhere:
         rows.add_xcom(dag_id, "gate", "handoff_outcome", record)
-    rows.set_run(dag_id, "run", "failed")
+    rows.set_run_state(dag_id, "run", "failed")
     status = await _status(api, dag_id)
     assert (status["status"], status["outcome"]) == ("Failed", outcome)
     assert status["error"] == {"code": code, "approval_key": "gate", "task_id": "gate", "map_index": -1}
@@ -51,7 +51,7 @@ async def test_failed_run_reports_the_reason(api, dag_id, code, outcome, elsewhe
 
 async def test_a_run_that_failed_otherwise_is_task_failed(api, dag_id):
     """No request caused the failure."""
-    rows.set_run(dag_id, "run", "failed")
+    rows.set_run_state(dag_id, "run", "failed")
     assert (await _status(api, dag_id))["error"]["code"] == "TaskFailed"
 
 
@@ -70,7 +70,7 @@ async def test_a_completed_run_gives_the_values_of_its_leaves(api, dag_id, monke
     rows.add_xcom(dag_id, "gate", "handoff", {"outcome": "rejected", "code": None})
     rows.add_xcom(dag_id, "gate", "return_value", {"no": "leaf"})
     rows.add_xcom(dag_id, "post", "return_value", {"posted": True})
-    rows.set_run(dag_id, "run", "success")
+    rows.set_run_state(dag_id, "run", "success")
     status = await _status(api, dag_id)
     assert (status["status"], status["outcome"]) == ("Completed", "rejected")
     assert status["result"] == {"post": {"posted": True}}
@@ -114,7 +114,7 @@ async def test_unknown_resources_return_404(api, dag_id):
 
 async def test_approve_error_lists_other_options(api, dag_id):
     """The answer endpoint accepts them."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(options=("a", "b")))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(options=("a", "b")))
     response = await api.approve(dag_id, "gate")
     assert response.status_code == 400
     assert response.json()["allowed"]["options"] == ["a", "b"]
@@ -148,7 +148,7 @@ async def test_invalid_approval_body_returns_422(api, dag_id, body):
 
 async def test_list_extends_airflows_list(api, dag_id):
     """Filters, pages and permissions are Airflow's; each item says whether it is the caller's."""
-    asked = rows.question(assigned_users=({"id": "alice", "name": "alice"},))
+    asked = rows.build_question(assigned_users=({"id": "alice", "name": "alice"},))
     rows.add_task(dag_id, "run", "gate", asked=asked, approval_key="manager")
     rows.add_task(dag_id, "run", "stock", ours=False)
     for user, mine in (("alice", True), ("bob", False)):
@@ -165,10 +165,10 @@ async def test_list_extends_airflows_list(api, dag_id):
 
 async def test_show_request(api, dag_id):
     """The response has Airflow's and Handoff's fields."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question("Really?"))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question("Really?"))
     shown = (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run/requests/gate")).json()
     assert shown["subject"] == "Really?"
-    assert shown["handoff"]["digest"] == rows.question("Really?").digest
+    assert shown["handoff"]["digest"] == rows.build_question("Really?").digest
     missing = await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run/requests/none")
     assert missing.status_code == 404
 
@@ -228,7 +228,7 @@ async def test_the_documentation_names_every_route(api):
 async def test_unknown_assignee_warning(api, dag_id):
     """It appears in the list and in the single request."""
     people = ({"id": "alice", "name": "A"}, {"id": "17", "name": "nobody@example.org"})
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=people))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=people))
     page = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}")).json()
     facts = page["hitl_details"][0]["handoff"]
     assert facts["assigned_checked"] is True
@@ -274,10 +274,10 @@ async def test_hidden_audit_entries_are_pointed_out(api, dag_id, monkeypatch):
 
 async def test_requests_that_the_user_may_answer_are_identified(api, dag_id):
     """Every request says whether the caller may answer it, those of other operators by Airflow's own rule."""
-    by_name = rows.question(assigned_users=({"id": "3", "name": "bob"},))
+    by_name = rows.build_question(assigned_users=({"id": "3", "name": "bob"},))
     rows.add_task(dag_id, "run", "ours", asked=by_name)
     rows.add_task(dag_id, "run", "theirs", ours=False, asked=by_name)
-    rows.add_task(dag_id, "run", "by_id", ours=False, asked=rows.question(assigned_users=("bob",)))
+    rows.add_task(dag_id, "run", "by_id", ours=False, asked=rows.build_question(assigned_users=("bob",)))
     rows.add_task(dag_id, "run", "anyone", ours=False)
     expected = {"bob": {"ours", "by_id", "anyone"}, "alice": {"anyone"}, "viewer": set()}
     for user, names in expected.items():
@@ -362,7 +362,7 @@ async def test_the_leaves_are_those_of_the_version_that_ran(api, dag_id, monkeyp
     """Later changes to the Dag do not affect the run's result."""
     rows.add_task(dag_id, "run", "post", state="success", ours=False, row=False)
     rows.add_xcom(dag_id, "post", "return_value", 1)
-    rows.set_run(dag_id, "run", "success")
+    rows.set_run_state(dag_id, "run", "success")
     monkeypatch.setattr("airflow_handoff._store.records.read_run_version", lambda *_: "old")
     versions = {"old": {"post": {}}, None: {"post": {"downstream_task_ids": ["new"]}, "new": {}}}
     monkeypatch.setattr(

@@ -59,9 +59,9 @@ async def test_marking_success_cannot_replace_an_answer(api: Api, dag_id: str) -
     for cookie in (True, False):
         refused = await marked(api, dag_id, "alice", cookie=cookie)
         assert (refused.status_code, "Marking ask" in refused.text) == (403, True), refused.text
-    assert rows.stored(dag_id, "run", "ask")[0] == rows.SUSPENDED
+    assert rows.read_task(dag_id, "run", "ask")[0] == rows.SUSPENDED
     assert (await marked(api, dag_id, "admin")).status_code == 200
-    assert rows.stored(dag_id, "run", "ask")[0] == "success"
+    assert rows.read_task(dag_id, "run", "ask")[0] == "success"
 
 
 async def test_other_state_changes_are_unaffected(api: Api, dag_id: str) -> None:
@@ -73,4 +73,4 @@ async def test_other_state_changes_are_unaffected(api: Api, dag_id: str) -> None
     assert (await marked(api, dag_id, "alice")).status_code == 200
     rows.add_task(dag_id, "run", "ask")
     mark(dag_id, "success")
-    assert rows.stored(dag_id, "run", "ask")[0] == "success"
+    assert rows.read_task(dag_id, "run", "ask")[0] == "success"

@@ -78,7 +78,7 @@ async def test_the_question_is_updated_before_the_response(api, dag_id):
     """The row is updated before the response is sent."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", age=500)
     sent = await _upsert(Upsert(), ti_id, NEW)
-    _, detail = rows.stored(dag_id, "run", "gate")
+    _, detail = rows.read_task(dag_id, "run", "gate")
     assert (detail.subject, detail.body, detail.options) == ("new", "text", ["c", "d"])
     assert (detail.defaults, detail.multiple, detail.params) == (["c"], True, NEW["params"])
     assert detail.assignees == NEW["assigned_users"]
@@ -95,7 +95,7 @@ async def test_a_question_that_airflow_replaces_is_left_to_it(api, dag_id, monke
     monkeypatch.setattr(refresh, "HAS_REPLACED_QUESTIONS", True)
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", age=500)
     sent = await _upsert(Upsert(), ti_id, NEW)
-    assert rows.stored(dag_id, "run", "gate")[1].subject == "Buy it?"
+    assert rows.read_task(dag_id, "run", "gate")[1].subject == "Buy it?"
     assert json.loads(b"".join(message.get("body", b"") for message in sent)) == {
         "ti_id": "x",
         "subject": "old",
@@ -112,7 +112,7 @@ async def test_response_reports_whether_server_resumes_task(api, dag_id, monkeyp
     sent = await _upsert(Upsert(201, body), ti_id, NEW)
     reported = json.loads(b"".join(message.get("body", b"") for message in sent))
     assert ("handoff:resumes" in reported["params"]) is (can and guarded == "True")
-    assert rows.stored(dag_id, "run", "gate")[1].params == NEW["params"]
+    assert rows.read_task(dag_id, "run", "gate")[1].params == NEW["params"]
 
 
 async def test_unauthorized_upsert_changes_nothing(api, dag_id):
@@ -121,7 +121,7 @@ async def test_unauthorized_upsert_changes_nothing(api, dag_id):
     sent = await _upsert(Upsert(403, {"detail": "no"}), ti_id, NEW)
     assert sent[0]["status"] == 403
     assert json.loads(sent[1]["body"] + sent[2]["body"]) == {"detail": "no"}
-    assert rows.stored(dag_id, "run", "gate")[1].subject == "Buy it?"
+    assert rows.read_task(dag_id, "run", "gate")[1].subject == "Buy it?"
 
 
 async def test_refresh_error_does_not_fail_task(api, dag_id, monkeypatch):
@@ -139,9 +139,9 @@ async def test_refresh_error_does_not_fail_task(api, dag_id, monkeypatch):
 async def test_new_row_keeps_creation_time(api, dag_id):
     """Otherwise, an early answer would appear outdated."""
     ti_id = rows.add_task(dag_id, "run", "gate", state="running", row_age=-5)
-    before = rows.stored(dag_id, "run", "gate")[1].created_at
+    before = rows.read_task(dag_id, "run", "gate")[1].created_at
     await _upsert(Upsert(), ti_id, NEW)
-    assert rows.stored(dag_id, "run", "gate")[1].created_at == before
+    assert rows.read_task(dag_id, "run", "gate")[1].created_at == before
 
 
 def _noted(dag_id):
@@ -176,7 +176,7 @@ async def test_assignees_are_unchecked_without_user_list(api, dag_id, monkeypatc
     else:
         other = type("Other", (type(airflow_app.get_auth_manager()),), {})
         monkeypatch.setattr(airflow_app.get_auth_manager(), "__class__", other)
-    asked = rows.question(assigned_users=({"id": "nobody", "name": "nobody"},))
+    asked = rows.build_question(assigned_users=({"id": "nobody", "name": "nobody"},))
     ti_id = rows.add_task(dag_id, "run", "gate", asked=asked)
     await _upsert(Upsert(), ti_id, {**NEW, "assigned_users": [{"id": "nobody", "name": "nobody"}]})
     assert _noted(dag_id) == []

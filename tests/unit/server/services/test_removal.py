@@ -11,7 +11,7 @@ from airflow.sdk import DAG
 from airflow.utils.session import create_session
 from click.testing import CliRunner
 from dev import rows
-from dev.harness import event, supervised
+from dev.harness import build_event, mock_supervisor
 from sqlalchemy import update
 
 from airflow_handoff._schema.envelopes import strip_envelopes
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.asyncio
 async def test_only_requests_with_one_approver_are_migrated(api, dag_id, capfd):
     """Requests with multiple approvers are not migrated."""
     ends = rows.utcnow() + timedelta(days=1)
-    rows.add_task(dag_id, "run", "plain", asked=rows.question(form={}), deadline=ends)
+    rows.add_task(dag_id, "run", "plain", asked=rows.build_question(form={}), deadline=ends)
     rows.add_task(
         dag_id, "run", "quorum", policy=Rules(required_approvals=2, first=(Respondent.from_value("bob"),))
     )
@@ -55,8 +55,8 @@ async def test_only_requests_with_one_approver_are_migrated(api, dag_id, capfd):
     kwargs = strip_envelopes(records.read_request(dag_id, "run", "plain", -1).next_kwargs)
     with DAG("d"):
         theirs = StandardApproval(task_id="plain", subject="Buy it?")
-    with supervised() as driver:
-        assert driver.resume_with(theirs, {**kwargs, "event": event("Approve")}).state == "success"
+    with mock_supervisor() as driver:
+        assert driver.resume_with(theirs, {**kwargs, "event": build_event("Approve")}).state == "success"
 
 
 @pytest.mark.parametrize("state", [{"version": 999}, {"question": 7}])

@@ -24,7 +24,7 @@ def _secret(monkeypatch: pytest.MonkeyPatch) -> None:
 def ask(dag_id: str, name: str, **rest: Any) -> str:
     """Create a request whose subject is its task's name."""
     people = tuple(Respondent.from_value(person) for person in rest.pop("people", ()))
-    question = rows.question(
+    question = rows.build_question(
         name, form=rest.pop("form", {}), assigned_users=people, body=rest.pop("body", None)
     )
     return rows.add_task(dag_id, "run", name, asked=question, **rest)

@@ -36,7 +36,7 @@ async def follow(api: Api, path: str, key: str, user: str = "admin") -> list[Any
 async def test_pending_matches_the_listing_through_airflow(api: Api, dag_id: str) -> None:
     """The client uses either endpoint, depending on its filters."""
     for number in range(5):
-        rows.add_task(dag_id, "run", f"task{number}", asked=rows.question("Pay?"))
+        rows.add_task(dag_id, "run", f"task{number}", asked=rows.build_question("Pay?"))
     ask(dag_id, "finished", state="success")
     found = await follow(api, f"/handoff/v1/pending?dag_id={dag_id}&limit=2", "hitl_details")
     listed = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}")).json()["hitl_details"]

@@ -94,7 +94,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     """The number of accepted answers follows them."""
     ask(dag_id, "good")
     ask(dag_id, "also good")
-    rows.add_task(dag_id, "run", "choice", asked=rows.question("choice", options=("a", "b"), form={}))
+    rows.add_task(dag_id, "run", "choice", asked=rows.build_question("choice", options=("a", "b"), form={}))
     ask(dag_id, "stale")
     ask(dag_id, "broken")
     ask(dag_id, "not ticked")
@@ -102,7 +102,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     page = await api.call("GET", path, cookie=True)
     boxes = dict(re.findall(r'name="request" value="([^"]+)" aria-label="Select ([^"]+)"', page.text))
     assert len(boxes) == 6
-    rows.ask_again(dag_id, "run", "stale", rows.question("another", form={}))
+    rows.ask_again(dag_id, "run", "stale", rows.build_question("another", form={}))
     rows.change_task(dag_id, "run", "broken", next_kwargs={"handoff": {"version": 1}})
     ticked = [value for value, name in boxes.items() if name != "not ticked"]
     result = await batch(api, path, page, "Approve", ticked)
@@ -114,7 +114,7 @@ async def test_bulk_answer_lists_errors_first(api: Api, dag_id: str) -> None:
     assert result.text.index("is not a valid option") < result.text.index("2 answered with Approve.")
     chosen = {}
     for name in boxes.values():
-        row = rows.stored(dag_id, "run", name)[1]
+        row = rows.read_task(dag_id, "run", name)[1]
         assert row is not None
         chosen[name] = row.chosen_options
     taken = {name for name, options in chosen.items() if options}
@@ -174,7 +174,7 @@ async def test_a_batch_excludes_requests_with_forms(api: Api, dag_id: str) -> No
         assert {name for _, name in found} == left_out
         assert f"{taken} answered with {option}" in sent.text
         for name in left_out:
-            assert rows.stored(dag_id, "run", name)[1].responded_at is None  # type: ignore[union-attr]
+            assert rows.read_task(dag_id, "run", name)[1].responded_at is None  # type: ignore[union-attr]
     # After each answer comes the next request of the list, and after the last the list.
     seen, there = [], html.unescape(found[0][0])
     for _ in range(4):
@@ -211,7 +211,7 @@ async def test_bulk_answer_reports_duplicate_vote(api: Api, dag_id: str) -> None
     ticked = re.findall(r'name="request" value="([^"]+)"', page.text)
     sent = await batch(api, path, page, "Approve", ticked, user="alice")
     assert "1 answered with Approve.</strong> 1 counted" in sent.text
-    rows.count(dag_id, "run", "both")
+    rows.count_vote(dag_id, "run", "both")
     again = await batch(api, path, page, "Approve", ticked, user="alice")
     assert re.search(r"both \([^)]*\): You approved; one more is needed\.", again.text)
 
@@ -256,7 +256,7 @@ async def test_bulk_answer_requires_csrf_token(api: Api, dag_id: str) -> None:
     for wrong_value in ("AAAA", forged):
         result = await batch(api, "/handoff/inbox", page, "Approve", [wrong_value])
         assert "cannot be read" in result.text
-    row = rows.stored(dag_id, "run", "ask")[1]
+    row = rows.read_task(dag_id, "run", "ask")[1]
     assert row is not None
     assert row.responded_at is None
 
@@ -308,9 +308,9 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
         values, there = {**form_of(page), "note": "Ordered <twice>"}, path.replace("/answer", "/withdraw")
         other = form_of(await api.call("GET", path, user="alice", cookie=True))
         assert (await send(api, there, other, user="alice")).status_code == 403
-        assert rows.stored(dag_id, "run", name)[0] == rows.SUSPENDED
+        assert rows.read_task(dag_id, "run", name)[0] == rows.SUSPENDED
         assert (await send(api, there, values, user="bob")).status_code == 303
-        assert rows.stored(dag_id, "run", name)[0] == ended
+        assert rows.read_task(dag_id, "run", name)[0] == ended
         assert (await send(api, there, values, user="bob")).status_code == 409
     for where in (path, path.replace("voted", "open"), f"/handoff/inbox?view=asked&dag={dag_id}"):
         result = (await api.call("GET", where, user="bob", cookie=True)).text
@@ -320,10 +320,13 @@ async def test_requester_can_track_and_withdraw(api: Api, dag_id: str) -> None:
 async def test_page_shows_all_votes(api: Api, dag_id: str) -> None:
     """Votes and comments remain after the task finishes."""
     rows.add_task(
-        *(dag_id, "run", "vote"), asked=rows.question(form={}), policy=Rules(required_approvals=2), age=60
+        *(dag_id, "run", "vote"),
+        asked=rows.build_question(form={}),
+        policy=Rules(required_approvals=2),
+        age=60,
     )
     assert (await api.approve(dag_id, "vote", user="alice", comment="Fine by me")).status_code == 200
-    rows.count(dag_id, "run", "vote")
+    rows.count_vote(dag_id, "run", "vote")
     assert (await api.approve(dag_id, "vote", user="bob")).status_code == 200
     rows.change_task(dag_id, "run", "vote", state="success", next_kwargs=None)
     query = urlencode({"dag_id": dag_id, "run_id": "run", "task_id": "vote"})
@@ -367,7 +370,7 @@ async def test_the_history_keeps_the_answers_of_earlier_attempts(
     answer = {
         "chosen_options": ["Approve"],
         "respondent": {"id": "admin", "name": "admin"},
-        "responded_at": rows.stored(dag_id, "run", "tried again")[1].responded_at.isoformat(),  # type: ignore[union-attr]
+        "responded_at": rows.read_task(dag_id, "run", "tried again")[1].responded_at.isoformat(),  # type: ignore[union-attr]
     }
     counted = {"outcome": "approved", "code": None, "try_number": 2, "answer": answer}
     rows.add_xcom(dag_id, "tried again", "handoff", counted)
@@ -403,13 +406,13 @@ async def test_the_history_marks_outdated_votes(api: Api, dag_id: str) -> None:
     ask(dag_id, "pay", form=amount, policy=Rules(required_approvals=2))
     for user, data in (("bob", {}), ("alice", {"amount": 300})):
         assert (await api.approve(dag_id, "pay", user=user, data=data)).status_code == 200
-        rows.count(dag_id, "run", "pay")
+        rows.count_vote(dag_id, "run", "pay")
     found = r"(?s)(\w+)</strong> approved.*?via REST API(?: · attempt 1)?(?: · ([^<]*))?</p>"
     page = await page_of(api, dag_id, "pay")
     trail = page[page.index("Timeline") :]
     assert re.findall(found, trail) == [("bob", "asked again after a change"), ("alice", "")]
     rows.clear_task(dag_id, "run", "pay")
-    rows.ask_again(dag_id, "run", "pay", rows.question("Pay?"))
+    rows.ask_again(dag_id, "run", "pay", rows.build_question("Pay?"))
     again = re.findall(found, await page_of(api, dag_id, "pay"))
     assert again == [("bob", "asked again in attempt 2"), ("alice", "asked again in attempt 2")]
 

@@ -58,14 +58,14 @@ def token_of(ti_id: str, digest: str, **changed: Any) -> str:
 
 def linked(dag_id: str, **asked: Any) -> tuple[str, str]:
     """Create a request that takes links; return its attempt and its digest."""
-    question = asked.pop("asked", None) or rows.question()
+    question = asked.pop("asked", None) or rows.build_question()
     ti_id = rows.add_task(dag_id, "run", "ask", asked=question, signed_links=True, **asked)
     return ti_id, question.digest
 
 
 def answered(dag_id: str) -> Any:
     """Who answered the task ``ask``, and what."""
-    row = rows.stored(dag_id, "run", "ask")[1]
+    row = rows.read_task(dag_id, "run", "ask")[1]
     assert row is not None
     return (row.responded_by or {}).get("name"), row.chosen_options, row.params_input
 
@@ -97,7 +97,7 @@ async def test_a_page_is_answered_by_its_form_without_a_script(api: Api, dag_id:
 @pytest.mark.asyncio
 async def test_validation_error_preserves_input(api: Api, dag_id: str) -> None:
     """The error appears next to the field and at the top."""
-    asked = rows.question(
+    asked = rows.build_question(
         form={"n": rows.COUNT, "why": FormField(name="why", schema={"type": "string"}, has_default=False)}
     )
     rows.add_task(dag_id, "run", "ask", asked=asked)
@@ -125,7 +125,7 @@ async def test_the_page_of_an_earlier_attempt_cannot_answer(api: Api, dag_id: st
     assert "will ask again" in closed.text
     sent = await send(api, address(dag_id), {**old, "option": "Approve"})
     assert sent.status_code == 409, "case answer-after-clear"
-    rows.ask_again(dag_id, "run", "ask", rows.question("Buy two?"))
+    rows.ask_again(dag_id, "run", "ask", rows.build_question("Buy two?"))
     sent = await send(api, address(dag_id), {**old, "option": "Approve"})
     assert sent.status_code == 409
     assert "changed after you opened it" in sent.text
@@ -152,7 +152,7 @@ async def test_page_and_link_cannot_answer_a_failed_task(api: Api, dag_id: str) 
 async def test_long_options_are_shown_in_full(api: Api, dag_id: str) -> None:
     """Forty long options are shown in full as labeled radio buttons."""
     options = tuple(f"{n:02} " + "x" * 77 for n in range(40))
-    rows.add_task(dag_id, "run", "ask", asked=rows.question(options=options))
+    rows.add_task(dag_id, "run", "ask", asked=rows.build_question(options=options))
     page = await api.call("GET", address(dag_id), cookie=True)
     assert all(page.text.count(f"<span>{option}</span>") == 1 for option in options)
     sent = await send(api, address(dag_id), {**form_of(page), "option": options[39], "field-0": "5"})
@@ -163,7 +163,7 @@ async def test_long_options_are_shown_in_full(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_user_content_is_escaped(api: Api, dag_id: str) -> None:
     """Subject, body, option, field name, description, value, comment and person: nothing becomes markup."""
-    asked = rows.question(
+    asked = rows.build_question(
         EVIL,
         body=f"{EVIL}\n\n[a](javascript:alert(1)) ![p](https://example.org/p.png) **bold**",
         options=(EVIL, "b"),
@@ -224,7 +224,9 @@ async def test_csrf_protection(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_disabled_button_shows_the_reason(api: Api, dag_id: str) -> None:
     """A viewer, and somebody who is not assigned."""
-    rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(Respondent.from_value("bob"),)))
+    rows.add_task(
+        dag_id, "run", "ask", asked=rows.build_question(assigned_users=(Respondent.from_value("bob"),))
+    )
     for user, words in (("viewer", "permission to answer"), ("alice", "assigned to bob")):
         page = await api.call("GET", address(dag_id), cookie=True, user=user)
         assert words in page.text
@@ -239,7 +241,7 @@ async def test_possible_new_group_member_can_submit(api: Api, dag_id: str) -> No
     """The resolver's result may be outdated. This does not apply to links."""
     bob = Respondent.from_value("bob")
     known = {"policy": Rules(first=(bob,)), "people_at": rows.utcnow() - timedelta(minutes=5)}
-    rows.add_task(dag_id, "run", "ask", asked=rows.question(assigned_users=(bob,)), **known)
+    rows.add_task(dag_id, "run", "ask", asked=rows.build_question(assigned_users=(bob,)), **known)
     page = await api.call("GET", address(dag_id), cookie=True, user="alice")
     assert ("checked again" in page.text) is HAS_AWAITING_INPUT
     assert bool(re.search(r"<button [^>]*disabled[^>]*>Approve", page.text)) is not HAS_AWAITING_INPUT
@@ -262,13 +264,13 @@ async def test_a_link_is_answered_without_a_login_once(api: Api, dag_id: str) ->
     """GET and HEAD have no effect, because email scanners open links."""
     ti_id, digest = linked(dag_id)
     token = token_of(ti_id, digest)
-    before = rows.stored(dag_id, "run", "ask")[1]
+    before = rows.read_task(dag_id, "run", "ask")[1]
     for number in range(20):
         method = ("GET", "HEAD")[number % 2]
         page = await api.call(method, f"/handoff/link?token={token}", user=None)
         assert page.status_code == 200
         assert page.headers["referrer-policy"] == "no-referrer"
-    after = rows.stored(dag_id, "run", "ask")[1]
+    after = rows.read_task(dag_id, "run", "ask")[1]
     assert before is not None
     assert after is not None
     assert (before.responded_at, before.created_at) == (after.responded_at, after.created_at)
@@ -296,7 +298,7 @@ async def test_invalid_links_have_no_effect(api: Api, dag_id: str) -> None:
     """Covers forged, altered, swapped, expired and outdated links."""
     ti_id, digest = linked(dag_id)
     over = datetime.now(timezone.utc) - timedelta(seconds=1)
-    other = rows.add_task(dag_id, "run", "other", asked=rows.question(), signed_links=True)
+    other = rows.add_task(dag_id, "run", "other", asked=rows.build_question(), signed_links=True)
     good, another = token_of(ti_id, digest), token_of(other, digest)
     dead = [token_of(ti_id, digest, expires_at=over), token_of(ti_id, "0" * 64)]
     form = form_of(await api.call("GET", f"/handoff/link?token={good}", user=None))
@@ -309,7 +311,7 @@ async def test_invalid_links_have_no_effect(api: Api, dag_id: str) -> None:
     assert answers.total() == len(tokens) > 10_000
     assert set(answers) <= {403, 404, 410, 422, 429}, answers
     assert answered(dag_id)[1] is None
-    assert rows.stored(dag_id, "run", "other")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "other")[1].responded_at is None
     taken = await send(api, "/handoff/link", {**form, "option": "Approve", "field-0": "4"}, user=None)
     assert "Answer saved" in taken.text
 
@@ -318,7 +320,7 @@ async def test_invalid_links_have_no_effect(api: Api, dag_id: str) -> None:
 async def test_a_link_shows_nothing_that_was_asked_later(api: Api, dag_id: str) -> None:
     """A later question in the same attempt may be meant for another user."""
     ti_id, digest = linked(dag_id)
-    later = rows.question("What does Bob earn?", form={})
+    later = rows.build_question("What does Bob earn?", form={})
     rows.ask_again(dag_id, "run", "ask", later)
     assert (await api.patch(dag_id, "ask", ["Approve"])).status_code == 200
     rows.change_task(dag_id, "run", "ask", state="success", next_kwargs=None)
@@ -348,14 +350,14 @@ async def test_late_answer_is_reported(api: Api, dag_id: str) -> None:
 @pytest.mark.asyncio
 async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
     """It shows the progress, and the vote can be changed."""
-    asked = rows.question(form={})
+    asked = rows.build_question(form={})
     rules = Rules(required_approvals=2, required_rejections=2, first=(MONA, "bob", "carol"))
     ti_id, digest = linked(dag_id, asked=asked, policy=rules)
     link = f"/handoff/link?token={token_of(ti_id, digest)}"
     first = await api.call("GET", link, user=None)
     sent = await send(api, "/handoff/link", {**form_of(first), "option": "Approve"}, user=None)
     assert sent.status_code == 200, sent.text
-    rows.count(dag_id, "run", "ask")
+    rows.count_vote(dag_id, "run", "ask")
     page = await api.call("GET", link, user=None)
     reported = r"You approved; one more is needed\."
     assert re.search(reported + " You may still change your mind", page.text)
@@ -370,13 +372,13 @@ async def test_link_shows_own_vote(api: Api, dag_id: str) -> None:
 async def test_link_and_login_share_one_vote(api: Api, dag_id: str) -> None:
     """This holds even if their IDs differ."""
     people = (Respondent(id="7", name="alice"), Respondent(id="bob", name="bob"))
-    asked = rows.question(assigned_users=people, form={})
+    asked = rows.build_question(assigned_users=people, form={})
     ti_id, digest = linked(dag_id, asked=asked, policy=Rules(first=people, required_approvals=2))
     link = f"/handoff/link?token={token_of(ti_id, digest, user=people[0])}"
     page = await api.call("GET", link, user=None)
     sent = await send(api, "/handoff/link", {**form_of(page), "option": "Approve"}, user=None)
     assert sent.status_code == 200
-    rows.count(dag_id, "run", "ask")
+    rows.count_vote(dag_id, "run", "ask")
     again = await api.patch(dag_id, "ask", ["Approve"], user="alice")
     assert (again.status_code, "You approved" in again.text) == (409, True), again.text
     assert (await api.patch(dag_id, "ask", ["Approve"], user="bob")).status_code == 200
@@ -399,12 +401,12 @@ async def test_outdated_links_have_no_effect(api: Api, dag_id: str) -> None:
     rows.add_task(dag_id, "run", "closed")
     genuine = form_of(await api.call("GET", f"/handoff/link?token={token_of(ti_id, digest)}", user=None))
     past = datetime.now(timezone.utc) - timedelta(seconds=1)
-    no_links = str(rows.stored(dag_id, "run", "closed")[1].ti_id)  # type: ignore[union-attr]
+    no_links = str(rows.read_task(dag_id, "run", "closed")[1].ti_id)  # type: ignore[union-attr]
     dead = {
         token_of(ti_id, digest, expires_at=past): 410,
         token_of("01994f6e-0000-7000-8000-000000000001", digest): 410,
         token_of(ti_id, "0" * 64): 410,
-        token_of(no_links, rows.question().digest): 403,
+        token_of(no_links, rows.build_question().digest): 403,
         token_of(ti_id, digest)[:-2] + "AA": 403,
         "nonsense": 403,
         "": 403,
@@ -461,7 +463,7 @@ async def test_without_a_key_there_are_no_links(
 async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_id: str) -> None:
     """A correction is shown above the body, and earlier approvers can vote again."""
     form = {"amount": FormField(name="amount", schema={"type": "integer"}, has_default=True, value=500)}
-    asked = rows.question(body="A claim of 500", form=form)
+    asked = rows.build_question(body="A claim of 500", form=form)
     rows.add_task(dag_id, "run", "ask", asked=asked, policy=Rules(required_approvals=3))
     shut = r"<button [^>]*disabled[^>]*>Approve"
     for before, amount, said in (
@@ -473,7 +475,7 @@ async def test_earlier_approvers_see_a_correction_and_vote_again(api: Api, dag_i
         assert not re.search(shut, page.text)
         values = {**form_of(page), "option": "Approve", "field-0": amount}
         assert (await send(api, address(dag_id), values, user="alice")).status_code == 303
-        rows.count(dag_id, "run", "ask")
+        rows.count_vote(dag_id, "run", "ask")
         page = await api.call("GET", address(dag_id), cookie=True, user="bob")
         (top,) = re.findall(r'(?s)corrections">(.*?)</p>.*A claim of 500', page.text)
         assert re.sub("<[^>]+>", "", top).endswith(said)
@@ -508,6 +510,6 @@ async def test_correction_can_be_approved_while_it_is_being_counted(
     rows.add_task(dag_id, "run", "ask", policy=Rules(required_approvals=2))
     assert (await api.approve(dag_id, "ask", user="alice", data={"n": 9})).status_code == 200
     page = await api.call("GET", address(dag_id), cookie=True)
-    monkeypatch.setattr(telemetry, "count_delayed_answer", lambda _why: rows.count(dag_id, "run", "ask"))
+    monkeypatch.setattr(telemetry, "count_delayed_answer", lambda _why: rows.count_vote(dag_id, "run", "ask"))
     assert (await send(api, address(dag_id), {**form_of(page), "option": "Approve"})).status_code == 303
     assert answered(dag_id) == ("admin", ["Approve"], {"n": 9})

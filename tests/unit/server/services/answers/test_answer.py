@@ -30,7 +30,7 @@ async def test_valid_answer_records_the_caller(api, dag_id, channel):
     rows.add_task(dag_id, "run", "gate")
     response = await give(api, channel, dag_id, "gate", params={"n": 4}, user="alice")
     assert response.status_code == 200, response.text
-    state, detail = rows.stored(dag_id, "run", "gate")
+    state, detail = rows.read_task(dag_id, "run", "gate")
     assert detail.responded_by == {"id": "alice", "name": "alice"}
     assert (detail.chosen_options, detail.params_input) == (["Approve"], {"n": 4})
     assert state == ("scheduled" if HAS_AWAITING_INPUT else "deferred")
@@ -57,7 +57,7 @@ async def test_an_invalid_answer_leaves_the_request_open(api, dag_id, channel, p
         assert isinstance(body["detail"], str)
         assert body["reasons"]
         assert body["allowed"]["fields"]["n"]["schema"]["minimum"] == 3
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
     assert (await give(api, channel, dag_id, "gate")).status_code == 200
 
 
@@ -74,7 +74,7 @@ async def test_anonymous_users_and_viewers_cannot_answer(api, dag_id, channel):
     rows.add_task(dag_id, "run", "gate")
     assert (await give(api, channel, dag_id, "gate", user=None)).status_code == 401
     assert (await give(api, channel, dag_id, "gate", user="viewer")).status_code == 403
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ async def test_cross_site_form_is_blocked(api, dag_id):
         headers={"content-type": "text/plain"},
     )
     assert response.status_code in (415, 422)
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 def while_delayed(monkeypatch, action):
@@ -194,7 +194,7 @@ async def test_login_expires_while_answer_is_delayed(api, dag_id, channel, monke
         response = await give(api, channel, dag_id, "gate", user="alice")
         assert (await api.call("GET", "/handoff/v1/service", user="alice")).status_code == 401
     assert response.status_code == 200, response.text
-    assert rows.stored(dag_id, "run", "gate")[1].responded_by["id"] == "alice"
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_by["id"] == "alice"
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -205,7 +205,7 @@ async def test_answer_requires_the_dag_file(api, dag_id, channel):
     response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 409, response.text
     assert f"{dag_id} was not found" in response.json()["detail"]
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
     rows.change_run(dag_id, "run", bundle_version="abc")
     assert (await give(api, channel, dag_id, "gate")).status_code == 200
 
@@ -217,7 +217,7 @@ async def test_clear_discards_delayed_answer(api, dag_id, channel, monkeypatch):
     while_delayed(monkeypatch, lambda: rows.clear_task(dag_id, "run", "gate"))
     response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 409
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -226,25 +226,25 @@ async def test_an_early_answer_is_accepted_after_the_suspension(api, dag_id, cha
     rows.add_task(dag_id, "run", "gate", state="running", queued_age=90)
     pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
     await asyncio.sleep(0.2)
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
     rows.change_task(dag_id, "run", "gate", state=rows.SUSPENDED)
     assert (await pending).status_code == 200
-    assert rows.stored(dag_id, "run", "gate")[1].chosen_options == ["Approve"]
+    assert rows.read_task(dag_id, "run", "gate")[1].chosen_options == ["Approve"]
 
 
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="programs in other languages ask from Airflow 3.3 on")
 async def test_early_answer_to_non_python_task_is_delayed(api, dag_id):
     """These tasks have the same race as the operators."""
     rows.add_task(
-        dag_id, "run", "ask", state="running", queued_age=90, ours=False, asked=rows.question(form={})
+        dag_id, "run", "ask", state="running", queued_age=90, ours=False, asked=rows.build_question(form={})
     )
     rows.change_task(dag_id, "run", "ask", custom_operator_name="@task.stub")
     pending = asyncio.create_task(give(api, "airflow", dag_id, "ask"))
     await asyncio.sleep(0.2)
-    assert rows.stored(dag_id, "run", "ask")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "ask")[1].responded_at is None
     rows.change_task(dag_id, "run", "ask", state=rows.SUSPENDED)
     assert (await pending).status_code == 200
-    assert rows.stored(dag_id, "run", "ask")[1].chosen_options == ["Approve"]
+    assert rows.read_task(dag_id, "run", "ask")[1].chosen_options == ["Approve"]
     assert (await give(api, "airflow", dag_id, "ask", approved=False)).status_code == 409
 
 
@@ -252,7 +252,7 @@ async def test_early_answer_to_non_python_task_is_delayed(api, dag_id):
 @pytest.mark.parametrize(("minutes_left", "expected"), [(5, 200), (-5, 409)])
 async def test_late_answer_to_non_python_task_is_not_accepted(api, dag_id, minutes_left, expected):
     """Its deadline is the time at which Airflow resumes it."""
-    rows.add_task(dag_id, "run", "ask", ours=False, asked=rows.question(form={}))
+    rows.add_task(dag_id, "run", "ask", ours=False, asked=rows.build_question(form={}))
     deadline = rows.utcnow() + timedelta(minutes=minutes_left)
     rows.change_task(dag_id, "run", "ask", custom_operator_name="@task.stub", trigger_timeout=deadline)
     assert (await give(api, "airflow", dag_id, "ask")).status_code == expected
@@ -274,7 +274,7 @@ async def test_questions_without_a_digest_differ_by_creation_time(api, dag_id):
 
     first = await seen()
     with create_session() as session:
-        session.get(HITLDetail, rows.stored(dag_id, "run", "ask")[1].ti_id).created_at = rows.utcnow()
+        session.get(HITLDetail, rows.read_task(dag_id, "run", "ask")[1].ti_id).created_at = rows.utcnow()
     stale = await api.patch(dag_id, "ask", ["Approve"], {"n": 5}, map_index=first)
     assert stale.status_code == 409, stale.text
     taken = await api.patch(dag_id, "ask", ["Approve"], {"n": 5}, map_index=await seen())
@@ -294,7 +294,7 @@ async def test_question_marker_works_without_plugin(api, dag_id):
     assert index.strip() == "-1" != index
     response = await older.patch(dag_id, "gate", ["Approve"], {"n": 5}, map_index=index)
     assert response.status_code == 200, response.text
-    assert rows.stored(dag_id, "run", "gate")[1].chosen_options == ["Approve"]
+    assert rows.read_task(dag_id, "run", "gate")[1].chosen_options == ["Approve"]
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -336,7 +336,7 @@ async def test_an_answer_to_a_cleared_task_is_refused(api, dag_id, channel, monk
         response = await give(api, channel, dag_id, "gate")
         assert (response.status_code, state) == (409, state), response.text
         assert "not open yet" in response.json()["detail"]
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -347,29 +347,29 @@ async def test_an_answer_to_a_marked_task_is_refused(api, dag_id, channel, state
     response = await give(api, channel, dag_id, "gate")
     assert response.status_code == 409
     assert state in response.json()["detail"]
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 async def test_an_answer_to_an_outdated_question_is_refused(api, dag_id):
     """An answer to an outdated question gets 409 and a link to the current one."""
-    first = rows.question("try 1")
-    rows.add_task(dag_id, "run", "gate", asked=rows.question("try 2"))
+    first = rows.build_question("try 1")
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question("try 2"))
     response = await api.approve(dag_id, "gate", digest=first.digest)
     assert response.status_code == 409
     body = response.json()
     assert body["open"] == (
         f"http://airflow.example/airflow/prod/dags/{dag_id}/runs/run/tasks/gate/required_actions"
     )
-    assert body["digest"] == rows.question("try 2").digest
+    assert body["digest"] == rows.build_question("try 2").digest
     assert (await api.approve(dag_id, "gate", try_number=7)).status_code == 409
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
     good = await api.approve(dag_id, "gate", digest=body["digest"], try_number=1)
     assert good.status_code == 200
 
 
 async def test_the_airflow_ui_answers_only_the_displayed_question(api, dag_id):
     """An answer is accepted only while the displayed question is open."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question("try 1"))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question("try 1"))
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
     page = {
         "referer": f"http://airflow.example/airflow/prod/dags/{dag_id}/runs/run/tasks/gate/required_actions"
@@ -384,7 +384,7 @@ async def test_the_airflow_ui_answers_only_the_displayed_question(api, dag_id):
 
     old = await index()
     rows.clear_task(dag_id, "run", "gate")
-    rows.ask_again(dag_id, "run", "gate", rows.question("try 2"))
+    rows.ask_again(dag_id, "run", "gate", rows.build_question("try 2"))
     new = await index()
     assert old != new
     assert int(old) == int(new) == -1
@@ -393,13 +393,13 @@ async def test_the_airflow_ui_answers_only_the_displayed_question(api, dag_id):
     assert stale.json()["open"] == page["referer"]
     assert page["referer"] in stale.json()["detail"], "the sentence names the open one"
     # Pages served by version 0.1 use a hidden field.
-    ti_id, digest = rows.stored(dag_id, "run", "gate")[1].ti_id, rows.question("try 2").digest
+    ti_id, digest = rows.read_task(dag_id, "run", "gate")[1].ti_id, rows.build_question("try 2").digest
     forged = await api.patch(dag_id, "gate", ["Approve"], {"n": 5, "handoff:seen": 7})
     assert forged.status_code == 409
     known = {"n": 5, "handoff:seen": f"{ti_id}:{digest}"}
     taken = await api.patch(dag_id, "gate", ["Approve"], known, map_index=new)
     assert taken.status_code == 200, taken.text
-    assert rows.stored(dag_id, "run", "gate")[1].params_input == {"n": 5}
+    assert rows.read_task(dag_id, "run", "gate")[1].params_input == {"n": 5}
 
 
 async def test_validation_error_is_shown_in_airflow_ui(api, dag_id):
@@ -461,7 +461,7 @@ async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
         "airflow_handoff.server.services.lists.approval_keys.read_approval_keys",
         lambda dag, version: {"gate": "gate"},
     )
-    bare = rows.question(options=("a", "b"), form={})
+    bare = rows.build_question(options=("a", "b"), form={})
     rows.add_task(dag_id, "run", "gate", asked=bare)
     path = f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails"
 
@@ -487,7 +487,7 @@ async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
     program = await api.call("GET", path)
     assert "set-cookie" not in program.headers
     rows.clear_task(dag_id, "run", "gate")
-    rows.ask_again(dag_id, "run", "gate", rows.question("And now?", options=("a", "b"), form={}))
+    rows.ask_again(dag_id, "run", "gate", rows.build_question("And now?", options=("a", "b"), form={}))
     stale = await answer_with(first.partition(";")[0])
     assert stale.status_code == 409, stale.text
     assert "asked again" in stale.json()["detail"]
@@ -499,11 +499,11 @@ async def test_stale_tab_without_referer(api, dag_id, monkeypatch):
 async def test_a_header_with_an_outdated_question_is_refused(api, dag_id):
     """A header that identifies an outdated question causes 409."""
     rows.add_task(dag_id, "run", "gate")
-    ti_id = rows.stored(dag_id, "run", "gate")[1].ti_id
+    ti_id = rows.read_task(dag_id, "run", "gate")[1].ti_id
     for stale in ("00000000-0000-0000-0000-000000000000:", f"{ti_id}:abc", "nonsense"):
         answer = await api.patch(dag_id, "gate", ["Approve"], headers={"handoff-seen": stale})
         assert answer.status_code == 409, (stale, answer.text)
-    read = {"handoff-seen": f"{ti_id}:{rows.question().digest}"}
+    read = {"handoff-seen": f"{ti_id}:{rows.build_question().digest}"}
     assert (await api.patch(dag_id, "gate", ["Approve"], headers=read)).status_code == 200
 
 
@@ -511,11 +511,11 @@ async def test_a_header_with_an_outdated_question_is_refused(api, dag_id):
 @pytest.mark.parametrize("person", [{"id": "alice", "name": "A"}, {"id": "4711", "name": "alice"}])
 async def test_assignees_match_by_id_or_name(api, dag_id, channel, person):
     """Assignees match by ID or name. Other users get 403, even admins."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(person,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(person,)))
     assert (await give(api, channel, dag_id, "gate", user="admin")).status_code == 403
     response = await give(api, channel, dag_id, "gate", user="alice")
     assert response.status_code == 200, response.text
-    detail = rows.stored(dag_id, "run", "gate")[1]
+    detail = rows.read_task(dag_id, "run", "gate")[1]
     assert detail.assignees == [person], "what is stored stays as it was asked"
     assert detail.responded_by["id"] == "alice"
 
@@ -526,10 +526,12 @@ async def test_integer_user_ids_match_their_text(api, dag_id, channel, monkeypat
     from airflow.api_fastapi.auth.managers.simple.user import SimpleAuthManagerUser
 
     monkeypatch.setattr(SimpleAuthManagerUser, "get_id", lambda self: 7 if self.username == "alice" else 8)
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=({"id": "7", "name": "A"},)))
+    rows.add_task(
+        dag_id, "run", "gate", asked=rows.build_question(assigned_users=({"id": "7", "name": "A"},))
+    )
     assert (await give(api, channel, dag_id, "gate", user="bob")).status_code == 403
     assert (await give(api, channel, dag_id, "gate", user="alice")).status_code == 200
-    assert rows.stored(dag_id, "run", "gate")[1].responded_by["id"] == "7"
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_by["id"] == "7"
 
 
 @pytest.mark.parametrize("channel", CHANNELS)
@@ -539,7 +541,9 @@ async def test_numeric_username_does_not_match_id(api, dag_id, channel, monkeypa
 
     monkeypatch.setattr(SimpleAuthManagerUser, "get_id", lambda self: 12)
     monkeypatch.setattr(SimpleAuthManagerUser, "get_name", lambda self: "7")
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=({"id": "7", "name": "A"},)))
+    rows.add_task(
+        dag_id, "run", "gate", asked=rows.build_question(assigned_users=({"id": "7", "name": "A"},))
+    )
     assert (await give(api, channel, dag_id, "gate", user="bob")).status_code == 403
     given = {"from": "7", "to": "bob", "until": "2999-01-01T00:00:00Z"}
     assert (await api.call("POST", "/handoff/v1/delegations", json=given, user="bob")).status_code == 403
@@ -572,7 +576,7 @@ async def test_clear_after_validation_is_detected(api, dag_id, monkeypatch):
     )
     response = await api.patch(dag_id, "gate", ["Approve"])
     assert response.status_code == 409
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 async def test_comment_is_stored_and_audited(api, dag_id):
@@ -580,12 +584,12 @@ async def test_comment_is_stored_and_audited(api, dag_id):
     rows.add_task(dag_id, "run", "gate")
     response = await api.approve(dag_id, "gate", comment="Fine by me.", data={"n": 4})
     assert response.status_code == 200
-    assert rows.stored(dag_id, "run", "gate")[1].params_input == {"n": 4, "comment": "Fine by me."}
+    assert rows.read_task(dag_id, "run", "gate")[1].params_input == {"n": 4, "comment": "Fine by me."}
     audit = await api.call("GET", f"/handoff/v1/audit?dag_id={dag_id}")
     (entry,) = audit.json()["entries"]
     assert entry["comment"] == "Fine by me."
     assert (entry["who"], entry["channel"], entry["params_input"]) == ("admin", "approve", {"n": 4})
-    assert entry["digest"] == rows.question().digest
+    assert entry["digest"] == rows.build_question().digest
     assert entry["door"] == entry["channel"], "the key of 0.1 stays readable"
     twice = await api.approve(dag_id, "gate", comment="a", data={"comment": "b"})
     assert twice.status_code == 400
@@ -624,7 +628,7 @@ async def test_a_body_above_the_cap_is_413(api, dag_id):
 async def test_form_size_limit_ignores_escaping(api, dag_id, channel):
     """Escapes triple the size of non-ASCII text."""
     note = FormField("note", {"type": "string"})
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(form={"note": note}))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(form={"note": note}))
     text, comment = "ж" * 32_000, "😀" * 4_000
     paths = {
         "airflow": f"/api/v2/dags/{dag_id}/dagRuns/run/taskInstances/gate/-1/hitlDetails",
@@ -647,7 +651,7 @@ async def test_other_operators_are_unaffected(api, dag_id):
     rows.add_task(dag_id, "run", "gate", ours=False, age=0.0)
     response = await api.patch(dag_id, "gate", ["Approve"], {"n": 4})
     assert response.status_code == 200
-    assert rows.stored(dag_id, "run", "gate")[1].params_input == {"n": 4}
+    assert rows.read_task(dag_id, "run", "gate")[1].params_input == {"n": 4}
 
 
 @pytest.mark.parametrize(
@@ -662,7 +666,7 @@ async def test_path_variants_do_not_bypass_validation(api, dag_id, end):
     response = await api.call("PATCH", path, json=answer)
     unknown = HAS_REGIONS and end.endswith("%0A")
     assert response.status_code == (404 if unknown else 400), response.text
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 @pytest.mark.parametrize("index", ["999999999999999999999", "-2147483649", "1e30", "nan", "inf"])
@@ -685,7 +689,7 @@ async def test_newer_state_version_returns_503(api, dag_id):
         assert "upgrade Handoff" in refused.json()["detail"]
         for user, status in ((None, 401), ("viewer", 403)):
             assert (await give(api, channel, dag_id, "gate", user=user)).status_code == status, "not told"
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
     page = await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}")
     assert page.json()["hitl_details"][0]["handoff"] is None, "the list shows what it can"
     assert (await api.call("GET", f"/handoff/v1/dags/{dag_id}/runs/run")).status_code == 200
@@ -710,7 +714,7 @@ async def test_an_answer_waits_for_a_scheduler_that_lags(api, dag_id, channel):
     pending = asyncio.create_task(give(api, channel, dag_id, "gate"))
     await asyncio.sleep(0.7)
     assert not pending.done()
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
     with create_session() as session:
         session.execute(update(Job.__table__).where(Job.id == job).values(latest_heartbeat=rows.utcnow()))
     assert (await pending).status_code == 200

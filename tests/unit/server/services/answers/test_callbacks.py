@@ -86,7 +86,7 @@ async def post(api: Api, dag_id: str, body: Any, **rest: Any) -> httpx.Response:
 
 def state_of(dag_id: str) -> Any:
     """Return everything that a post could change."""
-    state, detail = rows.stored(dag_id, "run", "paid")
+    state, detail = rows.read_task(dag_id, "run", "paid")
     record = records.read_request(dag_id, "run", "paid", -1)
     return state, detail.responded_at, detail.body, record and record.next_kwargs
 
@@ -100,7 +100,7 @@ async def test_a_signed_success_ends_the_wait(api: Api, dag_id: str) -> None:
         "dag_id": dag_id, "run_id": "run", "task_id": "paid", "map_index": -1, "callback_key": "paid",
         "status": "success", "held": False, "received_at": None,
     }  # fmt: skip
-    state, detail = rows.stored(dag_id, "run", "paid")
+    state, detail = rows.read_task(dag_id, "run", "paid")
     assert detail.responded_by == {"id": callback.CALLBACK_RESPONDENT.id, "name": "callback"}
     assert detail.params_input == {"status": "success", "payload": {"id": 7}}
     assert state == ("scheduled" if HAS_AWAITING_INPUT else "deferred")
@@ -113,7 +113,9 @@ async def test_audit_snapshots_omit_sender_text(api: Api, dag_id: str) -> None:
     """Progress messages and fatal payloads appear in the request body, but not in its snapshot."""
     wait_for_callback(dag_id)
     assert (await post(api, dag_id, {"status": "progress", "message": "private"})).status_code == 200
-    rows.add_task(dag_id, "run", "fatal", asked=rows.question(body=f"{callback.FATAL_PREFIX}\n\nprivate"))
+    rows.add_task(
+        dag_id, "run", "fatal", asked=rows.build_question(body=f"{callback.FATAL_PREFIX}\n\nprivate")
+    )
     for task_id in ("paid", "fatal"):
         record = records.read_request(dag_id, "run", task_id, -1)
         assert "private" in record.row.body
@@ -323,7 +325,7 @@ async def test_early_callback_races_with_suspension(
     assert (response.status_code, response.json()["held"]) == (200, False), response.text
     entries = audit_log.read_entries((keys.Event.CALLBACK,), dag_ids=[dag_id], limit=10)
     assert [entry.map_index for entry in entries] == [1, -1]
-    assert rows.stored(dag_id, "run", "paid")[1].responded_at is not None
+    assert rows.read_task(dag_id, "run", "paid")[1].responded_at is not None
     assert (await post(api, dag_id, GOOD, once="same")).json() == response.json()
 
 
@@ -332,7 +334,7 @@ async def test_human_request_accepts_no_callback(api: Api, dag_id: str) -> None:
     rows.add_task(dag_id, "run", "gate")
     response = await post(api, dag_id, GOOD, key="gate")
     assert response.status_code == 404
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 async def test_new_callback_replaces_fatal_one_after_clear(api: Api, dag_id: str) -> None:
@@ -361,7 +363,7 @@ async def test_callback_macros(api: Api, dag_id: str) -> None:
     path = address.removeprefix(f"http://airflow.example{ROOT_PATH}")
     response = await api.call("POST", path, content=raw, headers=signed, user=None)
     assert response.status_code == 200, response.text
-    assert rows.stored(dag_id, "run", "paid")[1].params_input["payload"] == {"id": 7}
+    assert rows.read_task(dag_id, "run", "paid")[1].params_input["payload"] == {"id": 7}
 
 
 async def test_a_wrong_signature_costs_the_database_nothing(api: Api, dag_id: str) -> None:

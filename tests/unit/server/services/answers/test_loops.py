@@ -86,12 +86,12 @@ async def test_each_iteration_has_its_own_page(api, dag_id):
 async def test_answer_to_earlier_request_is_not_accepted(api, dag_id):
     """Another user's vote does not make a page outdated."""
     rows.add_task(dag_id, "run", "gate", policy=Rules(required_approvals=2), row_age=0)
-    asked_at = rows.stored(dag_id, "run", "gate")[1].created_at
+    asked_at = rows.read_task(dag_id, "run", "gate")[1].created_at
     earlier = {"request_created_at": (asked_at - timedelta(hours=2)).isoformat()}
     read = {"request_created_at": asked_at.isoformat()}
     assert (await api.patch(dag_id, "gate", ["Approve"], user="alice", more=earlier)).status_code == 409
     assert (await api.patch(dag_id, "gate", ["Approve"], user="alice", more=read)).status_code == 200
-    rows.count(dag_id, "run", "gate")
+    rows.count_vote(dag_id, "run", "gate")
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob", more=earlier)).status_code == 409
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob", more=read)).status_code == 200
 

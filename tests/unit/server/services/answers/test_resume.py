@@ -44,4 +44,4 @@ def test_answer_resumes_a_deferred_task_only_if_that_is_safe(
     results = [answers.store_answers([answer], RESUMABLE_TRIGGERS)[0] for _ in range(2)]
     monkeypatch.undo()
     assert [isinstance(result, answers.Conflict) for result in results] == [False, True]
-    assert rows.stored(dag_id, "run", "gate")[0] == state
+    assert rows.read_task(dag_id, "run", "gate")[0] == state

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from dev import rows
-from dev.harness import supervised
+from dev.harness import mock_supervisor
 from tests.rules import play
 
 from airflow_handoff._store.records import TaskKey
@@ -25,7 +25,7 @@ SERVICE = AnswerService(timedelta())
 @pytest.mark.parametrize("case", [one for one in play.cases() if "then" in one.values[0]])
 async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any]) -> None:
     """Invalid answers get an error and leave the request open. All others get 200."""
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         state = play.suspended_with(play.start(driver, case, play.operator(case)))
     for number, turn in enumerate(play.turns(case, state)):
         if turn.answer is None or turn.answer.respondent is None:

@@ -17,7 +17,7 @@ from airflow.models import Log
 from airflow.sdk import DAG
 from airflow.utils.session import create_session
 from dev import rows
-from dev.harness import supervised
+from dev.harness import mock_supervisor
 from sqlalchemy import delete
 from starlette.applications import Starlette
 from starlette.routing import Mount
@@ -43,7 +43,7 @@ ALICE, BOB, ADMIN = (Respondent(id=name, name=name) for name in ("alice", "bob",
 def ask(dag_id: str, *people: Respondent, form: Any = None, **rules: Any) -> None:
     """A gate that waits under these rules."""
     policy = Rules(first=people, **rules)
-    asked = rows.question(assigned_users=policy.everyone, **({} if form is None else {"form": form}))
+    asked = rows.build_question(assigned_users=policy.everyone, **({} if form is None else {"form": form}))
     rows.add_task(dag_id, "run", "gate", policy=policy, asked=asked)
 
 
@@ -65,7 +65,7 @@ async def test_duplicate_vote_error(api, dag_id):
     taken = await api.approve(dag_id, "gate", user="alice", comment="fine")
     assert taken.status_code == 200, taken.text
     assert taken.json()["progress"] == "1 of 2: alice approved. Needs one more."
-    rows.count(dag_id, "run", "gate")
+    rows.count_vote(dag_id, "run", "gate")
     for response in (
         await api.approve(dag_id, "gate", user="alice"),
         await api.patch(dag_id, "gate", ["Approve"], user="alice"),
@@ -99,7 +99,7 @@ async def test_a_page_shows_a_vote_that_is_being_counted(api, dag_id):
     address = f"/handoff/answer?dag_id={dag_id}&run_id=run&task_id=gate"
     for counted in (False, True):
         if counted:
-            rows.count(dag_id, "run", "gate")
+            rows.count_vote(dag_id, "run", "gate")
         voter = (await api.call("GET", address, user="alice", cookie=True)).text
         other = (await api.call("GET", address, user="bob", cookie=True)).text
         for page in (voter, other):
@@ -174,7 +174,7 @@ async def test_vote_that_arrives_before_suspension_waits_for_other_votes(api, da
             await count()
 
     async def count():
-        rows.count(dag_id, "run", "gate")
+        rows.count_vote(dag_id, "run", "gate")
 
     at_each_poll(monkeypatch, vote, count)
     response = await api.approve(dag_id, "gate", user="bob")
@@ -190,7 +190,7 @@ async def test_vote_that_loses_a_race_does_not_approve_a_correction(api, dag_id,
         monkeypatch.setattr(answer.AnswerService, "_write_answer", write)
         assert (await api.patch(dag_id, "gate", ["Approve"], {"n": 7}, user="alice")).status_code == 200
         kwargs = records.read_request(dag_id, "run", "gate", -1).next_kwargs
-        rows.count(dag_id, "run", "gate")
+        rows.count_vote(dag_id, "run", "gate")
         at_each_poll(monkeypatch, before_suspension(dag_id, kwargs))
         return await write(*arguments)
 
@@ -219,7 +219,7 @@ async def test_vote_is_not_stored_if_an_earlier_one_took_a_ticket_after_its_vali
 
     monkeypatch.setattr(answer.AnswerService, "_write_answer", before_a_ticket)
     assert (await api.approve(dag_id, "gate", user="bob")).status_code == 425
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 @pytest.mark.parametrize(
@@ -251,7 +251,7 @@ async def test_corrected_request_is_not_reported_as_answered(api, dag_id, monkey
     assert (await api.patch(dag_id, "gate", ["Approve"], {"n": 7}, user="alice")).status_code == 200
 
     async def next_vote():
-        rows.count(dag_id, "run", "gate")
+        rows.count_vote(dag_id, "run", "gate")
         forget_tickets()
         assert (await api.approve(dag_id, "gate", user="admin")).status_code == 200
 
@@ -294,7 +294,7 @@ async def test_escalation_assignee_must_wait(api, dag_id):
     assert early.status_code == 403
     assert "may answer in about " in early.json()["detail"]
     rows.add_task(
-        dag_id, "run", "due", age=3700.0, asked=rows.question(assigned_users=(ALICE, BOB)),
+        dag_id, "run", "due", age=3700.0, asked=rows.build_question(assigned_users=(ALICE, BOB)),
         policy=Rules(first=(ALICE,), levels=(Level(after=timedelta(hours=1), people=(BOB,)),)),
     )  # fmt: skip
     assert (await api.approve(dag_id, "due", user="bob")).status_code == 200
@@ -316,7 +316,7 @@ async def test_a_second_vote_waits_until_the_first_is_counted(api, dag_id):
     second = asyncio.create_task(api.approve(dag_id, "gate", user="bob"))
     await asyncio.sleep(1)
     assert not second.done()
-    rows.count(dag_id, "run", "gate")
+    rows.count_vote(dag_id, "run", "gate")
     assert (await second).status_code == 200
     lines = audit_log.read_entries(("handoff_answer",), dag_ids=[dag_id], limit=10)
     assert [json.loads(line.extra)["respondent"]["name"] for line in lines] == ["alice", "bob"]
@@ -329,9 +329,9 @@ async def test_concurrent_votes_both_count(api, dag_id):
     done, _ = await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
     first = next(iter(done)).result()
     assert first.status_code == 200, first.text
-    rows.count(dag_id, "run", "gate")
+    rows.count_vote(dag_id, "run", "gate")
     assert [response.status_code for response in await asyncio.gather(*both)] == [200, 200]
-    _, detail = rows.stored(dag_id, "run", "gate")
+    _, detail = rows.read_task(dag_id, "run", "gate")
     assert detail.responded_by["name"] in ("alice", "bob")
 
 
@@ -351,7 +351,7 @@ async def test_votes_can_be_read_back_from_the_audit_log(api, dag_id):
     (vote,) = returned(dag_id)
     assert (vote["respondent"], vote["chosen_options"]) == ({"id": "alice", "name": "alice"}, ["Approve"])
     assert (vote["comment"], vote["channel"], vote["level"]) == ("fine", "approve", 0)
-    assert vote["digest"] == rows.question(assigned_users=(ALICE, BOB)).digest
+    assert vote["digest"] == rows.build_question(assigned_users=(ALICE, BOB)).digest
     assert returned(dag_id, after_try=1) == []
 
 
@@ -360,10 +360,10 @@ async def test_unprocessed_answer_is_recovered(api, dag_id):
     ask(dag_id, ALICE, BOB, required_approvals=2)
     await api.approve(dag_id, "gate", user="alice", comment="fine")
     (answer,) = returned(dag_id)
-    _, detail = rows.stored(dag_id, "run", "gate")
+    _, detail = rows.read_task(dag_id, "run", "gate")
     assert (answer["stands"], answer["comment"]) == (True, "fine")
     assert answer["params_input"] == {k: v for k, v in detail.params_input.items() if k != "comment"}
-    rows.count(dag_id, "run", "gate")
+    rows.count_vote(dag_id, "run", "gate")
     (answer,) = returned(dag_id)
     assert "stands" not in answer
 
@@ -372,13 +372,13 @@ async def test_restarted_task_uses_recovered_answer(api, dag_id):
     """This runs from Airflow's endpoint to the operator's result."""
     with DAG("d"):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a", "b"], params={"n": 3}, comment=True)
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         suspended = driver.start(gate).handoff
     rows.add_task(dag_id, "run", "gate", asked=Question.model_validate(suspended["question"]), kind="hitl")
     taken = await api.patch(dag_id, "gate", ["b"], {"n": 4, "comment": "fine"}, user="alice")
     assert taken.status_code == 200, taken.text
     found = returned(dag_id)
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         driver.rescheduled = 1
         driver.supervisor.xcoms["gate", -1, "handoff_votes_after_try_0"] = found
         done = driver.start(gate)
@@ -406,7 +406,7 @@ async def test_recovery_limit_is_per_map_index(api, dag_id, monkeypatch):
     """Votes on other instances do not count toward it."""
     monkeypatch.setattr(recovery, "MAX_ENTRIES", 1)
     for index in (0, 1):
-        rows.add_task(dag_id, "run", "gate", map_index=index, asked=rows.question(), policy=Rules())
+        rows.add_task(dag_id, "run", "gate", map_index=index, asked=rows.build_question(), policy=Rules())
         taken = await api.patch(dag_id, "gate", ["Approve"], map_index=index)
         assert taken.status_code == 200, taken.text
     assert [len(returned(dag_id, index)) for index in (0, 1)] == [1, 1]
@@ -472,14 +472,14 @@ async def test_recovery_requires_missing_xcom(monkeypatch, status, found, expect
 async def test_new_resolver_member_can_answer(api, dag_id, grown, locks_in_turn):
     """The answer waits while the task resolves again, at most once a minute."""
     rules, then = Rules(first=(ALICE,)), rows.utcnow() - timedelta(minutes=5)
-    asked = rows.question(assigned_users=rules.everyone)
+    asked = rows.build_question(assigned_users=rules.everyone)
     rows.add_task(dag_id, "run", "gate", policy=rules, asked=asked, people_at=then)
     answering = asyncio.create_task(api.approve(dag_id, "gate", user="bob"))
     if not HAS_AWAITING_INPUT:
         # There the task waits for a trigger, which on SQLite must not be overtaken.
         assert (await answering).status_code == 403
         return
-    while rows.stored(dag_id, "run", "gate")[0] != "scheduled":
+    while rows.read_task(dag_id, "run", "gate")[0] != "scheduled":
         assert not answering.done(), answering.result().text
         await asyncio.sleep(0.05)
     assert locks_in_turn == [True]
@@ -501,7 +501,7 @@ async def test_new_resolver_member_can_answer(api, dag_id, grown, locks_in_turn)
     assert response.status_code == (200 if grown else 403), response.text
     if not grown:
         assert (await api.approve(dag_id, "gate", user="bob")).status_code == 403
-        assert rows.stored(dag_id, "run", "gate")[0] == rows.SUSPENDED
+        assert rows.read_task(dag_id, "run", "gate")[0] == rows.SUSPENDED
 
 
 async def test_unnecessary_resolver_calls_are_skipped(api, dag_id):
@@ -516,7 +516,7 @@ async def test_unnecessary_resolver_calls_are_skipped(api, dag_id):
     }
     for name, (rules, known) in cases.items():
         policy = Rules(first=(ALICE,), **rules)
-        asked = rows.question(assigned_users=policy.everyone)
+        asked = rows.build_question(assigned_users=policy.everyone)
         rows.add_task(dag_id, "run", name, policy=policy, asked=asked, **known)
         assert (await api.approve(dag_id, name, user="bob")).status_code == 403, name
-        assert rows.stored(dag_id, "run", name)[0] == rows.SUSPENDED, name
+        assert rows.read_task(dag_id, "run", name)[0] == rows.SUSPENDED, name

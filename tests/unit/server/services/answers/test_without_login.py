@@ -46,7 +46,7 @@ async def test_signed_user_answers_once(api: Api, dag_id: str) -> None:
     ti_id = rows.add_task(dag_id, "run", "ask")
     taken = await answer(dag_id, ti_id=ti_id)
     assert taken.response["chosen_options"] == ["Approve"]
-    state, row = rows.stored(dag_id, "run", "ask")
+    state, row = rows.read_task(dag_id, "run", "ask")
     assert row is not None
     assert (row.chosen_options, row.params_input) == (["Approve"], {"n": 4})
     assert row.responded_by == {"id": "7", "name": "mona"}
@@ -77,7 +77,7 @@ async def test_one_of_fifty_concurrent_answers_wins(api: Api, dag_id: str) -> No
 @pytest.mark.asyncio
 async def test_signed_user_must_be_assigned(api: Api, dag_id: str) -> None:
     """They match by ID or name."""
-    asked = rows.question(assigned_users=(Respondent(id="7", name="mona"),))
+    asked = rows.build_question(assigned_users=(Respondent(id="7", name="mona"),))
     rows.add_task(dag_id, "run", "ask", asked=asked)
     with pytest.raises(ApiError) as refused:
         await answer(dag_id, person=Respondent(id="8", name="otto"))
@@ -93,7 +93,7 @@ async def test_another_question_is_not_answered(api: Api, dag_id: str, wrong: di
     with pytest.raises(ApiError) as refused:
         await answer(dag_id, **wrong)
     assert refused.value.status == 409
-    assert rows.stored(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]
+    assert rows.read_task(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]
 
 
 @pytest.mark.asyncio
@@ -114,7 +114,7 @@ async def test_change_after_validation_is_detected(
 
     rows.add_task(dag_id, "run", "ask")
     changes = [
-        lambda: rows.ask_again(dag_id, "run", "ask", rows.question("Another?")),
+        lambda: rows.ask_again(dag_id, "run", "ask", rows.build_question("Another?")),
         lambda: rows.change_task(dag_id, "run", "ask", state="failed"),
         lambda: rows.clear_task(dag_id, "run", "ask"),
     ]
@@ -123,8 +123,8 @@ async def test_change_after_validation_is_detected(
         with pytest.raises(ApiError) as refused:
             await answer(dag_id)
         assert refused.value.status == 409
-        assert rows.stored(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]
-        rows.ask_again(dag_id, "run", "ask", rows.question())
+        assert rows.read_task(dag_id, "run", "ask")[1].responded_at is None  # type: ignore[union-attr]
+        rows.ask_again(dag_id, "run", "ask", rows.build_question())
     assert not audited(dag_id)
     monkeypatch.setattr(answers, "store_answers", written)
     assert (await answer(dag_id)).response["chosen_options"] == ["Approve"]

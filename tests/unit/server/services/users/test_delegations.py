@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from airflow.sdk import DAG
 from dev import rows
-from dev.harness import supervised
+from dev.harness import mock_supervisor
 
 from airflow_handoff._airflow.assignees import find_abandoned_requests
 from airflow_handoff._store import audit_log, records, variables
@@ -34,12 +34,12 @@ async def delegate(api: Any, user: str, **body: Any) -> Any:
 
 async def test_delegation_applies_to_pending_requests(api, dag_id):
     """It works on Airflow's endpoint, and the audit log names the delegator."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(ALICE,)))
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob")).status_code == 403
     made = await delegate(api, "alice", to="bob")
     assert made.status_code == 200, made.text
     assert made.json()["open_requests"] == 1
-    _, detail = rows.stored(dag_id, "run", "gate")
+    _, detail = rows.read_task(dag_id, "run", "gate")
     assert [person["id"] for person in detail.assignees] == ["alice", "bob"]
     listed = await api.call("GET", "/handoff/v1/delegations", user="viewer")
     (one,) = listed.json()["delegations"]
@@ -54,7 +54,7 @@ async def test_delegation_applies_to_pending_requests(api, dag_id):
 
 async def test_a_delegation_ends(api, dag_id):
     """After that, bob can no longer answer."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(ALICE,)))
     await delegate(api, "alice", to="bob")
     ended = await api.call("POST", "/handoff/v1/delegations/end", user="alice", json={"to": "bob"})
     assert (ended.status_code, ended.json()["open_requests"]) == (200, 1)
@@ -66,7 +66,7 @@ async def test_a_delegation_ends(api, dag_id):
 async def test_delegation_expires(api, dag_id):
     """It expires even though the stored request still names the delegate."""
     over = Delegation(delegator="alice", receiver="bob", until=rows.utcnow() - timedelta(seconds=1))
-    asked = rows.question(assigned_users=(ALICE,))
+    asked = rows.build_question(assigned_users=(ALICE,))
     for task_id, policy in (("plain", None), ("ruled", Rules(first=(ALICE,)))):
         rows.add_task(
             *(dag_id, "run", task_id),
@@ -106,7 +106,7 @@ async def test_invalid_delegations(api, dag_id, user, body, status, words):
 
 async def test_an_admin_delegates_for_others(api, dag_id):
     """This requires permission to edit Variables. A repeated delegation replaces the first."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(ALICE,)))
     for _ in range(2):
         assert (await delegate(api, "admin", **{"from": "alice", "to": "bob"})).status_code == 200
     assert len(json.loads(variables.read_from_database(VARIABLE))) == 1
@@ -139,7 +139,7 @@ async def hand_over(api: Any, dag_id: str, user: str, **body: Any) -> Any:
 async def test_reassign_one_request(api, dag_id):
     """Only an assignee can do so, and other requests are unaffected."""
     for task_id in ("gate", "other"):
-        rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)))
+        rows.add_task(dag_id, "run", task_id, asked=rows.build_question(assigned_users=(ALICE,)))
     for user, body, status, words in (
         ("bob", {"to": "bob"}, 403, "(alice)"),
         ("alice", {"to": "bbo"}, 400, "Unknown user bbo"),
@@ -167,14 +167,14 @@ async def test_reassign_one_request(api, dag_id):
 
 async def test_reassignment_persists(api, dag_id):
     """It survives a retry or a clear."""
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(ALICE,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(ALICE,)))
     for user, to in (("alice", "admin"), ("alice", "bob")):
         assert (await hand_over(api, dag_id, user, to=to)).status_code == 200
     rows.clear_with_history(dag_id)
     record = records.read_request(dag_id, "run", "gate", -1)
     with DAG("d"):
         gate = HITLOperator(task_id="gate", subject="Go?", options=["a"], assigned_users=[ALICE.model_dump()])
-    with supervised() as driver:
+    with mock_supervisor() as driver:
         driver.try_number = 2
         driver.supervisor.xcoms["gate", -1, REASSIGNED] = recovery.read_reassignments(record)
         driver.start(gate)
@@ -184,9 +184,11 @@ async def test_reassignment_persists(api, dag_id):
 async def test_delegates_are_notified(api, dag_id):
     """A task with notifiers also notifies the new delegate."""
     for task_id, notified in (("gate", {"alice": "digest"}), ("silent", {})):
-        rows.add_task(dag_id, "run", task_id, asked=rows.question(assigned_users=(ALICE,)), notified=notified)
+        rows.add_task(
+            dag_id, "run", task_id, asked=rows.build_question(assigned_users=(ALICE,)), notified=notified
+        )
     assert (await delegate(api, "alice", to="bob")).json()["open_requests"] == 2
-    woken = {name: rows.stored(dag_id, "run", name)[0] != rows.SUSPENDED for name in ("gate", "silent")}
+    woken = {name: rows.read_task(dag_id, "run", name)[0] != rows.SUSPENDED for name in ("gate", "silent")}
     assert woken == {"gate": HAS_AWAITING_INPUT, "silent": False}
 
 
@@ -194,8 +196,8 @@ async def test_an_op_can_reassign_an_abandoned_request(api, dag_id):
     """Pages, metrics and the doctor report abandoned requests, and an Op can reassign them."""
 
     carol = Respondent.from_value("carol")
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(carol,)))
-    rows.add_task(dag_id, "run", "fine", asked=rows.question(assigned_users=(carol, ALICE)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(carol,)))
+    rows.add_task(dag_id, "run", "fine", asked=rows.build_question(assigned_users=(carol, ALICE)))
     assert [key.dag_id for key in find_abandoned_requests()].count(dag_id) == 1
     rows.add_task(dag_id, "run", "untold", undelivered=Undelivered(reasons=("no connection",), nobody=True))
     health = (await api.call("GET", "/handoff/v1/health")).json()["findings"]
@@ -224,7 +226,7 @@ async def test_delegation_does_not_wait_for_a_long_running_task(api, dag_id):
     """Otherwise one stuck task would delay every delegation of its assignees."""
     from airflow_handoff.server.services.users import delegations
 
-    rows.add_task(dag_id, "run", "gate", state="running", asked=rows.question(assigned_users=["admin"]))
+    rows.add_task(dag_id, "run", "gate", state="running", asked=rows.build_question(assigned_users=["admin"]))
     record = records.read_request(dag_id, "run", "gate", -1)
     assert not delegations._is_suspending(record, rows.utcnow())
     rows.change_task(dag_id, "run", "gate", queued_dttm=rows.utcnow())

@@ -56,7 +56,9 @@ async def test_link_must_be_distinguishable_from_the_requester(api, dag_id, requ
     rules = Rules(
         first=[user, "bob"], excluded=[Excluded(person=one, reason="requester") for one in requester]
     )
-    rows.add_task(dag_id, "run", "ask", policy=rules, asked=rows.question(assigned_users=rules.everyone))
+    rows.add_task(
+        dag_id, "run", "ask", policy=rules, asked=rows.build_question(assigned_users=rules.everyone)
+    )
     assert await approve_by_link(dag_id, user) == status
 
 
@@ -72,7 +74,9 @@ async def test_link_and_login_share_one_vote(api, dag_id, monkeypatch, link_firs
         monkeypatch.setattr(manager, "is_authorized_hitl_task", lambda self, **_: True)
     alice = Respondent(id="a.l@example.org", name="alice")
     rules = Rules(required_approvals=2, first=[alice, "bob"])
-    rows.add_task(dag_id, "run", "ask", policy=rules, asked=rows.question(assigned_users=rules.everyone))
+    rows.add_task(
+        dag_id, "run", "ask", policy=rules, asked=rows.build_question(assigned_users=rules.everyone)
+    )
 
     async def approve(by_link):
         return (
@@ -82,7 +86,7 @@ async def test_link_and_login_share_one_vote(api, dag_id, monkeypatch, link_firs
         )
 
     assert await approve(link_first) == 200
-    rows.count(dag_id, "run", "ask")
+    rows.count_vote(dag_id, "run", "ask")
     assert await approve(not link_first) == 409
 
 
@@ -92,7 +96,7 @@ def test_expired_delegate_is_denied_in_the_task():
     state = RequestState(
         approval_key="ask",
         kind="approval",
-        question=rows.question(assigned_users=["ada"]),
+        question=rows.build_question(assigned_users=["ada"]),
         delegations=[Delegation(delegator="ada", receiver="dan", until=now)],
         row_people=["ada", "dan"],
     )

@@ -39,12 +39,12 @@ def manager(monkeypatch):
 async def test_anyone_can_answer_if_all_users_are_admins(api, dag_id, channel, monkeypatch):
     """With ``simple_auth_manager_all_admins``, unassigned users can answer."""
     monkeypatch.setenv("AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_ALL_ADMINS", "True")
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(BOB,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(BOB,)))
     page = (await api.call("GET", f"/handoff/v1/requests?dag_id={dag_id}", user="alice")).json()
     assert page["hitl_details"][0]["handoff"]["mine"] is True
     response = await give(api, channel, dag_id, "gate", user="alice")
     assert response.status_code == 200, response.text
-    detail = rows.stored(dag_id, "run", "gate")[1]
+    detail = rows.read_task(dag_id, "run", "gate")[1]
     assert detail.responded_by["id"] == "alice"
     assert detail.assignees == [BOB.model_dump()], "what is stored stays as it was asked"
 
@@ -59,7 +59,7 @@ async def test_an_auth_manager_can_treat_ids_as_groups(api, dag_id, channel, man
 
     manager(decide)
     finance = {"id": "finance", "name": "The finance team"}
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(finance,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(finance,)))
     assert (await give(api, channel, dag_id, "gate", user="bob")).status_code == 403
     assert (await give(api, channel, dag_id, "gate", user="alice")).status_code == 200
 
@@ -68,7 +68,7 @@ async def test_an_auth_manager_can_treat_ids_as_groups(api, dag_id, channel, man
 async def test_auth_manager_can_deny_assignee(api, dag_id, channel, manager):
     """Being assigned does not override it."""
     manager(lambda *, assigned_users, user: user.get_id() == "alice" and "bob" in assigned_users)
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(assigned_users=(BOB,)))
+    rows.add_task(dag_id, "run", "gate", asked=rows.build_question(assigned_users=(BOB,)))
     assert (await give(api, channel, dag_id, "gate", user="bob")).status_code == 403
     assert (await give(api, channel, dag_id, "gate", user="alice")).status_code == 200
 
@@ -107,7 +107,7 @@ async def test_auth_manager_receives_native_user_id(api, person, found):
 async def test_the_decision_of_the_auth_manager_reaches_the_task(api, dag_id, channel, manager):
     """The decision is passed to the task without changing its suspension time."""
     manager(lambda *, assigned_users, user: user.get_id() == "alice" and "bob" in assigned_users)
-    asked = rows.question(assigned_users=(BOB,))
+    asked = rows.build_question(assigned_users=(BOB,))
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
     suspended = records.read_request(dag_id, "run", "gate", -1)
     assert (await give(api, channel, dag_id, "gate", user="alice")).status_code == 200
@@ -123,7 +123,7 @@ async def test_the_decision_of_the_auth_manager_reaches_the_task(api, dag_id, ch
 async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, manager, monkeypatch):
     """Nothing is written if the assignees have changed."""
     manager(lambda *, assigned_users, user: "bob" in assigned_users)
-    asked = rows.question(assigned_users=(BOB,))
+    asked = rows.build_question(assigned_users=(BOB,))
     rows.add_task(dag_id, "run", "gate", asked=asked, row_people=({"id": "carol", "name": "Carol"},))
     from airflow_handoff._store import answers
 
@@ -139,7 +139,7 @@ async def test_a_question_that_changes_meanwhile_is_not_answered(api, dag_id, ma
         lambda dag, version: {"gate": "gate"},
     )
     assert (await api.approve(dag_id, "gate", user="alice")).status_code == 409
-    assert rows.stored(dag_id, "run", "gate")[1].responded_at is None
+    assert rows.read_task(dag_id, "run", "gate")[1].responded_at is None
 
 
 async def test_requester_is_matched_by_full_name(api, dag_id, monkeypatch):
@@ -153,7 +153,9 @@ async def test_requester_is_matched_by_full_name(api, dag_id, monkeypatch):
     starter = Excluded(
         person=Respondent.from_value("Alice Example"), reason="Alice Example has triggered this run."
     )
-    rows.add_task(dag_id, "run", "gate", asked=rows.question(form={}), policy=Rules(excluded=(starter,)))
+    rows.add_task(
+        dag_id, "run", "gate", asked=rows.build_question(form={}), policy=Rules(excluded=(starter,))
+    )
     refused = await api.patch(dag_id, "gate", ["Approve"], user="alice")
     assert (refused.status_code, refused.json()["detail"]) == (403, starter.reason)
     assert (await api.patch(dag_id, "gate", ["Approve"], user="bob")).status_code == 200
