@@ -15,6 +15,8 @@ from tests.system.conftest import Run
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql")]
 RACES = 30
+#: Airflow 3.3 and earlier fail a task that a timer wakes before its exit is reported, which load can delay.
+REMINDER_SECONDS = 30
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +45,9 @@ def assert_nothing_is_paid(run, count):
 def race_with_workers(stack):
     """Reject each request as soon as the scheduler has queued its task for a reminder."""
     resize_pool(stack, 2)
-    run = Run(stack, "reminded", stack.trigger("reminded", conf={"count": RACES, "remind_every": 1}))
+    run = Run(
+        stack, "reminded", stack.trigger("reminded", conf={"count": RACES, "remind_every": REMINDER_SECONDS})
+    )
     responses = {}
     opened = set()
 
@@ -65,7 +69,7 @@ def race_with_workers(stack):
 @pytest.mark.parametrize("obstacle", ["pause", "full pool"])
 def test_rejection_counts_while_the_task_cannot_start(local_stack, obstacle):
     """A reminder has woken the task."""
-    run = Run(local_stack, "reminded", open_requests(local_stack, "reminded", 1, remind_every=10))
+    run = Run(local_stack, "reminded", open_requests(local_stack, "reminded", 1, REMINDER_SECONDS))
     if obstacle == "pause":
         set_paused(local_stack, True)
     else:
