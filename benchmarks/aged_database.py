@@ -9,19 +9,19 @@ DAGS, TASKS, LOG_ROWS = 100, 10, 40
 RUN = {"dag_id": "n.dag_id", "run_id": "n.run_id"}
 
 
-def clone(db: Connection, table: str, source: str, **changes: str) -> None:
+def copy_rows(db: Connection, table: str, source: str, **changes: str) -> None:
     """Insert a copy of each row ``t`` that *source* selects, replacing columns with SQL expressions."""
     columns = list(db.execute(text(f"SELECT * FROM {table} LIMIT 0")).keys())
     values = ", ".join(changes.get(name, f't."{name}"') for name in columns)
     db.execute(text(f"INSERT INTO {table} SELECT {values} FROM {table} t, {source}"))
 
 
-def backdated(*columns: str) -> dict[str, str]:
+def backdate_columns(*columns: str) -> dict[str, str]:
     """Shift timestamps to the age of the copy, preserving their order."""
     return {name: f't."{name}" - n.age' for name in columns}
 
 
-def multiply(url: str, kind: str, numbers: range, days: int) -> None:
+def add_runs(url: str, kind: str, numbers: range, days: int) -> None:
     """Add one run per number, spread over *days*, cycling through the runs of the Dag ``scale``.
 
     :param kind: The run ID prefix of the originals: ``answered`` or ``pending``.
@@ -44,24 +44,24 @@ def multiply(url: str, kind: str, numbers: range, days: int) -> None:
         _add_requests(db, other_rows=LOG_ROWS if kind == "answered" else 0)
         if kind == "answered":
             others = f"n, generate_series(2, {TASKS}) k WHERE t.id = n.id"
-            clone(db, "task_instance", others, id="gen_random_uuid()", task_id="'step_' || k")
+            copy_rows(db, "task_instance", others, id="gen_random_uuid()", task_id="'step_' || k")
         db.execute(text("VACUUM ANALYZE"))
         db.execute(text("CHECKPOINT"))
     engine.dispose()
 
 
 def _add_requests(db: Connection, other_rows: int) -> None:
-    clone(
+    copy_rows(
         db, "dag", "(SELECT DISTINCT dag_id FROM n) n WHERE t.dag_id = 'scale' ON CONFLICT DO NOTHING", **RUN
     )
-    times = backdated("queued_at", "queued_dttm", "start_date", "end_date", "run_after", "updated_at")
+    times = backdate_columns("queued_at", "queued_dttm", "start_date", "end_date", "run_after", "updated_at")
     runs = "n WHERE t.dag_id = 'scale' AND t.run_id = n.original_run"
-    clone(db, "dag_run", runs, id="nextval('dag_run_id_seq')", **RUN, **times)
-    clone(db, "task_instance", "n WHERE t.id = n.original", id="n.id", **RUN, **times)
-    changes = {"subject": "'Pay invoice ' || i || '?'", **backdated("created_at", "responded_at")}
-    clone(db, "hitl_detail", "n WHERE t.ti_id = n.original", ti_id="n.id", **changes)
+    copy_rows(db, "dag_run", runs, id="nextval('dag_run_id_seq')", **RUN, **times)
+    copy_rows(db, "task_instance", "n WHERE t.id = n.original", id="n.id", **RUN, **times)
+    changes = {"subject": "'Pay invoice ' || i || '?'", **backdate_columns("created_at", "responded_at")}
+    copy_rows(db, "hitl_detail", "n WHERE t.ti_id = n.original", ti_id="n.id", **changes)
     of_task = "n WHERE t.task_instance_id = n.original"
-    clone(db, "xcom_v2", of_task, id="gen_random_uuid()", task_instance_id="n.id")
+    copy_rows(db, "xcom_v2", of_task, id="gen_random_uuid()", task_instance_id="n.id")
     # Each request gets its own body, so that no cache helps.
     # Insert in time order, so that Handoff's entries are scattered through the table as they are in practice.
     log = f"""

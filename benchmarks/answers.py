@@ -34,11 +34,11 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import load_results, save_results  # noqa: E402
 from dev import woken  # noqa: E402
 from dev.stack import NEWEST, Stack  # noqa: E402
 from dev.standalone import Standalone  # noqa: E402
 
-RESULTS = ROOT / "benchmarks" / "results" / "answers.json"
 DAGS = ROOT / "tests" / "system" / "dags"
 #: The maximum latency with a policy, relative to the latency without one.
 POLICY_TARGET = 1.1
@@ -59,7 +59,7 @@ def log(text: str) -> None:
 
 
 @contextmanager
-def airflow(version: str, count: int, executor: str = "LocalExecutor") -> Iterator[Stack]:
+def run_airflow(version: str, count: int, executor: str = "LocalExecutor") -> Iterator[Stack]:
     """Run an Airflow with *count* mapped requests of each kind."""
     os.environ.pop("HANDOFF_TEST_MANY", None)
     env = {"HANDOFF_TEST_MANY": str(count), "AIRFLOW__CORE__MAX_MAP_LENGTH": "2048"}
@@ -70,7 +70,7 @@ def airflow(version: str, count: int, executor: str = "LocalExecutor") -> Iterat
         yield stack
 
 
-def instances(stack: Stack, dag_id: str, run_id: str) -> list[dict[str, Any]]:
+def list_mapped_instances(stack: Stack, dag_id: str, run_id: str) -> list[dict[str, Any]]:
     """Return the mapped task instances of a run."""
     found: list[dict[str, Any]] = []
     while True:
@@ -85,15 +85,15 @@ def open_requests(stack: Stack, dag_id: str, count: int) -> str:
     """Trigger a run and wait until all its requests are pending."""
     run_id = stack.trigger(dag_id)
 
-    def suspended() -> bool:
-        states = [task["state"] for task in instances(stack, dag_id, run_id)]
+    def are_suspended() -> bool:
+        states = [task["state"] for task in list_mapped_instances(stack, dag_id, run_id)]
         return states == [stack.suspended_state] * count
 
-    stack.until(f"{count} suspended", suspended, timeout=900, every=2)
+    stack.until(f"{count} suspended", are_suspended, timeout=900, every=2)
     return run_id
 
 
-def delays(stack: Stack, dag_id: str, run_id: str, count: int) -> list[float]:
+def measure_delays(stack: Stack, dag_id: str, run_id: str, count: int) -> list[float]:
     """Answer sequentially, and return the seconds from each answer to its task's completion."""
     answered: dict[int, datetime] = {}
     for index in range(count):
@@ -106,12 +106,12 @@ def delays(stack: Stack, dag_id: str, run_id: str, count: int) -> list[float]:
     stack.wait_run(dag_id, run_id, timeout=900)
     return [
         (datetime.fromisoformat(task["end_date"]) - answered[task["map_index"]]).total_seconds()
-        for task in instances(stack, dag_id, run_id)
+        for task in list_mapped_instances(stack, dag_id, run_id)
         if task["state"] == "success" and task["map_index"] in answered
     ]
 
 
-def starts(stack: Stack, dag_id: str, run_id: str, count: int) -> list[int]:
+def count_starts(stack: Stack, dag_id: str, run_id: str, count: int) -> list[int]:
     """Return the number of process starts per task, which should be two."""
     logs = (stack.task_log(dag_id, run_id, "choose", map_index=index) for index in range(count))
     return [log.count("DAG bundles loaded") for log in logs]
@@ -126,27 +126,27 @@ def measure_resume(version: str, count: int) -> dict[str, Any]:
         "count": count,
     }
     good = True
-    with airflow(version, count) as stack:
+    with run_airflow(version, count) as stack:
         pids = dict(stack.pids)
         runs = {kind: open_requests(stack, dag_id, count) for kind, dag_id in KINDS.items()}
         time.sleep(14)
         for kind, dag_id in KINDS.items():
-            found = delays(stack, dag_id, runs[kind], count)
+            found = measure_delays(stack, dag_id, runs[kind], count)
             median = statistics.median(found)
             figures = f"median {median:.2f} s, max {max(found):.2f} s"
             log(f"{version} {kind}: {len(found)} of {count} resumed, {figures}")
             seconds = {"median_s": round(median, 3), "max_s": round(max(found), 3)}
             result[kind] = {"resumed": len(found), **seconds}
             if kind == "handoff":
-                twice = [n for n in starts(stack, dag_id, runs[kind], count) if n != 2]
-                alive = stack.pids == pids and not _dead(stack)
+                twice = [n for n in count_starts(stack, dag_id, runs[kind], count) if n != 2]
+                alive = stack.pids == pids and not _has_dead_component(stack)
                 log(f"{version} {kind}: resumed twice or never {len(twice)}, components alive {alive}")
                 result[kind] |= {"resumed_twice": len(twice), "all_components_alive": alive}
                 good = len(found) == count and median < TARGET and not twice and alive
     return {**result, "good": good}
 
 
-def _dead(stack: Stack) -> bool:
+def _has_dead_component(stack: Stack) -> bool:
     log = (stack.home / "triggerer.log").read_text(errors="replace")
     return "Response read out of order" in log
 
@@ -154,11 +154,11 @@ def _dead(stack: Stack) -> bool:
 def measure_settle(version: str, executor: str, count: int) -> dict[str, Any]:
     """Answer each request as soon as it exists, and count the answers that are accepted but lost."""
     result: dict[str, Any] = {"part": "settle", "airflow": version, "executor": executor, "count": count}
-    with airflow(version, count, executor) as stack:
+    with run_airflow(version, count, executor) as stack:
         for kind, dag_id in KINDS.items():
             run_id = stack.trigger(dag_id)
 
-            def one(index: int, dag_id: str = dag_id, run_id: str = run_id) -> int:
+            def answer_instance(index: int, dag_id: str = dag_id, run_id: str = run_id) -> int:
                 while True:
                     status = stack.answer(dag_id, run_id, "choose", "a", map_index=index).status_code
                     if status not in (404, 425):
@@ -166,15 +166,15 @@ def measure_settle(version: str, executor: str, count: int) -> dict[str, Any]:
                     time.sleep(0.03)
 
             with ThreadPoolExecutor(count) as pool:
-                taken = list(pool.map(one, range(count))).count(200)
+                taken = list(pool.map(answer_instance, range(count))).count(200)
 
-            def still(dag_id: str = dag_id, run_id: str = run_id) -> bool:
-                found = {task["state"] for task in instances(stack, dag_id, run_id)}
+            def is_idle(dag_id: str = dag_id, run_id: str = run_id) -> bool:
+                found = {task["state"] for task in list_mapped_instances(stack, dag_id, run_id)}
                 return found <= {"success", "failed", "awaiting_input", "deferred"}
 
             # A standard task that was answered too early can wait forever, so the run might not finish.
-            stack.until("the run to stand still", still, timeout=600)
-            ended = [task["state"] for task in instances(stack, dag_id, run_id)].count("success")
+            stack.until("the run to stand still", is_idle, timeout=600)
+            ended = [task["state"] for task in list_mapped_instances(stack, dag_id, run_id)].count("success")
             result[kind] = {"got_200": taken, "lost": taken - ended}
             log(f"{version} {executor} {kind}: {taken} of {count} got 200, {taken - ended} were lost")
     return {**result, "good": result["handoff"] == {"got_200": count, "lost": 0}}
@@ -194,15 +194,14 @@ def measure_standalone(version: str, count: int) -> dict[str, Any]:
     return {**result, "good": whole.items() <= result["handoff"].items()}
 
 
-def save(results: list[dict[str, Any]]) -> None:
+def update_results(results: list[dict[str, Any]]) -> None:
     """Save results, replacing those with the same part, Airflow version and executor."""
-    kept = json.loads(RESULTS.read_text()) if RESULTS.exists() else []
-    found = {_key(result): result for result in [*kept, *results]}
-    RESULTS.parent.mkdir(parents=True, exist_ok=True)
-    RESULTS.write_text(json.dumps([found[key] for key in sorted(found)], indent=2) + "\n")
+    kept = load_results("answers", default=[])
+    found = {_get_result_key(result): result for result in [*kept, *results]}
+    save_results("answers", [found[key] for key in sorted(found)])
 
 
-def _key(result: dict[str, Any]) -> tuple[str, str, str]:
+def _get_result_key(result: dict[str, Any]) -> tuple[str, str, str]:
     return result["part"], result["airflow"], result["executor"]
 
 
@@ -231,7 +230,7 @@ def measure_policy(version: str, count: int) -> dict[str, Any]:
             stack.wait_run(dag_id, runs[kind], timeout=900)
             seconds[kind] = [
                 (datetime.fromisoformat(task["end_date"]) - answered[kind, task["map_index"]]).total_seconds()
-                for task in instances(stack, dag_id, runs[kind])
+                for task in list_mapped_instances(stack, dag_id, runs[kind])
                 if task["state"] == "success" and (kind, task["map_index"]) in answered
             ]
     medians = {kind: round(statistics.median(found), 3) for kind, found in seconds.items()}
@@ -267,7 +266,7 @@ def answer_batch(stack: Stack, count: int) -> float:
 def measure_batch(version: str, count: int) -> dict[str, Any]:
     """Answer *count* requests at once, three times, then a hundred."""
     dag_id, seconds = KINDS["handoff"], dict[int, list[float]]()
-    with airflow(version, 3 * count + 100) as stack:
+    with run_airflow(version, 3 * count + 100) as stack:
         run_id, left = open_requests(stack, dag_id, 3 * count + 100), 3 * count + 100
         for size in (count, count, count, 100):
             seconds.setdefault(size, []).append(round(answer_batch(stack, size), 3))
@@ -275,7 +274,7 @@ def measure_batch(version: str, count: int) -> dict[str, Any]:
             stack.until(
                 "the answered tasks to end",
                 lambda left=left: (
-                    Counter(task["state"] for task in instances(stack, dag_id, run_id))
+                    Counter(task["state"] for task in list_mapped_instances(stack, dag_id, run_id))
                     == +Counter({"success": 3 * count + 100 - left, stack.suspended_state: left})
                 ),
                 timeout=600,
@@ -398,7 +397,7 @@ def main() -> int:
             for v in asked.versions or [NEWEST_WITH_DELAY]
         ]
     if asked.count is None:  # Save only full runs.
-        save(results)
+        update_results(results)
     good = all(result["good"] for result in results)
     log(json.dumps({"good": good}))
     return 0 if good else 1

@@ -8,8 +8,6 @@ from __future__ import annotations
 import argparse
 import functools
 import json
-import os
-import re
 import statistics
 import sys
 import tempfile
@@ -26,12 +24,12 @@ import xlsxwriter
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.aged_database import multiply  # noqa: E402
-from benchmarks.scale import ANSWERED, DAYS, PAGES, ROUNDS, Server, cpu_seconds, seed  # noqa: E402
+from benchmarks.aged_database import add_runs  # noqa: E402
+from benchmarks.common import describe_machine, measure_cpu_seconds, save_results  # noqa: E402
+from benchmarks.scale import ANSWERED, DAYS, PAGES, ROUNDS, Server, seed_requests  # noqa: E402
 from dev.services import Postgres  # noqa: E402
 from dev.stack import Stack  # noqa: E402
 
-RESULT = ROOT / "benchmarks" / "results" / "export.json"
 EXPORT_TARGET = 2
 SEARCH_TARGET = 3
 #: The day from which spreadsheets count.
@@ -44,11 +42,11 @@ def read_cells(file: IO[bytes]) -> Iterator[Row]:
     with zipfile.ZipFile(file) as book, book.open("xl/worksheets/sheet1.xml") as sheet:
         for _, element in ElementTree.iterparse(sheet):
             if element.tag.endswith("}row"):
-                yield [_cell(cell) for cell in element]
+                yield [_read_cell(cell) for cell in element]
                 element.clear()
 
 
-def _cell(cell: ElementTree.Element) -> tuple[int, Any]:
+def _read_cell(cell: ElementTree.Element) -> tuple[int, Any]:
     letters = reversed(cell.attrib["r"].rstrip("0123456789"))
     column = sum(26**place * (ord(letter) - ord("A") + 1) for place, letter in enumerate(letters)) - 1
     text = "".join(cell.itertext())
@@ -57,7 +55,7 @@ def _cell(cell: ElementTree.Element) -> tuple[int, Any]:
     return column, _EPOCH + timedelta(days=float(text)) if column == 0 else int(text)
 
 
-def xlsxwriter_seconds(rows: list[Row]) -> float:
+def measure_xlsxwriter(rows: list[Row]) -> float:
     """Return the CPU time in which XlsxWriter writes these cells, with the export's options and formats."""
     began = time.process_time()
     with tempfile.TemporaryFile() as file, xlsxwriter.Workbook(file, {"constant_memory": True}) as book:
@@ -78,7 +76,7 @@ def measure_export(server: Server, days: int) -> dict[str, Any]:
     """Export from the History page, and then write the same cells with XlsxWriter alone."""
     since = f"{datetime.now(timezone.utc) - timedelta(days=days):%Y-%m-%d}"
     server.restart()
-    idle_memory = server.peak_memory()
+    idle_memory = server.read_peak_memory()
     with tempfile.TemporaryFile() as file:
 
         def download() -> None:
@@ -86,44 +84,49 @@ def measure_export(server: Server, days: int) -> dict[str, Any]:
             with server.stack.client().stream("GET", url, timeout=None) as reply:
                 file.writelines(reply.raise_for_status().iter_bytes())
 
-        database = functools.partial(cpu_seconds, [server.database_pid], download, 0)
+        database = functools.partial(measure_cpu_seconds, [server.database_pid], download, 0)
         parts: list[float] = []
-        api_server = cpu_seconds([server.stack.pids["api-server"]], lambda: parts.append(database()), 0)
+        api_server = measure_cpu_seconds(
+            [server.stack.pids["api-server"]], lambda: parts.append(database()), 0
+        )
         rows = list(read_cells(file))
     return {
         "rows": len(rows) - 1,
         "api_server": api_server,
         "database": parts[0],
-        "xlsxwriter": xlsxwriter_seconds(rows),
+        "xlsxwriter": measure_xlsxwriter(rows),
         "idle_memory": idle_memory,
-        "peak_memory": server.peak_memory(),
+        "peak_memory": server.read_peak_memory(),
     }
 
 
 def measure_search(server: Server) -> dict[str, float]:
     """Search all dates for a word that no request contains, alternately in the history and in Airflow."""
     client = server.stack.client("alice")
+
+    def load_page(name: str) -> None:
+        client.get(PAGES[name]).raise_for_status()
+
     samples: dict[str, list[float]] = {"search_all": [], "airflow_search": []}
     for _ in range(ROUNDS):
         for name, values in samples.items():
-            values.append(cpu_seconds(server.pids, lambda: client.get(PAGES[name]).raise_for_status()))  # noqa: B023
+            values.append(measure_cpu_seconds(server.pids, functools.partial(load_page, name)))
     return {name: round(statistics.mean(values), 3) for name, values in samples.items()}
 
 
 def main() -> None:
     """Run the benchmark and save the results."""
     argparse.ArgumentParser(description=__doc__).parse_args()
-    model = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
     dags = ROOT / "benchmarks" / "dags"
     with Postgres() as database:
         url = database.create("airflow")
         with Stack("3.4", dags, database=url, dag_files=["scale.py"], verbose=print) as stack:
-            seed(stack)
+            seed_requests(stack)
             server = Server(stack, int((database.home / "data" / "postmaster.pid").read_text().split()[0]))
             print(f"adding {ANSWERED:,} answered requests", flush=True)
-            multiply(url, "answered", range(ANSWERED), days=DAYS)
+            add_runs(url, "answered", range(ANSWERED), days=DAYS)
             results = {
-                "machine": ", ".join([*model, f"{os.cpu_count()} cores"]),
+                "machine": describe_machine(),
                 "airflow": "3.4",
                 "export_target": EXPORT_TARGET,
                 "search_target": SEARCH_TARGET,
@@ -131,7 +134,7 @@ def main() -> None:
                 **measure_search(server),
             }
     print(json.dumps(results, indent=2))
-    RESULT.write_text(json.dumps(results, indent=2) + "\n")
+    save_results("export", results)
 
 
 if __name__ == "__main__":

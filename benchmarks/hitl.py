@@ -27,15 +27,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import psutil
-
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import list_process_trees, load_results, read_cpu_seconds, save_results  # noqa: E402
 from dev.stack import NEWEST, Stack  # noqa: E402
 
 DAGS = Path(os.environ.get("HANDOFF_BENCH_DAGS", ROOT / "benchmarks" / "dags"))
-RESULTS = ROOT / "benchmarks" / "results" / "hitl.json"
 KINDS = ("standard", "handoff")
 PARTS = ["cpu", "resume", "crowd", "net", "downstream"]
 
@@ -79,7 +77,7 @@ class Figure:
         return self.ratio <= self.bar
 
 
-def figure(name: str, airflow: str, unit: str, bar: float, samples: dict[str, list[float]]) -> Figure:
+def build_figure(name: str, airflow: str, unit: str, bar: float, samples: dict[str, list[float]]) -> Figure:
     """Summarise the samples of both kinds."""
     standard, handoff = (statistics.median(samples[kind]) for kind in KINDS)
     rounded = {kind: [round(value, 3) for value in values] for kind, values in samples.items()}
@@ -94,7 +92,7 @@ def log(text: str) -> None:
 
 
 @contextmanager
-def airflow(version: str, plan: Plan, **settings: str) -> Iterator[Stack]:
+def run_airflow(version: str, plan: Plan, **settings: str) -> Iterator[Stack]:
     """Run an Airflow on PostgreSQL with the benchmark's Dags.
 
     :param settings: Additional environment variables.
@@ -114,16 +112,7 @@ def airflow(version: str, plan: Plan, **settings: str) -> Iterator[Stack]:
         yield stack
 
 
-def until(what: str, probe: Callable[[], bool], timeout: float = 300.0) -> None:
-    """Poll until *probe* returns true."""
-    deadline = time.monotonic() + timeout
-    while not probe():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"after {timeout:.0f} s still waiting for {what}")
-        time.sleep(0.5)
-
-
-def instances(stack: Stack, dag_id: str, run_id: str, task_id: str) -> list[dict[str, Any]]:
+def list_mapped_instances(stack: Stack, dag_id: str, run_id: str, task_id: str) -> list[dict[str, Any]]:
     """Return the mapped instances of a task, in the order of their index."""
     path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}/taskInstances"
     found: list[dict[str, Any]] = []
@@ -135,14 +124,14 @@ def instances(stack: Stack, dag_id: str, run_id: str, task_id: str) -> list[dict
             return sorted((t for t in found if t["task_id"] == task_id), key=lambda t: t["map_index"])
 
 
-def count(stack: Stack, dag_id: str, run_id: str, state: str) -> int:
+def count_instances(stack: Stack, dag_id: str, run_id: str, state: str) -> int:
     """Count the task instances of a run that are in a state."""
     path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}/taskInstances"
     answer = stack.client().get(path, params={"state": state, "limit": 1}).raise_for_status()
     return int(answer.json()["total_entries"])
 
 
-def suspended(stack: Stack, dag_id: str, expected: int) -> str:
+def open_requests(stack: Stack, dag_id: str, expected: int) -> str:
     """Trigger a run and return its ID once all its requests are pending.
 
     The triggerer is stopped until then. Otherwise, the standard triggers would use a whole core, and opening
@@ -150,10 +139,11 @@ def suspended(stack: Stack, dag_id: str, expected: int) -> str:
     """
     stack.stop("triggerer")
     run_id: str = stack.trigger(dag_id)
-    until(
+    stack.until(
         f"{expected} waiting in {dag_id}",
-        lambda: count(stack, dag_id, run_id, stack.suspended_state) == expected,
+        lambda: count_instances(stack, dag_id, run_id, stack.suspended_state) == expected,
         timeout=1200,
+        every=0.5,
     )
     stack.start("triggerer")
     stack.wait_healthy()
@@ -165,14 +155,17 @@ def end_run(stack: Stack, dag_id: str, run_id: str) -> None:
     """Mark a run as failed and wait until it has no pending requests."""
     path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}"
     stack.client().patch(path, json={"state": "failed"}, timeout=120).raise_for_status()
-    until(f"the end of {dag_id}", lambda: count(stack, dag_id, run_id, stack.suspended_state) == 0)
+    stack.until(
+        f"the end of {dag_id}",
+        lambda: count_instances(stack, dag_id, run_id, stack.suspended_state) == 0,
+        timeout=300,
+        every=0.5,
+    )
 
 
-def cpu_seconds(pid: int) -> float:
-    """Return the CPU time so far of a process and its living children."""
-    process = psutil.Process(pid)
-    times = [p.cpu_times() for p in [process, *process.children(recursive=True)]]
-    return sum(t.user + t.system for t in times)
+def read_triggerer_cpu_seconds(stack: Stack) -> float:
+    """Return the CPU time so far of the triggerer and its living children."""
+    return read_cpu_seconds(list_process_trees(stack.pids["triggerer"]), include_exited=False)
 
 
 def measure_cpu(stack: Stack, plan: Plan, afterwards: Callable[[str], None] | None = None) -> Figure:
@@ -184,44 +177,46 @@ def measure_cpu(stack: Stack, plan: Plan, afterwards: Callable[[str], None] | No
     for pair in range(plan.pairs):
         for kind in KINDS if pair % 2 == 0 else reversed(KINDS):
             dag_id = f"bench_{kind}_many"
-            run_id = suspended(stack, dag_id, plan.waiting)
-            before = cpu_seconds(stack.pids["triggerer"])
+            run_id = open_requests(stack, dag_id, plan.waiting)
+            before = read_triggerer_cpu_seconds(stack)
             time.sleep(plan.window)
-            samples[kind].append(cpu_seconds(stack.pids["triggerer"]) - before)
+            samples[kind].append(read_triggerer_cpu_seconds(stack) - before)
             log(f"pair {pair + 1}, {kind}: {samples[kind][-1]:.1f} CPU s in {plan.window:.0f} s")
             if afterwards is not None and kind == "handoff":
                 afterwards(run_id)
             end_run(stack, dag_id, run_id)
             time.sleep(5)  # Let the triggerer cancel the old triggers.
     name = f"triggerer CPU over {plan.window:.0f} s, {plan.waiting} pending"
-    return figure(name, stack.version, "s", 0.25, samples)
+    return build_figure(name, stack.version, "s", 0.25, samples)
 
 
 def measure_crowd(version: str, plan: Plan) -> list[Figure]:
     """Measure the triggerer with many pending requests and the answer service disabled."""
     crowd = replace(plan, pairs=1, waiting=plan.crowd)
-    with airflow(version, crowd, AIRFLOW__HANDOFF__GUARD_AIRFLOW_API="False") as stack:
+    with run_airflow(version, crowd, AIRFLOW__HANDOFF__GUARD_AIRFLOW_API="False") as stack:
         delays: list[Figure] = []
-        cpu = measure_cpu(stack, crowd, lambda run_id: delays.append(worst_delay(stack, crowd, run_id)))
+        cpu = measure_cpu(
+            stack, crowd, lambda run_id: delays.append(measure_worst_delay(stack, crowd, run_id))
+        )
         return [replace(cpu, bar=0.2), *delays]
 
 
 def measure_net(version: str, plan: Plan) -> Figure:
     """Measure the triggerer with many pending requests and the answer service enabled."""
     crowd = replace(plan, pairs=1, waiting=plan.crowd)
-    with airflow(version, crowd) as stack:
-        run_id = suspended(stack, "bench_handoff_many", crowd.waiting)
-        before = cpu_seconds(stack.pids["triggerer"])
+    with run_airflow(version, crowd) as stack:
+        run_id = open_requests(stack, "bench_handoff_many", crowd.waiting)
+        before = read_triggerer_cpu_seconds(stack)
         time.sleep(crowd.window)
-        used = cpu_seconds(stack.pids["triggerer"]) - before
+        used = read_triggerer_cpu_seconds(stack) - before
         log(f"{version}, {crowd.waiting} pending, with the answer service: {used:.1f} CPU s")
         end_run(stack, "bench_handoff_many", run_id)
     name = f"fallback polling CPU, {crowd.waiting} pending"
     samples = {"standard": [crowd.window], "handoff": [used]}
-    return figure(name, version, "s", 0.05, samples)
+    return build_figure(name, version, "s", 0.05, samples)
 
 
-def worst_delay(stack: Stack, plan: Plan, run_id: str, answers: int = 12) -> Figure:
+def measure_worst_delay(stack: Stack, plan: Plan, run_id: str, answers: int = 12) -> Figure:
     """Compare the maximum resume latency with the documented limit."""
     run = f"/api/v2/dags/bench_handoff_many/dagRuns/{run_id}"
     chosen = [index * plan.waiting // answers for index in range(answers)]
@@ -229,18 +224,19 @@ def worst_delay(stack: Stack, plan: Plan, run_id: str, answers: int = 12) -> Fig
         body = {"chosen_options": ["go on"], "params_input": {}}
         path = f"{run}/taskInstances/one.ask/{index}/hitlDetails"
         stack.client().patch(path, json=body).raise_for_status()
-    until(
+    stack.until(
         "all answered to resume",
-        lambda: count(stack, "bench_handoff_many", run_id, "success") >= answers,
-        900,
+        lambda: count_instances(stack, "bench_handoff_many", run_id, "success") >= answers,
+        timeout=900,
+        every=0.5,
     )
-    answered = answered_at(stack, "bench_handoff_many", run_id, response_received="true")
-    found = instances(stack, "bench_handoff_many", run_id, "one.ask")
+    answered = read_answer_times(stack, "bench_handoff_many", run_id, response_received="true")
+    found = list_mapped_instances(stack, "bench_handoff_many", run_id, "one.ask")
     delays = [seconds_between(answered[i], found[i]["scheduled_when"]) for i in chosen]
     log(f"answer to resumed, the longest of {answers}: {max(delays):.1f} s")
     documented = max(30.0, plan.waiting / 2.0)
     samples = {"standard": [documented], "handoff": [max(delays)]}
-    return figure(f"maximum polling delay, {plan.waiting} pending", stack.version, "s", 1.0, samples)
+    return build_figure(f"maximum polling delay, {plan.waiting} pending", stack.version, "s", 1.0, samples)
 
 
 def open_both(stack: Stack, plan: Plan) -> dict[str, str]:
@@ -248,9 +244,11 @@ def open_both(stack: Stack, plan: Plan) -> dict[str, str]:
     runs: dict[str, str] = {kind: stack.trigger(f"bench_{kind}_few") for kind in KINDS}
     for kind, run_id in runs.items():
         dag_id = f"bench_{kind}_few"
-        until(
+        stack.until(
             f"{plan.answers} waiting in {dag_id}",
-            lambda d=dag_id, r=run_id: count(stack, d, r, stack.suspended_state) == plan.answers,
+            lambda d=dag_id, r=run_id: count_instances(stack, d, r, stack.suspended_state) == plan.answers,
+            timeout=300,
+            every=0.5,
         )
     return runs
 
@@ -272,14 +270,14 @@ def seconds_between(earlier: str, later: str) -> float:
     return (last - first).total_seconds()
 
 
-def answered_at(stack: Stack, dag_id: str, run_id: str, **filters: str) -> dict[int, str]:
+def read_answer_times(stack: Stack, dag_id: str, run_id: str, **filters: str) -> dict[int, str]:
     """Return when each mapped request was answered."""
     path = f"/api/v2/dags/{dag_id}/dagRuns/{run_id}/hitlDetails"
     body = stack.client().get(path, params={"limit": 100, **filters}).raise_for_status().json()
     return {d["task_instance"]["map_index"]: d["responded_at"] for d in body["hitl_details"]}
 
 
-def latencies(
+def measure_latencies(
     stack: Stack, plan: Plan, *, after: float, task_id: str, column: str, apart: float
 ) -> dict[str, list[float]]:
     """Answer requests of both providers, and return the seconds from each answer to a task timestamp."""
@@ -290,10 +288,10 @@ def latencies(
     for kind, run_id in runs.items():
         dag_id = f"bench_{kind}_few"
         stack.wait_run(dag_id, run_id, {"success"}, timeout=300)
-        answered = answered_at(stack, dag_id, run_id)
+        answered = read_answer_times(stack, dag_id, run_id)
         samples[kind] = [
             seconds_between(answered[t["map_index"]], t[column])
-            for t in instances(stack, dag_id, run_id, task_id)
+            for t in list_mapped_instances(stack, dag_id, run_id, task_id)
         ]
         log(f"{kind}: median {statistics.median(samples[kind]):.2f} s of {len(samples[kind])} answers")
     return samples
@@ -301,8 +299,10 @@ def latencies(
 
 def measure_resume(stack: Stack, plan: Plan) -> Figure:
     """Measure how long a trigger takes to detect an answer to a 30-second-old request."""
-    samples = latencies(stack, plan, after=30, task_id="one.ask", column="scheduled_when", apart=1.0)
-    return figure("answer to resume by polling, request open for 30 s", stack.version, "s", 1.1, samples)
+    samples = measure_latencies(stack, plan, after=30, task_id="one.ask", column="scheduled_when", apart=1.0)
+    return build_figure(
+        "answer to resume by polling, request open for 30 s", stack.version, "s", 1.1, samples
+    )
 
 
 def measure_downstream(stack: Stack, plan: Plan) -> list[Figure]:
@@ -320,7 +320,7 @@ def measure_downstream(stack: Stack, plan: Plan) -> list[Figure]:
             if when == "new request":
                 asked = {kind: (f"bench_{kind}_one", stack.trigger(f"bench_{kind}_one"), 0) for kind in KINDS}
                 for dag_id, run_id, _ in asked.values():
-                    waits = partial(count, stack, dag_id, run_id, stack.suspended_state)
+                    waits = partial(count_instances, stack, dag_id, run_id, stack.suspended_state)
                     stack.until(f"{dag_id} to wait", waits, every=0.1)
             answered = {
                 kind: stack.answer(*asked[kind][:2], "one.ask", "go on", map_index=asked[kind][2])
@@ -328,31 +328,33 @@ def measure_downstream(stack: Stack, plan: Plan) -> list[Figure]:
             }
             for kind, reply in answered.items():
                 since = reply.raise_for_status().json()["responded_at"]
-                taken.setdefault(kind, []).append(to_next_task(stack, *asked[kind], since))
+                taken.setdefault(kind, []).append(measure_next_task_delay(stack, *asked[kind], since))
         log(f"{when}: " + ", ".join(f"{kind} {statistics.median(taken[kind]):.2f} s" for kind in KINDS))
     name = "answer to downstream start"
-    return [figure(f"{name}, {when}", stack.version, "s", 1.05, taken) for when, taken in samples.items()]
+    return [
+        build_figure(f"{name}, {when}", stack.version, "s", 1.05, taken) for when, taken in samples.items()
+    ]
 
 
-def to_next_task(stack: Stack, dag_id: str, run_id: str, index: int, since: str) -> float:
+def measure_next_task_delay(stack: Stack, dag_id: str, run_id: str, index: int, since: str) -> float:
     """Wait for the downstream task, and return the seconds from the answer to its start."""
 
-    def ended() -> Any:
+    def find_ended_task() -> Any:
         task = stack.task_instance(dag_id, run_id, "one.after", index)
         return task if task["state"] == "success" else None
 
-    after = stack.until("the next task to end", ended, every=0.5)
+    after = stack.until("the next task to end", find_ended_task, every=0.5)
     return seconds_between(since, after["start_date"])
 
 
-def versions_of(version: str) -> dict[str, str]:
+def read_versions(version: str) -> dict[str, str]:
     """Return the installed package versions."""
     site = next((ROOT / f".venv-{version}").glob("lib/python*/site-packages"))
     names = ("apache_airflow_core", "apache_airflow_task_sdk", "apache_airflow_providers_standard")
     return {name: path.stem.split("-")[1] for name in names for path in site.glob(f"{name}-*.dist-info")}
 
 
-def table(figures: list[Figure]) -> str:
+def render_table(figures: list[Figure]) -> str:
     """Render the result."""
     lines = [
         f"{'measurement':<44} {'Airflow':<8} {'standard':>9} {'handoff':>9} {'ratio':>6} target",
@@ -365,12 +367,12 @@ def table(figures: list[Figure]) -> str:
     return "\n".join(lines)
 
 
-def run(plan: Plan, parts: list[str]) -> list[Figure]:
+def run_parts(plan: Plan, parts: list[str]) -> list[Figure]:
     """Run the selected parts."""
     figures: list[Figure] = []
     if "cpu" in parts or "resume" in parts:
         # Disable the answer service, which would resume tasks immediately, to measure only the trigger.
-        with airflow(plan.trigger, plan, AIRFLOW__HANDOFF__GUARD_AIRFLOW_API="False") as stack:
+        with run_airflow(plan.trigger, plan, AIRFLOW__HANDOFF__GUARD_AIRFLOW_API="False") as stack:
             if "resume" in parts:
                 figures.append(measure_resume(stack, plan))
             if "cpu" in parts:
@@ -380,7 +382,7 @@ def run(plan: Plan, parts: list[str]) -> list[Figure]:
     if "net" in parts:
         figures.append(measure_net(plan.trigger, plan))
     if "downstream" in parts:
-        with airflow(NEWEST, plan) as stack:
+        with run_airflow(NEWEST, plan) as stack:
             figures += measure_downstream(stack, plan)
     return figures
 
@@ -397,21 +399,20 @@ def main() -> int:
     arguments = parser.parse_args()
     quick = Plan(pairs=1, window=30.0, waiting=60, answers=6, crowd=60)
     plan = replace(quick if arguments.quick else Plan(), trigger=arguments.airflow)
-    figures = run(plan, arguments.only or PARTS)
+    figures = run_parts(plan, arguments.only or PARTS)
     result = {
         "plan": asdict(plan),
-        "versions": {version: versions_of(version) for version in sorted({f.airflow for f in figures})},
+        "versions": {version: read_versions(version) for version in sorted({f.airflow for f in figures})},
         "figures": [{**asdict(f), "held": f.held} for f in figures],
     }
     if not arguments.quick:
-        RESULTS.parent.mkdir(parents=True, exist_ok=True)
         measured = {(f["name"], f["airflow"]) for f in result["figures"]}
-        earlier = json.loads(RESULTS.read_text()) if arguments.only and RESULTS.exists() else {}
+        earlier = load_results("hitl", default={}) if arguments.only else {}
         kept = [f for f in earlier.get("figures", ()) if (f["name"], f["airflow"]) not in measured]
         result["figures"] = [*kept, *result["figures"]]
         result["versions"] = {**earlier.get("versions", {}), **result["versions"]}
-        RESULTS.write_text(json.dumps(result, indent=2) + "\n")
-    print(json.dumps(result, indent=2) if arguments.json else table(figures))
+        save_results("hitl", result)
+    print(json.dumps(result, indent=2) if arguments.json else render_table(figures))
     return 0 if all(f.held for f in figures) else 1
 
 

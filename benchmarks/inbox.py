@@ -11,7 +11,6 @@ Exits with 1 if a page takes a second or more.
 from __future__ import annotations
 
 import argparse
-import json
 import statistics
 import subprocess
 import sys
@@ -23,9 +22,9 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import save_results  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
-RESULTS = ROOT / "benchmarks" / "results" / "inbox.json"
 TARGET, TIMES = 1.0, 10
 #: Runs in Airflow's environment and inserts pending requests. Every tenth one is assigned to alice.
 SEED = """
@@ -93,7 +92,7 @@ def main() -> int:
         text = stack.client("alice").get("/handoff/inbox?view=all").text
         assert f"of {options.rows}<" in text, "alice should see every request"
     record = {"airflow": options.version, "rows": options.rows, "bar_seconds": TARGET, "seconds": found}
-    RESULTS.write_text(json.dumps(record, indent=2) + "\n")
+    save_results("inbox", record)
     slow = [name for name, taken in found.items() if max(taken["first"], taken["worst"]) >= TARGET]
     print(f"slower than {TARGET} s: {', '.join(slow)}" if slow else f"all within {TARGET} s")
     return 1 if slow else 0

@@ -20,11 +20,13 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-HERE = Path(__file__).parent
-sys.path.insert(0, str(HERE))
-from language_sides import SIDES, make_bundles  # noqa: E402
+ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
 
-RESULTS = HERE / "results" / "language.json"
+from benchmarks.common import describe_machine, save_results  # noqa: E402
+from benchmarks.language_sides import SIDES, make_bundles  # noqa: E402
+
+HERE = Path(__file__).parent
 #: Seconds from the end of a process to the end of its task.
 TAIL = {"p99": 0.5, "max": 1.0}
 #: For each measurement: its unit, any target ratio of Handoff to Airflow, and whether lower is better.
@@ -42,7 +44,7 @@ RATIOS = {
 }
 
 
-def side(*arguments: Any, **environment: str) -> Any:
+def run_scenario(*arguments: Any, **environment: str) -> Any:
     """Run one measurement in a separate process."""
     done = subprocess.run(
         [sys.executable, str(HERE / "language_sides.py"), *map(str, arguments)],
@@ -61,9 +63,9 @@ def measure(pairs: int, folder: Path, only: list[str]) -> dict[str, dict[str, li
     found: dict[str, dict[str, list[float]]] = {}
     for name in ("launch", "logs", "trips"):
         if not only or name in only:
-            found[name] = side(name, pairs)
+            found[name] = run_scenario(name, pairs)
     if not only or "tail" in only:
-        found["tail"] = side("tail", 100)
+        found["tail"] = run_scenario("tail", 100)
     for shape in ("rows", "records", "string"):
         if not only or shape in only or "memory" in only:
             found |= measure_xcom(min(pairs, 3), folder, shape)
@@ -72,15 +74,15 @@ def measure(pairs: int, folder: Path, only: list[str]) -> dict[str, dict[str, li
     return found
 
 
-def alternating(pairs: int) -> list[tuple[int, str]]:
+def list_alternating_runs(pairs: int) -> list[tuple[int, str]]:
     """Return the pair number and side of each run, alternating the side that goes first."""
     return [(number, which) for number in range(pairs) for which in (SIDES if number % 2 else SIDES[::-1])]
 
 
 def measure_xcom(pairs: int, folder: Path, shape: str) -> dict[str, dict[str, list[float]]]:
     """Measure the transfer of a large XCom, with a new process for each run."""
-    side("write_xcom", shape, folder)
-    runs = [(which, side("xcom", which, folder)) for _, which in alternating(pairs)]
+    run_scenario("write_xcom", shape, folder)
+    runs = [(which, run_scenario("xcom", which, folder)) for _, which in list_alternating_runs(pairs)]
     return {
         f"{shape}_{metric}": {which: [run[metric] for name, run in runs if name == which] for which in SIDES}
         for metric in ("time", "memory")
@@ -93,17 +95,17 @@ def measure_bundles(pairs: int, folder: Path) -> dict[str, dict[str, list[float]
     root = folder / "bundles"
     root.mkdir()
     make_bundles(root, 2000)
-    side("bundles", "ours", root, XDG_CACHE_HOME=str(folder / "cache"))
+    run_scenario("bundles", "ours", root, XDG_CACHE_HOME=str(folder / "cache"))
     found: dict[str, dict[str, list[float]]] = {}
     for name in ("bundles_index", "bundles_cold"):
         found[name] = {which: [] for which in SIDES}
-        for number, which in alternating(pairs):
+        for number, which in list_alternating_runs(pairs):
             cache = folder / (f"cache_{number}" if name == "bundles_cold" else "cache")
-            found[name][which].append(side("bundles", which, root, XDG_CACHE_HOME=str(cache)))
+            found[name][which].append(run_scenario("bundles", which, root, XDG_CACHE_HOME=str(cache)))
     return found
 
 
-def quantile(values: list[float], share: float) -> float:
+def compute_quantile(values: list[float], share: float) -> float:
     """Return the quantile for a share between 0 and 1."""
     ordered = sorted(values)
     return ordered[max(int(len(ordered) * share) - 1, 0)]
@@ -119,7 +121,7 @@ def compare(found: dict[str, dict[str, list[float]]], by: str = "median") -> lis
             for which in SIDES:
                 figure[which] = {
                     "median": round(statistics.median(values[which]), 4),
-                    "p99": round(quantile(values[which], 0.99), 4),
+                    "p99": round(compute_quantile(values[which], 0.99), 4),
                     "max": round(max(values[which]), 4),
                 }
             figure["bar"] = TAIL
@@ -138,7 +140,7 @@ def compare(found: dict[str, dict[str, list[float]]], by: str = "median") -> lis
     return figures
 
 
-def line(figure: dict[str, Any]) -> str:
+def format_figure(figure: dict[str, Any]) -> str:
     """Format one result for the terminal."""
     shown = "ok  " if figure["met"] else "MISS"
     if figure["name"] == "tail":
@@ -154,16 +156,10 @@ def line(figure: dict[str, Any]) -> str:
     )
 
 
-def versions() -> dict[str, str]:
+def read_versions() -> dict[str, str]:
     """Return the versions of the measured software."""
     names = ("apache-airflow-core", "apache-airflow-task-sdk", "msgpack", "psutil")
     return {"python": platform.python_version(), **{name: version(name) for name in names}}
-
-
-def machine() -> str:
-    """Return the CPU model and the number of available cores."""
-    model = Path("/proc/cpuinfo").read_text().partition("model name")[2].partition("\n")[0].strip("\t :")
-    return f"{model or platform.machine()}, {len(os.sched_getaffinity(0))} cores"
 
 
 def main() -> int:
@@ -179,10 +175,10 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as name:
         os.environ.setdefault("AIRFLOW_HOME", name)
         figures = compare(measure(options.pairs, Path(name), options.only), options.judge)
-    result = {"machine": machine(), "versions": versions(), "figures": figures}
+    result = {"machine": describe_machine(), "versions": read_versions(), "figures": figures}
     if not options.only:
-        RESULTS.write_text(json.dumps(result, indent=2) + "\n")
-    print(json.dumps(result, indent=2) if options.json else "\n".join(map(line, figures)))
+        save_results("language", result)
+    print(json.dumps(result, indent=2) if options.json else "\n".join(map(format_figure, figures)))
     return 0 if all(figure["met"] for figure in figures) else 1
 
 

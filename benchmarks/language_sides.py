@@ -71,7 +71,7 @@ class Client:
         return XComResponse(key="k", value=None)
 
 
-def http_client(folder: Path) -> Any:
+def build_http_client(folder: Path) -> Any:
     """Return Airflow's API client with a mock server that streams XComs from and to files."""
     import httpx2
     from airflow.sdk.api.client import Client as AirflowClient
@@ -100,7 +100,7 @@ def http_client(folder: Path) -> Any:
     return WithTasks(base_url="http://127.0.0.1:9", token="", transport=Server())
 
 
-def coordinator(side: str, *command: str) -> Any:
+def build_coordinator(side: str, *command: str) -> Any:
     """Return Handoff's or Airflow's coordinator for a command."""
     if side == "ours":
         from airflow_handoff.coordinators.base import SubprocessCoordinator
@@ -148,20 +148,22 @@ def run(made: Any, folder: Path, client: Client) -> tuple[float, float, list[dic
     return begun, over, [*lines, {"event": "asked", "at": client.asked, "until": client.latest}]
 
 
-def logged_time(lines: list[dict[str, Any]], event: str) -> float:
+def read_logged_time(lines: list[dict[str, Any]], event: str) -> float:
     """Return the time that the program logged for an event."""
     return float(next(line["at"] for line in lines if line["event"] == event))
 
 
-def interleaved(folder: Path, body: str, pairs: int, metric: Callable[..., float]) -> dict[str, list[float]]:
+def run_script_in_turns(
+    folder: Path, body: str, pairs: int, metric: Callable[..., float]
+) -> dict[str, list[float]]:
     """Run a script on both sides in turn."""
     script = folder / "program.py"
     script.write_text(KIT + body)
-    made = {side: coordinator(side, sys.executable, str(script)) for side in SIDES}
-    return in_turns(folder, made, pairs, metric)
+    made = {side: build_coordinator(side, sys.executable, str(script)) for side in SIDES}
+    return run_task_in_turns(folder, made, pairs, metric)
 
 
-def in_turns(
+def run_task_in_turns(
     folder: Path, made: dict[str, Any], pairs: int, metric: Callable[..., float]
 ) -> dict[str, list[float]]:
     """Run the same task on both sides in turn."""
@@ -183,13 +185,15 @@ def launch(folder: Path, pairs: int) -> dict[str, list[float]]:
 
     root = folder / "bundles"
     root.mkdir()
-    write_bundle(root / "wire", program_in_c(folder).read_bytes(), "d")
+    write_bundle(root / "wire", build_c_program(folder).read_bytes(), "d")
     name_dag_bundle(root)
     made = {"ours": ExecutableCoordinator(), "stock": Stock()}
-    return in_turns(folder, made, pairs, lambda begun, over, lines: logged_time(lines, "asked") - begun)
+    return run_task_in_turns(
+        folder, made, pairs, lambda begun, over, lines: read_logged_time(lines, "asked") - begun
+    )
 
 
-def program_in_c(folder: Path) -> Path:
+def build_c_program(folder: Path) -> Path:
     """Build a program that asks for a variable, HANDOFF_ROUNDS times."""
     binary = folder / "wire"
     subprocess.run(["cc", "-O2", "-s", "-D_GNU_SOURCE", HERE / "sdks" / "wire.c", "-o", binary], check=True)
@@ -199,7 +203,9 @@ def program_in_c(folder: Path) -> Path:
 def tail(folder: Path, pairs: int) -> dict[str, list[float]]:
     """Seconds from the end of the process to the end of the task."""
     body = 'succeed(); say("exit", at=time.time()); os._exit(0)'
-    return interleaved(folder, body, pairs, lambda begun, over, lines: over - logged_time(lines, "exit"))
+    return run_script_in_turns(
+        folder, body, pairs, lambda begun, over, lines: over - read_logged_time(lines, "exit")
+    )
 
 
 def logs(folder: Path, pairs: int) -> dict[str, list[float]]:
@@ -211,8 +217,8 @@ begun = time.time()
 for _ in range({count} // 100): logs.sendall(line * 100)
 say("begun", at=begun); succeed(); os._exit(0)
 """
-    return interleaved(
-        folder, body, pairs, lambda b, over, lines: count / (over - logged_time(lines, "begun"))
+    return run_script_in_turns(
+        folder, body, pairs, lambda b, over, lines: count / (over - read_logged_time(lines, "begun"))
     )
 
 
@@ -226,12 +232,12 @@ def trips(folder: Path, pairs: int) -> dict[str, list[float]]:
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
     count = 5_000
     os.environ["HANDOFF_ROUNDS"] = str(count)
-    program = ["setsid", "--wait", str(program_in_c(folder))]
+    program = ["setsid", "--wait", str(build_c_program(folder))]
 
     def rate(begun: float, over: float, lines: list[dict[str, Any]]) -> float:
         return (count - 1) / (lines[-1]["until"] - lines[-1]["at"])
 
-    return in_turns(folder, {side: coordinator(side, *program) for side in SIDES}, pairs, rate)
+    return run_task_in_turns(folder, {side: build_coordinator(side, *program) for side in SIDES}, pairs, rate)
 
 
 def write_xcom(folder: Path, shape: str) -> None:
@@ -259,11 +265,11 @@ def xcom(folder: Path, side: str) -> dict[str, float]:
     import airflow.sdk.coordinators.executable  # noqa: F401  # ExecutableCoordinator loads it on both sides.
 
     script, pushed = folder / "program.py", folder / "pushed.json"
-    made = coordinator(side, sys.executable, str(script))
+    made = build_coordinator(side, sys.executable, str(script))
     script.write_text(KIT + "succeed()")
-    run(made, folder, http_client(folder))  # Exclude imports from the measured time.
+    run(made, folder, build_http_client(folder))  # Exclude imports from the measured time.
     script.write_text(KIT + 'set_xcom(get_xcom("upstream")); succeed(); os._exit(0)')
-    client, started = http_client(folder), time.process_time()
+    client, started = build_http_client(folder), time.process_time()
     run(made, folder, client)
     seconds, peak = time.process_time() - started, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     assert json.loads(pushed.read_bytes()) == json.loads((folder / "pulled.json").read_bytes())

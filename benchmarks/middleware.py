@@ -29,25 +29,25 @@ SCOPE = {
 }
 
 
-async def nothing(scope: Any = None, receive: Any = None, send: Any = None) -> None:
+async def do_nothing(scope: Any = None, receive: Any = None, send: Any = None) -> None:
     """Act as a no-op ASGI application, receiver or sender."""
 
 
-async def median(target: Any) -> float:
+async def measure_median(target: Any) -> float:
     """Return the median time of one request in milliseconds."""
     times = []
     for _ in range(REQUESTS):
         start = time.perf_counter()
-        await target(dict(SCOPE), nothing, nothing)
+        await target(dict(SCOPE), do_nothing, do_nothing)
         times.append(time.perf_counter() - start)
     return statistics.median(times) * 1000
 
 
 async def measure() -> dict[str, float]:
     """Measure both, interleaved."""
-    guard = HandoffMiddleware(nothing)
-    await median(guard)
-    rounds = [(await median(nothing), await median(guard)) for _ in range(5)]
+    guard = HandoffMiddleware(do_nothing)
+    await measure_median(guard)
+    rounds = [(await measure_median(do_nothing), await measure_median(guard)) for _ in range(5)]
     without, behind = (statistics.median(column) for column in zip(*rounds, strict=True))
     return {"without_ms": without, "behind_ms": behind, "cost_ms": behind - without, "bar_ms": TARGET}
 

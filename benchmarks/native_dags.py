@@ -20,8 +20,11 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from benchmarks.common import save_results  # noqa: E402
+
 SOURCES = ROOT / "benchmarks" / "native_dags"
-RESULT = ROOT / "benchmarks" / "results" / "native_dags.json"
 LIMIT, COUNT = 0.5, 100
 PYTHON = """
 from datetime import datetime
@@ -59,7 +62,7 @@ def parse(path: Path, *, memory: bool) -> dict[str, Any]:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(40))
     this, peak, over = psutil.Process(), [0.0], threading.Event()
 
-    def used() -> float:
+    def read_memory() -> float:
         found = 0
         for each in (this, *this.children(recursive=True)):
             try:
@@ -70,12 +73,12 @@ def parse(path: Path, *, memory: bool) -> dict[str, Any]:
 
     def watch() -> None:
         while not over.wait(0.002):
-            peak[0] = max(peak[0], used())
+            peak[0] = max(peak[0], read_memory())
 
     file = {"path": path, "bundle_path": path.parent, "bundle_name": "dags", "dag_file_rel_path": path.name}
     file["logger"] = structlog.get_logger()
     gc.collect()
-    before = used()
+    before = read_memory()
     if memory:
         threading.Thread(target=watch, daemon=True).start()
     began = time.perf_counter()
@@ -105,7 +108,7 @@ def parse_python(file: dict[str, Any]) -> Any:
     return process.parsing_result
 
 
-def measured(path: Path, home: Path, *, memory: bool) -> dict[str, Any]:
+def parse_in_new_process(path: Path, home: Path, *, memory: bool) -> dict[str, Any]:
     """Parse a file in a fresh process."""
     bundle = {
         "name": "dags",
@@ -169,8 +172,8 @@ def main() -> int:
         for number in range(options.rounds):
             for key, path in files.items():
                 kept = samples.setdefault(key, {"seconds": [], "mb": []})
-                kept["seconds"].append(measured(path, Path(place), memory=False)["seconds"])
-                kept["mb"].append(measured(path, Path(place), memory=True)["mb"])
+                kept["seconds"].append(parse_in_new_process(path, Path(place), memory=False)["seconds"])
+                kept["mb"].append(parse_in_new_process(path, Path(place), memory=True)["mb"])
             print(f"round {number + 1} of {options.rounds}", file=sys.stderr)
     figures = {
         f"{language} {what}": statistics.median(samples[language, COUNT][what])
@@ -181,7 +184,7 @@ def main() -> int:
     ratios = {what: figures[f"rust {what}"] / figures[f"python {what}"] for what in ("seconds", "mb")}
     machine = f"Python {platform.python_version()}, {os.cpu_count()} cores"
     result = {"beyond one Dag": figures, "ratios": ratios, "rounds": options.rounds, "machine": machine}
-    RESULT.write_text(json.dumps(result, indent=2) + "\n")
+    save_results("native_dags", result)
     print(json.dumps(result, indent=2))
     return int(max(ratios.values()) > LIMIT)
 

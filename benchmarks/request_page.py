@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 import httpx
-import psutil
+from benchmarks.common import list_process_trees, read_cpu_seconds
 from dev.processes import Component, find_free_port, kill_components
 from dev.stack import NEWEST, Stack
 
@@ -83,16 +83,12 @@ def compare_pages(stack: Stack, baseline: tuple[str, int]) -> float:
 
 def measure_page(url: str, pid: int, headers: Mapping[str, str]) -> float:
     """Return the CPU seconds that a server takes for one page."""
-    processes = [psutil.Process(pid), *psutil.Process(pid).children(recursive=True)]
-
-    def read_cpu_seconds() -> float:
-        return sum(sum(process.cpu_times()[:2]) for process in processes)
-
+    processes = list_process_trees(pid)
     with httpx.Client(headers=headers, trust_env=False, timeout=120) as client:
-        started = read_cpu_seconds()
+        started = read_cpu_seconds(processes, include_exited=False)
         for _ in range(PAGES_PER_ROUND):
             client.get(url).raise_for_status()
-        return (read_cpu_seconds() - started) / PAGES_PER_ROUND
+        return (read_cpu_seconds(processes, include_exited=False) - started) / PAGES_PER_ROUND
 
 
 if __name__ == "__main__":

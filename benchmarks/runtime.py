@@ -26,14 +26,14 @@ import msgspec
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import save_results  # noqa: E402
 from dev.stack import VERSIONS, Stack  # noqa: E402
 
-RESULT = ROOT / "benchmarks" / "results" / "runtime.json"
 DAGS = ("runtime_bench", "runtime_bench_turned")
 KINDS = ("bare", "hosted")
 
 
-def frame(folder: Path) -> Path:
+def write_startup_frame(folder: Path) -> Path:
     """Write a captured ``StartupDetails`` frame, adapted to the benchmark task."""
     vector = json.loads((ROOT / "tests" / "vectors" / "StartupDetails.json").read_text())[0]
     content = msgspec.msgpack.decode(bytes.fromhex(vector["hex"])[4:])
@@ -53,7 +53,7 @@ def measure(version: str, pairs: int) -> dict[str, dict[str, list[float]]]:
     samples: dict[str, dict[str, list[float]]] = {name: {kind: [] for kind in KINDS} for name in TIMESTAMPS}
     folder = Path(tempfile.mkdtemp(prefix="handoff-bench-"))
     env = {
-        "HANDOFF_BENCH_FRAME": str(frame(folder)),
+        "HANDOFF_BENCH_FRAME": str(write_startup_frame(folder)),
         "HANDOFF_BENCH_SDK": str(ROOT / "sdks" / "python" / "src"),
         "AIRFLOW__CORE__PARALLELISM": "1",
         # Cache bytecode, as an installed package does.
@@ -103,7 +103,7 @@ def main() -> int:
     if options.json:
         print(json.dumps(result, indent=2))
     if options.pairs >= 20 and versions == list(VERSIONS):
-        RESULT.write_text(json.dumps(result, indent=2) + "\n")
+        save_results("runtime", result)
     return 0
 
 

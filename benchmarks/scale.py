@@ -10,7 +10,6 @@ import argparse
 import contextlib
 import functools
 import json
-import os
 import re
 import statistics
 import subprocess
@@ -18,27 +17,22 @@ import sys
 import tempfile
 import time
 import zipfile
-from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import IO, Any
 
 import httpx
-import psutil
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.aged_database import count_answers, multiply  # noqa: E402
+from benchmarks.aged_database import add_runs, count_answers  # noqa: E402
+from benchmarks.common import describe_machine, measure_cpu_seconds, save_results  # noqa: E402
 from dev.services import Postgres  # noqa: E402
 from dev.stack import Stack  # noqa: E402
 
-RESULT = ROOT / "benchmarks" / "results" / "scale.json"
 ANSWERED, DAYS, PENDING = 50_000, 730, (5_000, 50_000)
-#: Each round lasts at least this long, because the kernel reports CPU time in steps of 10 ms and a single
-#: full garbage collection costs more than a page.
-MIN_SECONDS = 3
 ROUNDS = 3
 #: The assignees and the voters of each original run.
 RUNS = {
@@ -60,7 +54,7 @@ PAGES = {
 }
 
 
-def seed(stack: Stack) -> None:
+def seed_requests(stack: Stack) -> None:
     """Create the original requests, then stop everything except the API servers."""
     for run_id, (users, voters) in RUNS.items():
         stack.trigger("scale", {"users": users}, run_id)
@@ -70,26 +64,6 @@ def seed(stack: Stack) -> None:
             stack.wait_settled("scale", run_id)
     for name in ("scheduler", "dag-processor"):
         stack.stop(name)
-
-
-def cpu_seconds(pids: list[int], action: Callable[[], object], seconds: float = MIN_SECONDS) -> float:
-    """Return the mean CPU time that the processes and their descendants spend on *action*."""
-
-    def used() -> float:
-        total = 0.0
-        for root in map(psutil.Process, pids):
-            for process in (*root.children(recursive=True), root):
-                with contextlib.suppress(psutil.NoSuchProcess):
-                    total += sum(process.cpu_times()[:4])
-        return total
-
-    samples: list[float] = []
-    deadline = time.monotonic() + seconds
-    while not samples or time.monotonic() < deadline:
-        before = used()
-        action()
-        samples.append(used() - before)
-    return round(statistics.mean(samples), 3)
 
 
 @dataclass(frozen=True)
@@ -121,33 +95,33 @@ class Server:
         samples: dict[str, list[float]] = {name: [] for name in PAGES}
         for _ in range(ROUNDS):  # Alternate, so that changes in the machine's speed affect all pages.
             for name, values in samples.items():
-                values.append(cpu_seconds(self.pids, functools.partial(self._load, name)))
+                values.append(measure_cpu_seconds(self.pids, functools.partial(self._load, name)))
         results = {name: round(statistics.mean(values), 3) for name, values in samples.items()}
         for name, count in rows.items():
             with tempfile.TemporaryFile() as file:
-                results[name] = cpu_seconds(
+                results[name] = measure_cpu_seconds(
                     self.pids, functools.partial(self._run, [name, "--json"], file), 0
                 )
                 file.seek(0)
                 assert len(json.load(file)) == count, name
         client, delegation = self.stack.client("operator"), {"to": "admin", "until": "2099-01-01T00:00:00Z"}
-        results["delegation"] = cpu_seconds(
+        results["delegation"] = measure_cpu_seconds(
             self.pids, lambda: client.post("/handoff/v1/delegations", json=delegation).raise_for_status(), 0
         )
         client.delete("/api/v2/variables/handoff_delegations").raise_for_status()
-        return {**results, "memory": self.peak_memory()}
+        return {**results, "memory": self.read_peak_memory()}
 
     def measure_export(self, since: str, rows: int) -> dict[str, float]:
         """Export from the History page and from the CLI. Return seconds, and peak memory in MB."""
         self.restart()
-        results: dict[str, float] = {"rows": rows, "idle_memory": self.peak_memory()}
+        results: dict[str, float] = {"rows": rows, "idle_memory": self.read_peak_memory()}
 
         def download(file: IO[bytes]) -> None:
             with self.stack.client().stream(
                 "GET", f"/handoff/history/export?since={since}", timeout=None
             ) as reply:
                 file.writelines(reply.raise_for_status().iter_bytes())
-            results["page_memory"] = self.peak_memory()
+            results["page_memory"] = self.read_peak_memory()
 
         def command(file: IO[bytes]) -> None:
             results["cli_memory"] = self._run(["audit", "--format=xlsx", f"--since={since}T00:00Z"], file)
@@ -155,7 +129,7 @@ class Server:
         for name, export in (("page", download), ("cli", command)):
             with tempfile.TemporaryFile() as file:
                 began = time.monotonic()
-                results[f"{name}_cpu"] = cpu_seconds(self.pids, functools.partial(export, file), 0)
+                results[f"{name}_cpu"] = measure_cpu_seconds(self.pids, functools.partial(export, file), 0)
                 results[f"{name}_seconds"] = round(time.monotonic() - began, 1)
                 with zipfile.ZipFile(file) as book:
                     written = book.read("xl/worksheets/sheet1.xml").count(b"<row ") - 1
@@ -163,9 +137,9 @@ class Server:
                     assert written in ((rows - 1, rows) if name == "page" else (rows,)), name
         return results
 
-    def peak_memory(self) -> int:
+    def read_peak_memory(self) -> int:
         """Return the API server's peak resident memory in MB."""
-        return peak_memory(self.stack.pids["api-server"])
+        return read_peak_memory(self.stack.pids["api-server"])
 
     def _is_ready(self) -> bool:
         with contextlib.suppress(httpx.TransportError):
@@ -182,13 +156,13 @@ class Server:
         command, peak = [self.stack.venv / "bin" / "handoff", *arguments], 0
         with subprocess.Popen(command, env=env, stdout=output) as process:
             while process.poll() is None:
-                peak = peak_memory(process.pid) or peak
+                peak = read_peak_memory(process.pid) or peak
                 time.sleep(0.05)
         assert process.returncode == 0, arguments
         return peak
 
 
-def peak_memory(pid: int) -> int:
+def read_peak_memory(pid: int) -> int:
     """Return the peak resident memory of a process in MB, or 0 if it has exited."""
     return sum(map(int, re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text()))) // 1024
 
@@ -196,9 +170,8 @@ def peak_memory(pid: int) -> int:
 def main() -> None:
     """Run the benchmark and save the results."""
     argparse.ArgumentParser(description=__doc__).parse_args()
-    model = re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())[:1]
     results: dict[str, Any] = {
-        "machine": ", ".join([*model, f"{os.cpu_count()} cores"]),
+        "machine": describe_machine(),
         "exports": [],
         "sizes": {},
     }
@@ -209,21 +182,21 @@ def main() -> None:
             "3.4", dags, database=(url := database.create("airflow")), dag_files=["scale.py"], verbose=print
         ) as stack,
     ):
-        seed(stack)
+        seed_requests(stack)
         server = Server(stack, int((database.home / "data" / "postmaster.pid").read_text().split()[0]))
         print(f"adding {ANSWERED:,} answered requests", flush=True)
-        multiply(url, "answered", range(ANSWERED), days=DAYS)
+        add_runs(url, "answered", range(ANSWERED), days=DAYS)
         for days in (DAYS // 10, DAYS + 1):
             since = f"{datetime.now(timezone.utc) - timedelta(days=days):%Y-%m-%d}"
             results["exports"].append(server.measure_export(since, count_answers(url, f"{since}T00:00Z")))
             print(results["exports"][-1], flush=True)
         for start, size in zip((0, *PENDING), PENDING, strict=False):
             print(f"growing to {size:,} pending requests", flush=True)
-            multiply(url, "pending", range(start, size), days=14)
+            add_runs(url, "pending", range(start, size), days=14)
             rows = {"pending": size + 3, "audit": count_answers(url)}
             results["sizes"][size] = {**server.measure_lists(rows), "answers": rows["audit"]}
             print(results["sizes"][size], flush=True)
-    RESULT.write_text(json.dumps(results, indent=2) + "\n")
+    save_results("scale", results)
 
 
 if __name__ == "__main__":

@@ -18,7 +18,6 @@ import argparse
 import itertools
 import json
 import os
-import platform
 import random
 import re
 import socket
@@ -35,8 +34,11 @@ from typing import Any
 import msgpack
 
 ROOT = Path(__file__).resolve().parents[1]
+sys.path.insert(0, str(ROOT))
+
+from benchmarks.common import describe_machine, load_results, save_results  # noqa: E402
+
 HERE = ROOT / "benchmarks" / "sdks"
-RESULT = ROOT / "benchmarks" / "results" / "sdks.json"
 RUST = ROOT / "sdks" / "rust"
 SDK = ROOT / "sdks" / "python" / "src"
 
@@ -65,7 +67,7 @@ def build(folder: Path) -> dict[str, Command]:
     }
 
 
-def readme_config(host: str) -> str:
+def read_cargo_config(host: str) -> str:
     """Return the cargo configuration from the Rust README, adapted to this machine."""
     blocks = re.findall(r"^```toml\n(.*?)^```", (RUST / "README.md").read_text(), re.DOTALL | re.MULTILINE)
     (config,) = (block for block in blocks if "rustflags" in block)
@@ -77,7 +79,7 @@ def build_rust(folder: Path, crate: Path, *targets: str) -> Path:
     about = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
     host = next(line.split()[1] for line in about.splitlines() if line.startswith("host:"))
     config = folder / "config.toml"
-    config.write_text(readme_config(host))
+    config.write_text(read_cargo_config(host))
     target = Path(os.environ.get("CARGO_TARGET_DIR", RUST / "target"))
     cargo = ["cargo", "build", "-q", "--release", *targets, f"--config={config}", f"--target-dir={target}"]
     # RUSTFLAGS would override the configuration.
@@ -86,7 +88,7 @@ def build_rust(folder: Path, crate: Path, *targets: str) -> Path:
     return target / host / "release"
 
 
-def conformance_seconds(folder: Path) -> float:
+def measure_conformance(folder: Path) -> float:
     """Return the duration of the conformance test suite with the Rust target, excluding its build."""
     built = build_rust(folder, RUST, "--example", "conformance", "--bin", "airflow-handoff-pack")
     source, bundle = RUST / "conformance" / "target.rs", folder / "conformance"
@@ -103,7 +105,7 @@ def conformance_seconds(folder: Path) -> float:
     return took
 
 
-def first_frame(task_id: str = "round_trips") -> bytes:
+def build_startup_frame(task_id: str = "round_trips") -> bytes:
     """Return a captured ``StartupDetails`` frame that is addressed to a task of this benchmark."""
     vector = json.loads((ROOT / "tests" / "vectors" / "StartupDetails.json").read_text())[0]
     payload = bytes.fromhex(vector["hex"])[4:]
@@ -112,7 +114,7 @@ def first_frame(task_id: str = "round_trips") -> bytes:
     return len(payload).to_bytes(4, "big") + payload
 
 
-def environment(rounds: int) -> dict[str, str]:
+def build_environment(rounds: int) -> dict[str, str]:
     """Return the environment of a contestant. Python can import ``msgpack``."""
     return {
         "PATH": os.environ["PATH"],
@@ -134,7 +136,7 @@ def read_frame(sock: socket.socket) -> bytes:
     return sock.recv(size, socket.MSG_WAITALL)
 
 
-def launch(command: Command, frame: bytes) -> float:
+def measure_launch(command: Command, frame: bytes) -> float:
     """Return the milliseconds from the start of a process to the first request of its user code."""
     (comm_server, comm), (logs_server, logs) = listen(), listen()
     reply = bytes.fromhex(
@@ -142,7 +144,7 @@ def launch(command: Command, frame: bytes) -> float:
     )
     with comm_server, logs_server:
         began = time.perf_counter()
-        process = subprocess.Popen([*command, f"--comm={comm}", f"--logs={logs}"], env=environment(1))
+        process = subprocess.Popen([*command, f"--comm={comm}", f"--logs={logs}"], env=build_environment(1))
         peer, _ = comm_server.accept()
         log, _ = logs_server.accept()
         with peer, log:
@@ -159,7 +161,7 @@ def launch(command: Command, frame: bytes) -> float:
     return took
 
 
-def round_trips(command: Command, frame: bytes, wire: str, rounds: int) -> float:
+def measure_round_trips(command: Command, frame: bytes, wire: str, rounds: int) -> float:
     """Return the requests per second of one contestant against the C supervisor."""
     supervisor = subprocess.Popen([wire, "serve"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert supervisor.stdin is not None
@@ -169,7 +171,7 @@ def round_trips(command: Command, frame: bytes, wire: str, rounds: int) -> float
         supervisor.stdin.close()
         comm, logs = supervisor.stdout.readline().split()
         addresses = [f"--comm=127.0.0.1:{comm.decode()}", f"--logs=127.0.0.1:{logs.decode()}"]
-        subprocess.run([*command, *addresses], env=environment(rounds), check=True, timeout=120)
+        subprocess.run([*command, *addresses], env=build_environment(rounds), check=True, timeout=120)
         count, nanoseconds = supervisor.stdout.readline().split()
     return (int(count) - 1) / int(nanoseconds) * 1e9
 
@@ -190,7 +192,7 @@ def serve_rows(sock: socket.socket, rows: list[dict[str, Any]]) -> Any:
     return result
 
 
-def payloads() -> dict[str, list[dict[str, Any]]]:
+def build_payloads() -> dict[str, list[dict[str, Any]]]:
     """Return 100,000 flat rows, and 20,000 orders with nested rows, a map and timestamps."""
     rows = [
         {"id": n, "customer": f"customer-{n % 5000}", "amount": n * 0.37, "quantity": n % 20,
@@ -206,21 +208,23 @@ def payloads() -> dict[str, list[dict[str, Any]]]:
     return {"rows": rows, "orders": orders}
 
 
-def transfer(command: Command, task_id: str, records: list[dict[str, Any]], side: str) -> dict[str, float]:
+def measure_transfer(
+    command: Command, task_id: str, records: list[dict[str, Any]], side: str
+) -> dict[str, float]:
     """Return the CPU milliseconds that a new process needs to read and to write the records."""
     (server, comm), (logs_server, logs) = listen(), listen()
     command = [*command, f"--comm={comm}", f"--logs={logs}"]
-    env = {**environment(1), "HANDOFF_PEER": comm, "HANDOFF_SIDE": side}
+    env = {**build_environment(1), "HANDOFF_PEER": comm, "HANDOFF_SIDE": side}
     with server, logs_server, subprocess.Popen(command, env=env), ThreadPoolExecutor() as pool:
         task, _ = server.accept()
-        task.sendall(first_frame(task_id))
+        task.sendall(build_startup_frame(task_id))
         peer = pool.submit(serve_rows, server.accept()[0], records)
         times = serve_rows(task, records)
         peer.result()
     return times
 
 
-def codecs(folder: Path, pairs: int = 10) -> dict[str, dict[str, Any]]:
+def compare_codecs(folder: Path, pairs: int = 10) -> dict[str, dict[str, Any]]:
     """Compare the SDKs with the libraries in pairs of processes, alternating which one runs first."""
     go = folder / "go"
     subprocess.run(
@@ -228,9 +232,9 @@ def codecs(folder: Path, pairs: int = 10) -> dict[str, dict[str, Any]]:
     )
     programs = {"rust": [str(build_rust(folder, HERE / "rust") / "rows")], "go": [str(go)]}
     figures = {}
-    for (language, command), (name, records) in itertools.product(programs.items(), payloads().items()):
+    for (language, command), (name, records) in itertools.product(programs.items(), build_payloads().items()):
         orders = itertools.islice(itertools.cycle([("sdk", "library"), ("library", "sdk")]), pairs)
-        runs = [{side: transfer(command, name, records, side) for side in order} for order in orders]
+        runs = [{side: measure_transfer(command, name, records, side) for side in order} for order in orders]
         for step in ("read", "write"):
             each = [run["sdk"][step] / run["library"][step] for run in runs]
             figures[f"{language}_{step}_{name}"] = {
@@ -240,7 +244,7 @@ def codecs(folder: Path, pairs: int = 10) -> dict[str, dict[str, Any]]:
     return figures
 
 
-def codec_targets(figures: dict[str, dict[str, Any]]) -> dict[str, bool]:
+def check_codec_targets(figures: dict[str, dict[str, Any]]) -> dict[str, bool]:
     """Return whether each ratio of medians meets its target."""
     return {f"{name} <= 1.3": one["sdk"] / one["library"] <= 1.3 for name, one in figures.items()}
 
@@ -248,23 +252,16 @@ def codec_targets(figures: dict[str, dict[str, Any]]) -> dict[str, bool]:
 def update_codecs() -> int:
     """Measure only the codecs, and replace their figures in the saved results."""
     with tempfile.TemporaryDirectory() as folder:
-        figures = codecs(Path(folder))
-    saved = json.loads(RESULT.read_text())
+        figures = compare_codecs(Path(folder))
+    saved = load_results("sdks")
     saved["codec_cpu_ms"] = figures
-    saved["kept"] |= codec_targets(figures)
-    RESULT.write_text(json.dumps(saved, indent=2) + "\n")
+    saved["kept"] |= check_codec_targets(figures)
+    save_results("sdks", saved)
     print(json.dumps(figures))
-    return 0 if all(codec_targets(figures).values()) else 1
+    return 0 if all(check_codec_targets(figures).values()) else 1
 
 
-def machine() -> str:
-    """Return the CPU model and the number of cores."""
-    info = Path("/proc/cpuinfo")
-    model = re.search(r"model name\s*: (.*)", info.read_text()) if info.exists() else None
-    return f"{model[1] if model else platform.machine()}, {os.cpu_count()} cores"
-
-
-def interleaved(contestants: dict[str, Command], runs: int, measure: Callable[[Command], float]) -> Any:
+def measure_in_turns(contestants: dict[str, Command], runs: int, measure: Callable[[Command], float]) -> Any:
     """Return every contestant's figures, taken in turns; the first turn warms up and does not count."""
     figures: dict[str, list[float]] = {name: [] for name in contestants}
     for turn in range(runs + 1):
@@ -276,17 +273,17 @@ def interleaved(contestants: dict[str, Command], runs: int, measure: Callable[[C
     return figures
 
 
-def best(figures: dict[str, list[float]], pick: Callable[[list[float]], float]) -> dict[str, float]:
+def reduce_figures(figures: dict[str, list[float]], pick: Callable[[list[float]], float]) -> dict[str, float]:
     """Reduce the measurements of each contestant to one figure."""
     return {name: pick(values) for name, values in figures.items()}
 
 
-def rounded(figures: dict[str, float], digits: int | None) -> dict[str, float]:
+def round_figures(figures: dict[str, float], digits: int | None) -> dict[str, float]:
     """Return figures as they are printed."""
     return {name: round(figure, digits) for name, figure in figures.items()}
 
 
-def on_one_core() -> None:
+def pin_to_one_core() -> None:
     """Pin this process and its children to one core, if the system supports that.
 
     A round trip across cores takes three times as long, and the scheduler's placement is unpredictable.
@@ -295,7 +292,7 @@ def on_one_core() -> None:
         os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
 
 
-def ratios(launch_ms: dict[str, float], per_second: dict[str, float]) -> dict[str, float]:
+def compute_ratios(launch_ms: dict[str, float], per_second: dict[str, float]) -> dict[str, float]:
     """Return the ratios that have targets."""
     return {
         "rust_launch_to_static_c": round(launch_ms["rust"] / launch_ms["c-static"], 3),
@@ -321,32 +318,34 @@ def main() -> int:
         return update_codecs()
     with tempfile.TemporaryDirectory() as folder:
         contestants = build(Path(folder))
-        frame = first_frame()
-        suite = conformance_seconds(Path(folder))
+        frame = build_startup_frame()
+        suite = measure_conformance(Path(folder))
         wire = contestants["c-static"][0]
-        figures = codecs(Path(folder))
-        launches = interleaved(contestants, options.runs, lambda c: launch(c, frame))
-        on_one_core()
+        figures = compare_codecs(Path(folder))
+        launches = measure_in_turns(contestants, options.runs, lambda c: measure_launch(c, frame))
+        pin_to_one_core()
         natives = {name: contestants[name] for name in ("c-static", "rust", "go")}
-        trips = interleaved(natives, 15, lambda c: round_trips(c, frame, wire, options.rounds))
+        trips = measure_in_turns(natives, 15, lambda c: measure_round_trips(c, frame, wire, options.rounds))
         both = {name: contestants[name] for name in ("bare-python", "python", "python-alone")}
-        trips |= interleaved(both, 15, lambda c: round_trips(c, frame, wire, options.rounds // 4))
-    middle = best(launches, statistics.median), best(trips, statistics.median)
-    quick = best(launches, min), best(trips, max)
+        trips |= measure_in_turns(
+            both, 15, lambda c: measure_round_trips(c, frame, wire, options.rounds // 4)
+        )
+    middle = reduce_figures(launches, statistics.median), reduce_figures(trips, statistics.median)
+    quick = reduce_figures(launches, min), reduce_figures(trips, max)
     result: dict[str, Any] = {
-        "machine": machine(),
+        "machine": describe_machine(),
         "codec_cpu_ms": figures,
-        "launch_ms": rounded(middle[0], 2),
-        "launch_ms_best": rounded(quick[0], 2),
-        "round_trips_per_second": rounded(middle[1], None),
-        "round_trips_per_second_best": rounded(quick[1], None),
+        "launch_ms": round_figures(middle[0], 2),
+        "launch_ms_best": round_figures(quick[0], 2),
+        "round_trips_per_second": round_figures(middle[1], None),
+        "round_trips_per_second_best": round_figures(quick[1], None),
         "conformance_seconds": round(suite, 1),
-        "median": ratios(*middle),
-        "best": ratios(*quick),
+        "median": compute_ratios(*middle),
+        "best": compute_ratios(*quick),
     }
     judged = result[options.judge]
     kept = {
-        **codec_targets(figures),
+        **check_codec_targets(figures),
         "rust_launch_to_static_c <= 1.2": judged["rust_launch_to_static_c"] <= 1.2,
         "python_launch_to_bare <= 1.3": judged["python_launch_to_bare"] <= 1.3,
         "rust_round_trips_to_c >= 0.8": judged["rust_round_trips_to_c"] >= 0.8,
@@ -354,11 +353,11 @@ def main() -> int:
         "python_alone_round_trips_to_bare >= 0.5": judged["python_alone_round_trips_to_bare"] >= 0.5,
         "conformance_seconds <= 60": suite <= 60,
     }
-    report = json.dumps({**result, "kept": kept}, indent=2)
+    report = {**result, "kept": kept}
     if options.runs >= parser.get_default("runs") and options.rounds >= parser.get_default("rounds"):
-        RESULT.write_text(report + "\n")
+        save_results("sdks", report)
     if options.json:
-        print(report)
+        print(json.dumps(report, indent=2))
     else:
         for name, figure in result.items():
             print(f"{name}: {figure}")

@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import html
 import itertools
-import json
 import re
 import statistics
 import sys
@@ -22,15 +21,14 @@ import httpx
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scale import cpu_seconds  # noqa: E402
+from benchmarks.common import measure_cpu_seconds, save_results  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
-RESULTS = ROOT / "benchmarks" / "results" / "table_page.json"
 PAGE = "/handoff/answer?dag_id=table_pages&run_id=run&task_id={}"
 SIZES, ROUNDS = (2_000, 20_000), 5
 
 
-def filtering(client: httpx.Client, rows: int) -> Callable[[], object]:
+def prepare_filtering(client: httpx.Client, rows: int) -> Callable[[], object]:
     """Open a table, and return a function that submits its form with a new filter each time."""
     path = PAGE.format(f"rows_{rows}")
     page = client.get(path).raise_for_status().text
@@ -67,14 +65,14 @@ def main() -> None:
         for rows in SIZES:
 
             def open_table(rows: int = rows) -> None:
-                actions[str(rows)] = filtering(client, rows)
+                actions[str(rows)] = prepare_filtering(client, rows)
 
-            first_view[str(rows)] = round(1000 * cpu_seconds(pids, open_table, seconds=0), 1)
-        rounds = [[cpu_seconds(pids, action) for action in actions.values()] for _ in range(ROUNDS)]
+            first_view[str(rows)] = round(1000 * measure_cpu_seconds(pids, open_table, seconds=0), 1)
+        rounds = [[measure_cpu_seconds(pids, action) for action in actions.values()] for _ in range(ROUNDS)]
         medians = [round(1000 * statistics.median(one), 1) for one in zip(*rounds, strict=True)]
     found = {"filtered": dict(zip(actions, medians, strict=True)), "first_view": first_view}
     print(f"CPU milliseconds: {found}")
-    RESULTS.write_text(json.dumps({"airflow": version, **found}, indent=2) + "\n")
+    save_results("table_page", {"airflow": version, **found})
 
 
 if __name__ == "__main__":

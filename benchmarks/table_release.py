@@ -8,8 +8,6 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
-import json
 import logging
 import statistics
 import sys
@@ -22,9 +20,9 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import list_process_trees, load_results, read_cpu_seconds, save_results  # noqa: E402
 from dev import invoices  # noqa: E402
 
-RESULTS = ROOT / "benchmarks" / "results" / "table_release.json"
 KINDS = ("dictionaries", "models", "frame")
 ROWS = 10_000
 ROUNDS = 3
@@ -36,7 +34,7 @@ PATCH = {
 }
 
 
-def function_for(kind: str, count: int, more_columns: int = 0) -> Callable[[], Any]:
+def build_task_function(kind: str, count: int, more_columns: int = 0) -> Callable[[], Any]:
     """Return the function of a task that returns invoices."""
 
     def review() -> Any:
@@ -59,14 +57,10 @@ def measure_ratios() -> dict[str, dict[str, float]]:
     import sqlalchemy
     from dev.stack import NEWEST, Stack
 
-    def used() -> float:
-        processes = psutil.Process(stack.pids["scheduler"]).children(recursive=True)
-        server = psutil.Process(stack.pids["api-server"])
-        total = 0.0
-        for process in (*processes, server, *server.children(recursive=True)):
-            with contextlib.suppress(psutil.NoSuchProcess):
-                total += sum(process.cpu_times()[:4])
-        return total
+    def read_used_seconds() -> float:
+        task_processes = psutil.Process(stack.pids["scheduler"]).children(recursive=True)
+        server_processes = list_process_trees(stack.pids["api-server"])
+        return read_cpu_seconds([*task_processes, *server_processes], include_exited=True)
 
     def wait_for(dag_id: str, run_id: str, task_id: str, state: str) -> None:
         # Polling the API server would add to its time.
@@ -81,7 +75,7 @@ def measure_ratios() -> dict[str, dict[str, float]]:
         stack.until(f"{task_id} of {dag_id} to be {state}", has_state, timeout=600)
 
     def run(dag_id: str) -> float:
-        began = used()
+        began = read_used_seconds()
         run_id = stack.trigger(dag_id)
         if dag_id.startswith("approved"):
             for user, values in (("alice", PATCH), ("bob", {})):
@@ -89,7 +83,7 @@ def measure_ratios() -> dict[str, dict[str, float]]:
                 stack.answer(dag_id, run_id, "review", "Approve", values, user=user).raise_for_status()
         wait_for(dag_id, run_id, "pay", "success")
         time.sleep(1)  # The time of a process counts once it has exited.
-        seconds = used() - began
+        seconds = read_used_seconds() - began
         assert stack.xcom(dag_id, run_id, "pay") == (ROWS - 1 if dag_id.startswith("approved") else ROWS)
         return seconds
 
@@ -125,7 +119,7 @@ def approve_in_process(function: Callable[[], Any]) -> int:
     return size
 
 
-def cost(function: Callable[[], Any]) -> dict[str, float]:
+def measure_cost(function: Callable[[], Any]) -> dict[str, float]:
     """Return the CPU seconds and the peak of Python's allocations, in MB."""
     seconds = []
     for _ in range(ROUNDS):
@@ -143,14 +137,16 @@ def measure_scaling() -> dict[str, Any]:
     """Return the cost of 2,000 and 20,000 rows."""
     found = {}
     for kind in KINDS:
-        found[kind] = {str(count): cost(function_for(kind, count)) for count in (2_000, 20_000)}
+        found[kind] = {
+            str(count): measure_cost(build_task_function(kind, count)) for count in (2_000, 20_000)
+        }
         print(f"{kind}: {found[kind]}", flush=True)
     return found
 
 
 def measure_limit() -> dict[str, float]:
     """Return the cost of a table of almost the largest size."""
-    found = cost(function_for("dictionaries", 20_000, more_columns=41))
+    found = measure_cost(build_task_function("dictionaries", 20_000, more_columns=41))
     print(f"near the limit: {found}", flush=True)
     return found
 
@@ -162,10 +158,10 @@ def main() -> None:
     parser.add_argument("--only", choices=parts)
     only = parser.parse_args().only
     logging.disable(logging.WARNING)
-    results = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
+    results = load_results("table_release", default={})
     for name in [only] if only else parts:
         results[name] = parts[name]()
-    RESULTS.write_text(json.dumps(results, indent=2) + "\n")
+    save_results("table_release", results)
 
 
 if __name__ == "__main__":

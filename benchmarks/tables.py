@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import argparse
 import functools
-import json
 import statistics
 import subprocess
 import sys
@@ -18,10 +17,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scale import cpu_seconds  # noqa: E402
+from benchmarks.common import measure_cpu_seconds, save_results  # noqa: E402
 from dev.stack import NEWEST, VERSIONS, Stack  # noqa: E402
 
-RESULTS = ROOT / "benchmarks" / "results" / "tables.json"
 KINDS, PENDING, ROUNDS = ("plain", "table"), 100, 5
 #: Runs in Airflow's environment, and copies each real request into a Dag of its own.
 COPY = f"""
@@ -62,11 +60,11 @@ def main() -> None:
         assert load(PAGES["inbox"].format("table")).count("2,000 rows") >= PENDING
         for name, path in PAGES.items():
             actions = [functools.partial(load, path.format(kind)) for kind in KINDS]
-            rounds = [[cpu_seconds(pids, action) for action in actions] for _ in range(ROUNDS)]
+            rounds = [[measure_cpu_seconds(pids, action) for action in actions] for _ in range(ROUNDS)]
             medians = (round(1000 * statistics.median(one), 1) for one in zip(*rounds, strict=True))
             found[name] = dict(zip(KINDS, medians, strict=True))
             print(f"{name}, CPU milliseconds: {found[name]}", flush=True)
-    RESULTS.write_text(json.dumps({"airflow": version, **found}, indent=2) + "\n")
+    save_results("tables", {"airflow": version, **found})
 
 
 if __name__ == "__main__":

@@ -7,7 +7,6 @@ Registering the decorators must slow down a Dag that does not use them by at mos
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import re
 import statistics
@@ -20,9 +19,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import save_results  # noqa: E402
 from scripts.environment import VERSIONS  # noqa: E402
 
-RESULT = ROOT / "benchmarks" / "results" / "taskflow.json"
 PARSE_LIMIT, TESTS_LIMIT = 1.05, 60.0
 TESTS = 30
 
@@ -91,8 +90,8 @@ def main() -> int:
     good = True
     for version in VERSIONS:
         python = ROOT / f".venv-{version}" / "bin" / "python"
-        ratio = parsing(python, options.rounds)
-        seconds, start = thirty_tests(python)
+        ratio = measure_parsing(python, options.rounds)
+        seconds, start = measure_tests(python)
         found["parsing"][version] = ratio  # type: ignore[index]
         found["tests"][version] = {"tests_s": seconds, "start_s": start}  # type: ignore[index]
         print(
@@ -101,17 +100,17 @@ def main() -> int:
             flush=True,
         )
         good &= ratio["ratio"] <= PARSE_LIMIT and seconds <= TESTS_LIMIT
-    RESULT.write_text(json.dumps(found, indent=2) + "\n")
+    save_results("taskflow", found)
     return 0 if good else 1
 
 
-def environment(folder: str) -> dict[str, str]:
+def build_environment(folder: str) -> dict[str, str]:
     """Return an environment with a separate Airflow home."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("AIRFLOW__")}
     return {**kept, "AIRFLOW_HOME": folder}
 
 
-def parsing(python: Path, rounds: int) -> dict[str, float]:
+def measure_parsing(python: Path, rounds: int) -> dict[str, float]:
     """Return the median parsing times with and without the decorators, and their ratio."""
     times: dict[str, list[float]] = {"with": [], "without": []}
     with tempfile.TemporaryDirectory() as folder:
@@ -119,7 +118,7 @@ def parsing(python: Path, rounds: int) -> dict[str, float]:
             for name, before in (("with", WITH), ("without", WITHOUT)):
                 done = subprocess.run(
                     [str(python), "-c", before + PARSE],
-                    env=environment(folder),
+                    env=build_environment(folder),
                     capture_output=True,
                     text=True,
                     check=True,
@@ -137,7 +136,7 @@ def parsing(python: Path, rounds: int) -> dict[str, float]:
     }
 
 
-def thirty_tests(python: Path) -> tuple[float, float]:
+def measure_tests(python: Path) -> tuple[float, float]:
     """Return the duration of the tests and of Airflow's startup, in seconds."""
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "test_flow.py").write_text(FILE.format(tests=TESTS))
@@ -145,7 +144,7 @@ def thirty_tests(python: Path) -> tuple[float, float]:
         done = subprocess.run(
             [str(python), "-m", "pytest", "-q", "-p", "no:cacheprovider"],
             cwd=folder,
-            env=environment(folder),
+            env=build_environment(folder),
             capture_output=True,
             text=True,
             check=False,

@@ -25,14 +25,14 @@ from unittest import mock
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.common import save_results  # noqa: E402
 from scripts.environment import VERSIONS  # noqa: E402
 
-RESULT = ROOT / "benchmarks" / "results" / "telemetry.json"
 LIMIT = 1.02
 
 
 @contextlib.contextmanager
-def without() -> Iterator[None]:
+def disable_telemetry() -> Iterator[None]:
     """Replace the telemetry functions with no-ops."""
     from airflow_handoff._request import telemetry
 
@@ -46,7 +46,7 @@ def without() -> Iterator[None]:
         yield
 
 
-def pairs(rounds: int) -> dict[str, float]:
+def measure_pairs(rounds: int) -> dict[str, float]:
     """Return the median seconds per request, measured in this process."""
     from airflow.sdk import DAG
     from dev.harness import mock_supervisor
@@ -70,15 +70,15 @@ def pairs(rounds: int) -> dict[str, float]:
         for number in range(rounds + 20):
             # Alternate which side runs first.
             for side in ("with", "without") if number % 2 else ("without", "with"):
-                with without() if side == "without" else contextlib.nullcontext():
+                with disable_telemetry() if side == "without" else contextlib.nullcontext():
                     spent = once()
                 if number >= 20:
                     took[side].append(spent)
     found = {side: statistics.median(times) for side, times in took.items()}
-    return {**found, "server": _server(rounds)}
+    return {**found, "server": _measure_server(rounds)}
 
 
-def _server(rounds: int) -> float:
+def _measure_server(rounds: int) -> float:
     """Return the API server's telemetry time for one delayed answer, in seconds."""
     from datetime import datetime, timezone
     from types import SimpleNamespace
@@ -107,7 +107,7 @@ def main() -> int:
     parser.add_argument("--here", action="store_true", help="measure in this environment and print JSON")
     options = parser.parse_args()
     if options.here:
-        print(json.dumps(pairs(options.rounds)))
+        print(json.dumps(measure_pairs(options.rounds)))
         return 0
     result = {}
     for version in VERSIONS:
@@ -127,7 +127,7 @@ def main() -> int:
             "ratio": round(ratio, 4),
         }
         print(f"{version}: {result[version]} (limit {LIMIT})", flush=True)
-    RESULT.write_text(json.dumps({"rounds": options.rounds, "limit": LIMIT, **result}, indent=2) + "\n")
+    save_results("telemetry", {"rounds": options.rounds, "limit": LIMIT, **result})
     return 0 if all(one["ratio"] <= LIMIT for one in result.values()) else 1
 
 

@@ -9,7 +9,7 @@ from airflow.sdk import DAG, task
 
 sys.path.append(str(Path(__file__).resolve().parents[2]))
 
-from benchmarks.table_release import APPROVAL, KINDS, ROWS, function_for
+from benchmarks.table_release import APPROVAL, KINDS, ROWS, build_task_function
 
 
 @task
@@ -20,7 +20,7 @@ def pay(rows):
 
 for kind in KINDS:
     with DAG(f"plain_{kind}", schedule=None):
-        pay(task(function_for(kind, ROWS))())
+        pay(task(build_task_function(kind, ROWS))())
 
     with DAG(f"approved_{kind}", schedule=None):
-        pay(task.approval(**APPROVAL)(function_for(kind, ROWS))())
+        pay(task.approval(**APPROVAL)(build_task_function(kind, ROWS))())

@@ -146,4 +146,4 @@ def test_the_benchmark_measures_what_the_readme_builds():
     assert settings["target"][triple]["rustflags"] == ["-C", "target-feature=+crt-static"]
     assert f"target/{triple}/release/" in readme
     bench = runpy.run_path(str(ROOT / "benchmarks" / "sdks.py"))
-    assert bench["readme_config"](triple) == config
+    assert bench["read_cargo_config"](triple) == config
