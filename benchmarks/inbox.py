@@ -36,7 +36,7 @@ for number in range(20):
     rows.add_dag(f"dag_{{number:02d}}")
     rows.add_run(f"dag_{{number:02d}}", "run")
 for number in range({count}):
-    people = (Respondent.of("alice"),) if number % 10 == 0 else ()
+    people = (Respondent.from_value("alice"),) if number % 10 == 0 else ()
     asked = rows.build_question(f"Request {{number:05d}}?", assigned_users=people)
     rows.add_task(f"dag_{{number % 20:02d}}", "run", f"ask_{{number:05d}}", asked=asked, age=60 + number)
 """

@@ -27,9 +27,9 @@ import sys
 sys.path.insert(0, {str(ROOT)!r})
 from dev import rows
 from airflow_handoff._store.records import TaskKey
-from airflow_handoff.server.services.request import OpenRequest
+from airflow_handoff.server.services.request import StoredRequest
 for kind in {KINDS!r}:
-    state = OpenRequest.load(TaskKey("review_sizes", "run", kind, -1)).state
+    state = StoredRequest.load(TaskKey("review_sizes", "run", kind, -1)).state
     rows.add_dag(f"copies_{{kind}}")
     rows.add_run(f"copies_{{kind}}", "run")
     for number in range({PENDING}):
