@@ -48,6 +48,6 @@ def test_the_discrepancies_of_the_npm_sdk_are_those_of_the_page():
         [str(NODE), str(bundle)], manifest=manifest, bundle=bundle, schema="2026-06-16"
     )
     seen = {one.result.case.name for one in report.failures}
-    page = (ROOT / "docs" / "language-sdks/third-party-sdks.md").read_text(encoding="utf-8")
+    page = (ROOT / "tests" / "typescript-beta.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| `[\w-]+` \|.*\| (.*) \|$", page, re.M)
     assert seen == {name for row in rows for name in re.findall(r"`([\w/-]+)`", row)}
