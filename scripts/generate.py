@@ -522,11 +522,11 @@ def render_fragments(language: str) -> str:
 
 
 def render_options_table() -> str:
-    """Return the table of Dag and task options."""
-    lines = ["| Option | Applies to | Description |", "|---|---|---|"]
+    """Return the table of Dag and task options. The SDKs' API documentation describes each."""
+    lines = ["| Applies to | Options |", "|---|---|"]
     for kind, options in load_dag_options().items():
-        owner = {"dag": "Dag", "task": "Task"}[kind]
-        lines += [f"| `{name}` | {owner} | {option['says']} |" for name, option in options.items()]
+        names = ", ".join(f"`{name}`" for name in options)
+        lines.append(f"| {kind.capitalize()} | {names} |")
     return "\n".join(lines) + "\n"
 
 
@@ -632,13 +632,33 @@ def render_message_index() -> str:
     return "\n".join(["| Topic | Requests |", "|---|---|", *rows]) + "\n"
 
 
+def link_repeated_tables(text: str) -> str:
+    """Replace each repeated table of several fields with a link to the section that has it first."""
+    first_sections: dict[str, str] = {}
+    for name, table in re.findall(r"^### (\w+)\n\n.*\n\n((?:\|.*\n){4,})", text, flags=re.M):
+        first = first_sections.setdefault(table, name)
+        if first != name:
+            before, heading, section = text.partition(f"### {name}\n")
+            link = f"It has the same fields as [{first}](#{first.lower()}).\n"
+            text = before + heading + section.replace(table, link, 1)
+    return text
+
+
 def render_message_sections() -> str:
     """Return the sections of ``handoff wire reference``, without what the page says once for all of them."""
-    text = render_sections().replace(", or an error.", ".")
+    text = render_sections().replace(", or an error.", ".").replace(" Reply: an empty body.", "")
+    text = link_repeated_tables(text.replace("| no, `null` |", "| no |"))
     # A table in which every row ends with an empty cell does not need that column.
-    return re.sub(
+    text = re.sub(
         r"^\| Field \| Type \| Required \| Since \|\n.*\n((?:\|.*\|  \|\n)+)(?!\|)",
         lambda match: "| Field | Type | Required |\n| --- | --- | --- |\n" + match[1].replace("  |\n", "\n"),
+        text,
+        flags=re.M,
+    )
+    # Neither does one in which every field is required.
+    return re.sub(
+        r"^\| Field \| Type \| Required \|\n.*\n((?:\|.*\| yes \|\n)+)(?!\|)",
+        lambda match: "| Field | Type |\n| --- | --- |\n" + match[1].replace(" yes |\n", "\n"),
         text,
         flags=re.M,
     )

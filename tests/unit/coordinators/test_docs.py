@@ -35,8 +35,8 @@ def block(word: str) -> str:
 
 def test_documented_dag(tmp_path: Path) -> None:
     """The first block makes a Dag with a stub on a queue that the configuration maps."""
-    path = tmp_path / "orders_dag.py"
-    path.write_text(block("@dag").replace("\norders()\n", "\nmade = orders()\n"))
+    path = tmp_path / "numbers_dag.py"
+    path.write_text(block("@dag").replace("\nnumbers()\n", "\nmade = numbers()\n"))
     made = runpy.run_path(str(path))["made"]
     queues = json.loads(INI[0].rpartition("queue_to_coordinator = ")[2])
     assert made.get_task("double").queue in queues

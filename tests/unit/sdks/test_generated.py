@@ -52,7 +52,7 @@ def test_a_new_message_is_one_class(script, monkeypatch):
     assert sorted(made) == ["messages.go", "messages.md", "messages.rs", "requests.py"]
     assert ", [WaterPlants](#waterplants) |" in made["messages.md"]
     assert "Water the plants. Reply: [OKResponse](#okresponse)." in made["messages.md"]
-    assert "| `litres` | number or null | no, `null` |" in made["messages.md"]
+    assert "| `litres` | number or null | no |" in made["messages.md"]
     assert "def WaterPlants(*, room: str, litres: float | None = UNSET)" in made["requests.py"]
     assert "pub litres: Option<f64>," in made["messages.rs"]
     assert 'Litres *float64 `json:"litres,omitempty"`' in made["messages.go"]
