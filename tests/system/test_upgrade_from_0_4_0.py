@@ -14,7 +14,7 @@ from tests.system.table_steps import arrive
 from tests.upgrade_fixtures.v0_3_0.record import approve
 from tests.upgrade_fixtures.v0_4_0.record import TASK_IDS, build_stack
 
-pytestmark = pytest.mark.journey
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture(scope="module")
