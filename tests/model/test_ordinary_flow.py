@@ -128,7 +128,9 @@ def test_the_cli_keeps_the_other_fields(airflow, cli, configure, operator, has_g
         assert cli("answer", name, "--set", "dayz=30").exit_code == 1
     result = cli("answer", name, "OK", "--set", "days=30", *comment)
     assert result.exit_code == 0, result.output
-    answer = airflow.call("admin", "GET", f"{run.path}/taskInstances/ask/-1/hitlDetails").json()
+    airflow.advance(run.dag_id)
+    path = f"{run.path}/taskInstances/ask/xcomEntries/return_value"
+    answer = airflow.call("admin", "GET", path, params={"stringify": False}).json()["value"]
     assert {key: answer["params_input"][key] for key in FORM} == {"days": 30, "note": "none"}
 
 
