@@ -27,8 +27,8 @@ from tests.unit.operators.site_settings import (
     get_example,
     list_ways,
 )
+from tests.unit.operators.test_callback import posted
 
-from airflow_handoff._request.assignees import parse_users
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, EscalationStep, Group
@@ -197,11 +197,17 @@ def build_rendered_policy_names():
     }
 
 
-@pytest.mark.parametrize("rendered", ["", jinja2.Undefined()], ids=["text", "native"])
-def test_undefined_item_of_escalate_to_is_an_error(rendered):
+@pytest.mark.parametrize("is_native", [True, False])
+@pytest.mark.parametrize("way", ["argument", "attribute"])
+def test_undefined_item_of_escalate_to_does_not_let_anyone_answer(way, is_native):
     """The list is parsed only when a callback escalates."""
-    with pytest.raises(InvalidQuestion):
-        parse_users([rendered])
+    dag_arguments = {"template_undefined": jinja2.Undefined, "render_template_as_native_obj": is_native}
+    setting, others = {"escalate_to": [MISSING]}, {"on_fatal": "hitl_escalate"}
+    callback = build_task(SUBJECTS["ExternalCallbackOperator"], way, setting, others, **dag_arguments)
+    with mock_supervisor() as driver:
+        outcome = driver.resume(callback, driver.start(callback), posted("fatal", {"reason": "lost"}))
+    assert outcome.state == "failed"
+    assert isinstance(outcome.error, InvalidQuestion)
 
 
 @pytest.mark.parametrize("name", NAMES)
