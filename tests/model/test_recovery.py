@@ -45,6 +45,20 @@ def test_reassignment_survives_a_clear_but_not_its_run(airflow):
     assert run.answer("dan").status_code == 403
 
 
+@pytest.mark.full
+def test_reassignment_ends_with_its_task_instance(airflow):
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    assert run.reassign("ada", "dan").is_success
+    run.advance()
+    run.ok("admin", "DELETE", f"{run.path}/taskInstances/ask")
+    run.deploy(retries=2)  # The new Dag version makes Airflow create the task instance again.
+    run.advance()
+    run.clear()
+    run.advance()
+    assert (run.state(), run.answer("dan").status_code) == ("pending", 403)
+
+
 @pytest.mark.parametrize("voters", [("ada",), ("ada", "bob")])
 @pytest.mark.parametrize("retries_at_clear", [1, 0])
 def test_clear_asks_again_whatever_happens_to_retries(airflow, voters, retries_at_clear):

@@ -41,7 +41,7 @@ class RunModel:
         self.verdicts = {}
         #: The items that each HITL task has ever approved.
         self.approved = defaultdict(set)
-        #: Who received the slots of assignees, by the keys of *requests*. They survive a clear.
+        #: Who received the slots of assignees, by the keys of *requests*. Only a deletion ends that.
         self.reassigned = defaultdict(dict)
         #: The items that each task received, by task name and index.
         self.executed = defaultdict(dict)
@@ -79,6 +79,7 @@ class RunModel:
         self.effects.pop((node.name, index), None)
         if state == "deleted":
             self.deleted[node.name].add(index)
+            self.reassigned.pop((node.name, index), None)
         if state == "success" and by_op:
             self.has_gap = True
             for one in self.indexes(node) if index == -1 else [index]:
