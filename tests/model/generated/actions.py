@@ -363,8 +363,8 @@ def revoke_links(history):
     ti, user = _pending(history), history.random.choice(rules.ASSIGNEES)
     _handoff(history, user, "links/end", person=user)
     for box in history.mailboxes.values():
-        if user in box.links:
-            box.links[user].revoked = True
+        for notification in filter(None, (box.links.get(user), box.slack)):
+            notification.revoked_for.add(user)
     _then_answer(history, ti, user=user, channel="link")
 
 

@@ -33,7 +33,8 @@ class Notification:
     attempt: object
     request: object
     shown: tuple
-    revoked: bool = False
+    #: The users whose links were revoked after it was sent. That also blocks their clicks in Slack.
+    revoked_for: set[str] = field(default_factory=set)
     used: bool = False
 
 

@@ -422,7 +422,7 @@ class History:
         require(not all(request.is_late(sent.arrived)), "late answer accepted", answer)
         require(not request.lacks_comment(answer.yes, answer.comment), "comment not required", answer)
         if notification:
-            is_valid = notification.request is request and not notification.revoked
+            is_valid = notification.request is request and answer.user not in notification.revoked_for
             require(is_valid, "obsolete notification accepted", answer)
             notification.used = answer.channel == "link"
         request.accept(answer.user, answer.yes, answer.quantity, sent.shown[0], context)
@@ -431,7 +431,7 @@ class History:
     def _must_accept(self, request, sent, context):
         ti, answer, notification, shown, arrived, _ = sent
         if notification and (
-            notification.revoked
+            answer.user in notification.revoked_for
             or notification.used
             or (notification.attempt, notification.shown) != (ti.id, shown)
         ):
