@@ -71,7 +71,7 @@ def build_go(module: str, target: Path) -> str:
     The module path is substituted in ``go.mod`` and in all imports.
     """
     sources = ROOT / "sdks" / "go"
-    version = "v" + re.findall(r'^const Version = "(.+)"', (sources / "tasks.go").read_text(), re.M)[0]
+    version = "v" + re.findall(r'^const Version = "(.+)"', (sources / "version.go").read_text(), re.M)[0]
     named = re.compile(rf'(?<=^module ){GO_NAME}|(?<="){GO_NAME}(?=["/])', re.M)
     # The proxy protocol escapes each uppercase letter as "!" and its lowercase form.
     folder = target / re.sub("[A-Z]", lambda found: f"!{found[0].lower()}", module) / "@v"
@@ -103,8 +103,13 @@ def try_out(package: Path, version: str) -> None:
         target = environment.ENVIRONMENTS[version]
         run_uv("venv", "--python", find_python(target.python or environment.CURRENT_PYTHON), home / "env")
         run_uv(
-            *("pip", "install", "--python", home / "env", f"{package}[airflow,testing]"),
-            *("--constraint", environment.get_constraints_path(version)),
+            "pip",
+            "install",
+            "--python",
+            home / "env",
+            f"{package}[airflow,testing]",
+            "--constraint",
+            environment.get_constraints_path(version),
             *target.requirements,
             *get_resolver_options(target.airflow),
         )
