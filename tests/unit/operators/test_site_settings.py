@@ -15,7 +15,7 @@ from unittest import mock
 import jinja2
 import pytest
 from airflow.exceptions import AirflowClusterPolicyViolation
-from airflow.sdk import DAG, BaseOperator, task
+from airflow.sdk import DAG, BaseOperator, Param, task
 from dev.harness import SUSPENDED, mock_supervisor
 from tests.unit.operators.site_settings import (
     EXAMPLES,
@@ -117,6 +117,8 @@ def find_differences(subject):
         for way in list_ways(subject):
             if (name, way) == ("params", "mapped partial_kwargs"):
                 continue  # Airflow keeps the params of every mapped task in an attribute.
+            if name == "params" and way.endswith("Dag default_args") and not hasattr(Param(), "source"):
+                continue  # Airflow 3.1 cannot tell these from the Dag's params, which are not form fields.
             count += 1
             actual = observe_effect(subject, way, {name: value}, others)
             if isinstance(actual, Exception):
