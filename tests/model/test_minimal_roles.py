@@ -107,16 +107,17 @@ def test_auditor_exports_everything(airflow):
 
 def test_backup_follows_airflows_rule_for_entries_without_a_dag(airflow):
     run = Run(airflow, APPROVAL)
+    latest = {"order_by": "-id", "limit": 1}
+    (previous,) = airflow.call("admin", "GET", "/api/v2/eventLogs", params=latest).json()["event_logs"]
     run.delegate("ada", "bob")
-    # A delegation also adds an entry to each pending request that it affects.
-    query = {"event": "handoff_delegation", "order_by": "-id"}
-    entries = airflow.call("admin", "GET", "/api/v2/eventLogs", params=query).json()["event_logs"]
-    entry_id = next(entry["event_log_id"] for entry in entries if entry["dag_id"] is None)
+    # The entry without a Dag is followed by one for each pending request that the delegation affects.
+    query = {"cursor": previous["event_log_id"]}
+    entry = airflow.call("admin", "GET", "/handoff/v1/audit/entries", params=query).json()["entries"][0]
+    assert (entry["event"], entry["dag_id"]) == ("handoff_delegation", None)
     for user in ("auditor", "admin"):
-        visible = airflow.call(user, "GET", "/api/v2/eventLogs", params=query).json()["event_logs"]
-        is_visible = entry_id in [entry["event_log_id"] for entry in visible]
-        page = airflow.call(user, "GET", "/handoff/v1/audit/entries", params={"cursor": entry_id - 1}).json()
-        assert (entry_id in [entry["id"] for entry in page["entries"]]) == is_visible
+        is_visible = airflow.call(user, "GET", f"/api/v2/eventLogs/{entry['id']}").is_success
+        page = airflow.call(user, "GET", "/handoff/v1/audit/entries", params=query).json()
+        assert (entry in page["entries"]) == is_visible
         assert ("AUDIT_LOGS_ALL" in str(page["incomplete"])) != is_visible
 
 
