@@ -11,7 +11,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import httpx
 import sqlalchemy
@@ -19,6 +19,9 @@ from dev import migrated
 from dev.services import Postgres
 from dev.stack import ROOT, Stack
 from scripts.environment import ENVIRONMENTS
+
+if TYPE_CHECKING:
+    from tests.system.browser import Browser
 
 FIXTURES = ROOT / "tests" / "upgrade_fixtures"
 
@@ -88,6 +91,20 @@ def load(recorded: dict[str, Any], url: str) -> None:
                 of = f"pg_get_serial_sequence('{table}', 'id')"
                 connection.exec_driver_sql(f'SELECT setval({of}, (SELECT max(id) FROM "{table}"))')
     engine.dispose()
+
+
+def unpause(stack: Stack, dag_id: str) -> None:
+    """Let the recorded runs of one Dag continue."""
+    stack.client().patch(f"/api/v2/dags/{dag_id}", json={"is_paused": False}).raise_for_status()
+
+
+def store_draft(browser: Browser, folder_name: str) -> None:
+    """Put a fixture's ``draft.json`` into the browser's storage, as a closed tab would have left it."""
+    draft = json.loads((FIXTURES / folder_name / "draft.json").read_text())
+    script = """
+      const saved = arguments[0];
+      localStorage.setItem(saved.owner, JSON.stringify({saved, tab: '0.5', expires: Date.now() + 3600000}))"""
+    browser.run(script, draft)
 
 
 def answer_by_link(stack: Stack, link: str, option: str) -> httpx.Response:

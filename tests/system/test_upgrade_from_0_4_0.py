@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-import json
 
 import pytest
 
 from tests.system.browser import Browser
 from tests.system.pages import log_in
-from tests.system.restored import FIXTURES, database
+from tests.system.restored import database, store_draft
 from tests.system.table_steps import arrive
 from tests.upgrade_fixtures.v0_3_0.record import approve
 from tests.upgrade_fixtures.v0_4_0.record import TASK_IDS, build_stack
@@ -37,13 +36,9 @@ def test_file_in_parts_is_downloaded(upgraded):
 @pytest.mark.needs("chromium", "chromedriver")
 def test_draft_is_restored(upgraded):
     """Grace had corrected a cell, excluded a row, and included the row that Ada had excluded."""
-    draft = json.loads((FIXTURES / "v0_4_0" / "draft.json").read_text())
-    store_draft = """
-      const saved = arguments[0];
-      localStorage.setItem(saved.owner, JSON.stringify({saved, tab: '0.5', expires: Date.now() + 3600000}))"""
     with Browser() as browser:
         log_in(browser, upgraded, "grace")
-        browser.run(store_draft, draft)
+        store_draft(browser, "v0_4_0")
         browser.open(f"{upgraded.url}/handoff/answer?dag_id=results&run_id=open&task_id=frame")
         arrive(browser, "Your unsent changes were restored")
         form = browser.run("return Object.fromEntries(new FormData(document.forms.answer))")

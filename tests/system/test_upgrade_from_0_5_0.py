@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from tests.system.browser import Browser
 from tests.system.pages import log_in
-from tests.system.restored import FIXTURES, answer_by_link, database
+from tests.system.restored import answer_by_link, database, store_draft, unpause
 from tests.system.table_steps import arrive
 from tests.upgrade_fixtures.v0_3_0.record import approve
 from tests.upgrade_fixtures.v0_5_0.record import TABLE_PAGE, build_stack
@@ -26,11 +24,6 @@ def upgraded(tmp_path_factory):
         yield stack
 
 
-def unpause(stack, dag_id):
-    """Unpause one Dag."""
-    stack.client().patch(f"/api/v2/dags/{dag_id}", json={"is_paused": False}).raise_for_status()
-
-
 def approve_and_describe(stack, task_id):
     """Cast the second vote, and return what the downstream task received."""
     approve(stack, task_id, "grace")
@@ -41,13 +34,9 @@ def approve_and_describe(stack, task_id):
 @pytest.mark.needs("chromium", "chromedriver")
 def test_table_keeps_its_draft_other_fields_and_first_vote(upgraded):
     """Ada had corrected A and excluded C. Grace's changes to A and B are restored, but not sent."""
-    draft = json.loads((FIXTURES / "v0_5_0" / "draft.json").read_text())
-    store_draft = """
-      const saved = arguments[0];
-      localStorage.setItem(saved.owner, JSON.stringify({saved, tab: '0.5', expires: Date.now() + 3600000}))"""
     with Browser() as browser:
         log_in(browser, upgraded, "grace")
-        browser.run(store_draft, draft)
+        store_draft(browser, "v0_5_0")
         browser.open(upgraded.url + TABLE_PAGE)
         arrive(browser, "Your unsent changes were restored")
         form = browser.run("return Object.fromEntries(new FormData(document.forms.answer))")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.system.restored import database, find_environment
+from tests.system.restored import database, find_environment, unpause
 from tests.upgrade_fixtures.commit_698f95c9.record import MAPPED, answer, deployment
 
 pytestmark = pytest.mark.full
@@ -20,10 +20,6 @@ def upgraded(airflow_version, tmp_path_factory):
         stack.until("a new Dag version", lambda: stack.get("dags/single/dagVersions")["total_entries"] > 1)
         stack.client().post("/api/v2/pools", json={"name": "payments", "slots": 4}).raise_for_status()
         yield stack
-
-
-def unpause(stack, dag_id):
-    stack.client().patch(f"/api/v2/dags/{dag_id}", json={"is_paused": False}).raise_for_status()
 
 
 def paid(stack, dag_id, run_id):
