@@ -242,11 +242,13 @@ def matrix(
         _print_matrix(project, MatrixTarget(Path("-"), form or "md"))
         return
     changed_paths = project.update_targets(selected_targets, write=not only_check)
-    options = [f"--target {path}" for path in targets]
-    if style:
-        options.append(f"--style {style}")
-    _report_changes(changed_paths, len(selected_targets), only_check, as_json, (*files, *options))
+    _report_changes(changed_paths, len(selected_targets), only_check, as_json)
     should_fail = changed_paths and (only_check or fail_on_change)
+    if should_fail and not as_json:
+        command = ["handoff capabilities matrix", *map(str, files), *(f"--target {path}" for path in targets)]
+        if style:
+            command.append(f"--style {style}")
+        click.echo(f"Run `{' '.join(command)}` and commit the result.")
     raise SystemExit(1 if should_fail else 0)
 
 
@@ -310,21 +312,12 @@ def _print_matrix(project: Project, stdout_target: MatrixTarget) -> None:
         click.echo(render_region("matrix"))
 
 
-def _report_changes(
-    changed_paths: list[Path],
-    target_count: int,
-    only_check: bool,
-    as_json: bool,
-    arguments: tuple[object, ...],
-) -> None:
+def _report_changes(changed_paths: list[Path], target_count: int, only_check: bool, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps({"targets": target_count, "changed": [str(path) for path in changed_paths]}))
         return
     status = "is out of date" if only_check else "rewritten"
     for path in changed_paths:
         click.echo(f"{path}: {status}")
-    if changed_paths:
-        command = " ".join(map(str, ("handoff capabilities matrix", *arguments)))
-        click.echo(f"Run `{command}` and commit the result.")
-    else:
+    if not changed_paths:
         click.echo(f"{format_count_with_noun(target_count, 'target')} up to date.")

@@ -162,7 +162,8 @@ def test_matrix_updates_targets(repository: Path) -> None:
         "README.md: is out of date\nRun `handoff capabilities matrix` and commit the result.\n"
         in result.output
     )
-    assert run("matrix").exit_code == 0
+    result = run("matrix")
+    assert (result.exit_code, result.output) == (0, "README.md: rewritten\n")
     after = (repository / "README.md").read_text()
     assert "| `failed` | MUST | unproven | 3.3 | 1.0.0 | |" in remove_padding(after)
     assert run("matrix", "--check").output == "1 target up to date.\n"
