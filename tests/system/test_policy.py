@@ -141,7 +141,11 @@ def test_an_answer_in_the_second_of_a_reminder_or_before_a_deadline(run: Any) ->
             left.append((deadline - at).total_seconds())
     assert run.wait_run() == "success"
     assert run.xcom("ask")["outcome"] == "approved"
-    assert run.task_log("ask").count("NOTIFIED reminded") == 1, "an answered request sends no more reminders"
+    # If the woken task was still waiting for a worker, the answer has replaced the reminder.
+    before_answer, answer_line, after_answer = run.task_log("ask").partition("alice approved")
+    assert answer_line
+    assert before_answer.count("NOTIFIED reminded") <= 1
+    assert "NOTIFIED reminded" not in after_answer
     for name, answer in answers.items():
         result = run.xcom(name)
         expected = ("approved", False) if answer.status_code == 200 else ("rejected", True)
