@@ -72,9 +72,8 @@ def test_rejection_does_not_hide_earlier_approval(airflow):
 def test_record_survives_run_deletion(deleted):
     (row,) = read_list_rows(deleted)
     assert all(part in row for part in ("Pay Müller?", "Approved by Ada Example (ada) and Bob Example (bob)"))
-    assert (
-        "rita" in row.lower()
-    )  # Airflow records the display name or the username, depending on its version.
+    history = deleted.airflow.call("admin", "GET", "/handoff/history", params={"dag": deleted.dag_id})
+    assert "requested by Rita Example (rita)" in strip_markup(history.text)
     page = strip_markup(open_request_page(deleted).text)
     assert all(part in page for part in ("was deleted", "Invoice 17", "(ada) approved", "Quantity 3"))
     assert "deleted" in deleted.airflow.call(None, "GET", deleted.links("ada")[0]).text

@@ -6,6 +6,8 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 from airflow.api_fastapi.app import get_auth_manager
+from airflow.configuration import conf
+from airflow.models import dag as dag_models
 from airflow.models.dagbundle import DagBundleModel
 from airflow.models.team import Team
 from airflow.utils.session import create_session
@@ -34,6 +36,8 @@ def restrict_to_teams(airflow, monkeypatch):
         with create_session() as session:
             bundle = session.get(DagBundleModel, "dags-folder")
             bundle.teams.append(Team(name="finance"))
+        if hasattr(dag_models, "clear_team_name_cache"):  # Airflow remembers a Dag's team for 30 seconds.
+            dag_models.clear_team_name_cache()
         for name in ("is_authorized_dag", "is_authorized_variable"):
             restrict_method(get_auth_manager(), name)
 
@@ -47,6 +51,7 @@ def restrict_to_teams(airflow, monkeypatch):
 
 
 @pytest.mark.full
+@pytest.mark.skipif(not conf.has_option("core", "multi_team"), reason="Airflow 3.1 has no teams")
 def test_users_of_the_team_can_delegate_and_its_op_is_exempt(airflow, restrict_to_teams):
     run = Payments(
         airflow, lambda: ApprovalOperator(task_id="ask", subject="Pay?", assigned_users=["ada"]) >> pay("A")

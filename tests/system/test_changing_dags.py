@@ -88,7 +88,7 @@ from airflow.sdk import dag, task
 
 @dag(schedule=None)
 def pricing():
-    @task.runtime("airflow_handoff.coordinators.JavaCoordinator")
+    @task.runtime("airflow_handoff.coordinators.JavaCoordinator", runtime_kwargs={"takes_arguments": False})
     def price(rows, limit): ...
     price([{"item": "chair", "cost": 1.0}], 5)
 
