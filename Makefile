@@ -135,9 +135,12 @@ FULL_UNIT := $(VERSIONS:%=full-unit-%)
 FULL_INPROCESS := $(VERSIONS:%=full-inprocess-%)
 FULL_FAB := $(VERSIONS:%=full-fab-%)
 FULL_MODEL := $(VERSIONS:%=full-model-%)
+FULL_POSTGRESQL := $(VERSIONS:%=full-postgresql-%)
+FULL_SYSTEM := $(FULL_POSTGRESQL) full-sqlite full-celery
+FULL_DEPLOYMENTS := full-deployments full-executors full-upgrades
 
-PARTS := full-postgresql full-sqlite full-celery full-deployments $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) \
-	$(FULL_MODEL) mysql managed browsers newcomer types lint
+PARTS := $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) $(FULL_MODEL) \
+	mysql managed browsers newcomer types lint
 RECORDED_PARTS := $(PARTS:%=part-%)
 
 test-full: $(ALL_ENVS) ## Run all tests on all versions, databases and executors
@@ -175,13 +178,14 @@ browsers: $(FAB_ENV) ## Run the generated test of the pages in Chromium, WebKit 
 	@scripts/install-geckodriver.sh
 	@PATH="$$PATH:$$PWD/.tools/geckodriver/bin" $(FAB_BIN)/python $(PYTEST) tests/model/browser
 
-full-system: full-postgresql full-sqlite full-celery ## Run the system tests on each database and executor
+full-system: $(FULL_SYSTEM) ## Run the system tests on each database and executor
 
 # These targets run in parallel, and must not rebuild the programs that another is running.
-full-postgresql full-sqlite full-celery: export HANDOFF_BUILD_FOLDER = languages-$@
+$(FULL_SYSTEM) $(FULL_DEPLOYMENTS): export HANDOFF_BUILD_FOLDER = languages-$@
 
-full-postgresql: $(VERSION_ENVS)
-	@HANDOFF_DATABASE=postgresql $(BIN)/python $(PYTEST) -m shared tests/system
+full-postgresql: $(FULL_POSTGRESQL)
+$(FULL_POSTGRESQL): full-postgresql-%: .venv-%/ready $(DEV_ENV)
+	@HANDOFF_DATABASE=postgresql HANDOFF_VERSIONS=$* $(BIN)/python $(PYTEST) -m shared tests/system
 
 full-sqlite: $(VERSION_ENVS)
 	@$(BIN)/python $(PYTEST) -m "portable and (compat or not older)" tests/system
@@ -191,8 +195,18 @@ full-celery: $(DEV_ENV)
 		$(BIN)/python $(PYTEST) -m "portable and not older" tests/system
 
 # These tests choose their own database and executor.
+EXECUTOR_TESTS := $(wildcard tests/system/test_kubernetes*.py) tests/system/test_edge.py
+UPGRADE_TESTS := $(wildcard tests/system/test_upgrade_*.py)
+SEPARATE_TESTS := $(EXECUTOR_TESTS) $(UPGRADE_TESTS) tests/system/test_managed.py
+
 full-deployments: $(ALL_ENVS) executors install-mysql ## Run the system tests that start their own deployment
-	@$(BIN)/python $(PYTEST) -m "not shared" --ignore tests/system/test_managed.py tests/system
+	@$(BIN)/python $(PYTEST) -m "not shared" $(SEPARATE_TESTS:%=--ignore=%) tests/system
+
+full-executors: $(DEV_ENV) executors ## Test KubernetesExecutor and EdgeExecutor
+	@$(BIN)/python $(PYTEST) $(EXECUTOR_TESTS)
+
+full-upgrades: $(ALL_ENVS) ## Finish the requests that earlier releases have stored
+	@$(BIN)/python $(PYTEST) $(UPGRADE_TESTS)
 
 mysql: $(FAB_ENV) install-mysql ## Run the model-based tests on MySQL
 	@HANDOFF_DATABASE=mysql $(FAB_BIN)/python $(PYTEST) tests/model --ignore tests/model/browser
@@ -206,7 +220,7 @@ newcomer: ## Run make demo and make test in an archive, as an ordinary user, on 
 	@"$(PYTHON)" scripts/newcomer.py
 
 .PHONY: test-full $(RECORDED_PARTS) test-summary full-unit $(FULL_UNIT) $(FULL_INPROCESS) $(FULL_FAB) full-model $(FULL_MODEL) full-system \
-	full-postgresql full-sqlite full-celery full-deployments mysql managed browsers newcomer
+	full-postgresql $(FULL_SYSTEM) $(FULL_DEPLOYMENTS) mysql managed browsers newcomer
 
 # -- Other checks
 

@@ -21,7 +21,25 @@ jobs:
       fail-fast: false
       matrix:
         # The parts of make test-full.
-        target: [full-system, full-deployments, full-unit, full-model, mysql, managed, browsers, newcomer]
+        target:
+          - full-postgresql-3.1
+          - full-postgresql-3.2
+          - full-postgresql-3.3
+          - full-postgresql-3.4
+          - full-sqlite
+          - full-celery
+          - full-deployments
+          - full-executors
+          - full-upgrades
+          - full-unit
+          - full-model-3.1
+          - full-model-3.2
+          - full-model-3.3
+          - full-model-3.4
+          - mysql
+          - managed
+          - browsers
+          - newcomer
     env:
       TARGET: ${{ matrix.target }}
       # The workspace belongs to the runner's user.
