@@ -15,6 +15,8 @@ from tests.standard_provider import needs_current_standard_provider
 
 SEED = 1
 SELECTION = list(itertools.islice(search.plans_for(SEED, short=True), len(SHAPES)))
+#: The variations of the shape ``mapped``, which take too long for CI.
+SLOW_SHAPES = ("output", "product", "subjects", "chain", "some_items", "group", "group_after")
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "standard-differences.md"
 
 
@@ -24,13 +26,20 @@ def result(airflow):
     return functools.cache(lambda number: search.run(airflow, SELECTION[number]))
 
 
-@pytest.mark.parametrize("plan", SELECTION, ids=lambda plan: plan.shape)
+@pytest.mark.parametrize(
+    "plan",
+    [
+        pytest.param(plan, id=plan.shape, marks=pytest.mark.full if plan.shape in SLOW_SHAPES else ())
+        for plan in SELECTION
+    ],
+)
 @needs_current_standard_provider
 def test_handoff_behaves_like_the_standard_provider(result, plan):
     if result(plan.number).failure:
         pytest.fail(result(plan.number).report, pytrace=False)
 
 
+@pytest.mark.full
 @needs_current_standard_provider
 def test_the_selection_reaches_every_action_and_checks_items_by_value(result):
     reached = sum((result(plan.number).reached for plan in SELECTION), Counter())

@@ -514,6 +514,11 @@ MAPPINGS = {
 
 
 @pytest.mark.parametrize("shape", MAPPINGS)
+@pytest.mark.parametrize(
+    "skips",
+    [pytest.param(True, id="skipping"), pytest.param(False, id="start check alone", marks=pytest.mark.full)],
+    indirect=True,
+)
 def test_exactly_the_rejected_item_is_skipped(airflow, skips, shape):
     build, expected = MAPPINGS[shape]
     run = Payments(airflow, lambda: build(invoices()))

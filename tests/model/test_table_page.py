@@ -118,6 +118,7 @@ def test_an_invalid_filter_names_its_column_and_keeps_the_draft(airflow, column,
     assert page.press("Remove filter").control("INV-4100, Amount")["value"] == "5"
 
 
+@pytest.mark.full
 def test_a_date_is_searched_as_the_page_prints_it(airflow):
     run = payments(airflow, 300)
     for language, query, day in (
@@ -154,6 +155,7 @@ def test_sorting_ignores_accents(airflow):
 
 
 @pytest.mark.parametrize("view", ["search", "filter", "sort"])
+@pytest.mark.full
 def test_next_shows_the_first_row_that_was_not_shown_yet(airflow, view):
     rows = [{"id": number, "due": date(2027, 1, 29)} for number in range(250)]
     page = Review(airflow, rows, row_key="id", edit=["due"]).open("ada")
@@ -265,6 +267,7 @@ def test_several_keys_nested_cells_and_hidden_columns(airflow):
     assert run.paid == [[rows[0], rows[2]]]
 
 
+@pytest.mark.full
 def test_a_page_with_a_hundred_editable_columns_can_be_submitted(airflow):
     """The text is hard to compress, and takes three times its size in a form."""
     choose = random.Random(0)
@@ -340,6 +343,7 @@ def test_an_action_is_refused_after_another_approvers_correction(airflow):
 
 
 @pytest.mark.parametrize(("control", "button"), [("reason", "Exclude"), ("New value of Note", "Set Note")])
+@pytest.mark.full
 def test_an_action_that_is_too_large_says_how_many_rows_fit(airflow, control, button):
     """Exactly that many are accepted as an answer."""
     rows = [{"id": number, "note": "a"} for number in range(400)]

@@ -22,7 +22,6 @@ def visible_rows(browser):
         row => row.getBoundingClientRect().bottom <= limit).length""")
 
 
-@pytest.mark.journey
 @pytest.mark.run("table_payments")
 def test_two_approvers_correct_two_thousand_invoices_at_the_same_time(run, axe):
     """Both corrections and the exclusion reach the downstream task, with their types."""

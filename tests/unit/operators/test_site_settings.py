@@ -143,7 +143,8 @@ def test_every_way_has_the_effect_of_the_constructor(name):
     assert differences == {}
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.full
+@pytest.mark.parametrize("name", SUBJECTS)
 def test_two_processes_serialize_the_same_dags(name):
     def hash_dags(seed):
         command = [sys.executable, "-m", "tests.unit.operators.site_settings", name]
