@@ -154,9 +154,7 @@ def is_cell_of(cell, value):
     return Decimal(str(cell)) == value if isinstance(value, Decimal) else cell == value
 
 
-@pytest.mark.parametrize(
-    "seed", [pytest.param(n, marks=[] if n in (0, 2) else pytest.mark.full) for n in range(48)]
-)
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n >= 4)) for n in range(48)])
 def test_downstream_receives_what_the_last_page_showed(airflow, monkeypatch, seed):
     """Two users edit different rows at the same time, for one to three rounds."""
     monkeypatch.setattr(grid, "PAGE_ROWS", 5)
