@@ -33,6 +33,7 @@ def test_tasks_run_if_and_only_if_they_are_approved(result, plan):
         pytest.fail(result(plan.number).report, pytrace=False)
 
 
+@pytest.mark.full
 def test_no_timeout_overrules_a_user_while_a_woken_task_waits(airflow):
     candidates = search.plans_for(SEED, short=True)
     timed = (

@@ -136,7 +136,7 @@ def verify_claims():
         run_shell(command)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_the_guide_leads_to_a_verified_matrix(monkeypatch):
     """The evidence holds until the SDK's version is raised."""
     write_sdk(monkeypatch)

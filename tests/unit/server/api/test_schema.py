@@ -61,7 +61,7 @@ def _described(address: str, dag_id: str) -> dict:
     return document
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(not HAS_AWAITING_INPUT, reason="once is enough: with the newest Airflow")
 def test_no_request_causes_500(api, dag_id, address, tmp_path):
     """Schemathesis sends valid and broken requests to every route, with a login."""
