@@ -180,6 +180,19 @@ def test_branch_around_the_approval_is_not_denied(airflow):
     assert Payments(airflow, build).paid == ["A"]
 
 
+@pytest.mark.parametrize(("uses_branch", "paid"), [(True, ["A"]), (False, [])], ids=["branch", "approve_if"])
+def test_a_branch_around_the_approval_is_a_known_limit_that_approve_if_avoids(airflow, uses_branch, paid):
+    def build_with_branch():
+        choose = task.branch(task_id="choose")(lambda: "ask")()
+        payment = pay_any("A")
+        choose >> ask() >> add_step("prepare") >> payment
+        choose >> add_step("auto") >> payment
+
+    run = Payments(airflow, build_with_branch if uses_branch else lambda: chain(approve_if=False))
+    run.mark("prepare")
+    assert (run.state("ask"), run.paid) == ("pending", paid)
+
+
 def test_join_of_two_pending_approvals_is_denied(airflow):
     def build():
         other = ApprovalOperator(task_id="other", subject="Pay?")
