@@ -94,7 +94,7 @@ def load(recorded: dict[str, Any], url: str) -> None:
 
 
 def unpause(stack: Stack, dag_id: str) -> None:
-    """Let the recorded runs of one Dag continue."""
+    """Unpause a Dag, so that the scheduler resumes its restored runs."""
     stack.client().patch(f"/api/v2/dags/{dag_id}", json={"is_paused": False}).raise_for_status()
 
 
