@@ -23,11 +23,9 @@ PAID = {
 
 
 @pytest.fixture(scope="module")
-def upgraded(airflow_version, tmp_path_factory):
+def upgraded(tmp_path_factory):
     """Airflow with the current code on the recorded database, after the second vote on each request."""
     folder = tmp_path_factory.mktemp("upgrade")
-    if airflow_version != "3.4":
-        pytest.skip("nothing was recorded on this version")
     with database("0.3.0", folder) as url, deployment(folder, url) as stack:
         stack.wait_dag("results")
         stack.unpause_all()
@@ -55,7 +53,7 @@ def test_the_exclusion_is_credited_to_the_first_voter(upgraded):
     """She made it before the upgrade."""
     paid(upgraded, "table")
     excluded = upgraded.xcom("results", "open", "table", key="excluded")
-    assert [(one["key"], one["by"]) for one in excluded] == [("C", "ada")]
+    assert [(row["key"], row["by"]) for row in excluded] == [("C", "ada")]
 
 
 @pytest.mark.parametrize("task_id", ["aliased", "aliased_retried"])
