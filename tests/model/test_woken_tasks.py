@@ -395,3 +395,23 @@ def test_correction_stays_visible_during_every_call_of_the_task(airflow):
     airflow.execute(airflow.schedule(run.dag_id)[0], before_call=lambda: pages.append(read_page(run, "bob")))
     assert len(pages) > 3
     assert {("1 of 2" in page, 'value="4"' in page) for page in pages} == {(True, True)}
+
+
+@pytest.mark.parametrize("channel", ["airflow", "rest"])
+@pytest.mark.parametrize(("has_seen_correction", "status"), [(True, 200), (False, 409)])
+def test_vote_counts_as_soon_as_airflow_shows_the_correction(airflow, channel, has_seen_correction, status):
+    """The task reopens its row before it stores its state, and sends its notifications in between."""
+    run = start_pending_run(airflow)
+    assert run.answer("ada", quantity=4).status_code == 200
+    calls = [] if has_seen_correction else [send_delayed_answer(run, "bob", channel=channel)]
+
+    def send_or_poll():
+        if calls:
+            calls[0].resume()
+        elif not run.ok("bob", "GET", f"{run.path}/taskInstances/ask/-1/hitlDetails")["response_received"]:
+            calls.append(send_delayed_answer(run, "bob", channel=channel))
+
+    airflow.execute(airflow.schedule(run.dag_id)[0], before_call=send_or_poll)
+    assert finish_answer(calls[0]) == status
+    run.advance()
+    assert run.state() == ("success" if has_seen_correction else "pending")

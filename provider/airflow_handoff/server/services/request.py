@@ -57,10 +57,12 @@ class StoredRequest:
     """A request's database record and Handoff state.
 
     :param state: ``None`` for another provider's task, and until the task has suspended.
+    :param is_vote_restored: Whether the task has already reopened the row that shows a vote here.
     """
 
     record: RequestRecord
     state: RequestState | None
+    is_vote_restored: bool = False
 
     @classmethod
     def load(cls, task_key: TaskKey) -> StoredRequest:
@@ -103,7 +105,7 @@ class StoredRequest:
             chosen_options=vote.chosen_options,
             params_input=vote.params_input,
         )
-        restored = replace(self, record=replace(record, row=row))
+        restored = replace(self, record=replace(record, row=row), is_vote_restored=True)
         return self if restored.vote_being_counted is None else restored
 
     def _read_resume_argument(self, name: str) -> Any:
@@ -235,8 +237,7 @@ class StoredRequest:
         if self.state and other.state and (self.state.policy or other.has_defaults_applied):
             # Votes do not change the question, so a user who loaded it earlier can still vote.
             is_same = (self.digest, self.state.round) == (other.digest, other.state.round)
-            # While a task resumes, its kwargs may describe an earlier question than its row.
-            if is_same or other.status is not RequestStatus.BUSY:
+            if is_same or not other.may_have_outdated_state:
                 return is_same
         # Each upsert updates created_at. Suspending again after a timer does not.
         row = self.record.row
@@ -244,6 +245,11 @@ class StoredRequest:
         if row is None or other_row is None:
             return row is None and other_row is None
         return row.created_at == other_row.created_at
+
+    @property
+    def may_have_outdated_state(self) -> bool:
+        """Whether the row may show a later question than the state, which a task stores when it suspends."""
+        return self.status is RequestStatus.BUSY or self.is_vote_restored
 
     @property
     def has_defaults_applied(self) -> bool:

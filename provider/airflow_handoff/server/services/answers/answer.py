@@ -106,8 +106,8 @@ class _RequestWatcher:
 
     async def reload(self) -> None:
         self.request = await _load_request(self._task_key, self._baseline_request)
-        # Only its row identifies the question of a busy request, and the next vote rewrites the row.
-        if self.request.status is not RequestStatus.BUSY or self.request.accepts_answer:
+        # Only the row identifies the question until the state is stored, and the next vote rewrites the row.
+        if not self.request.may_have_outdated_state or self.request.accepts_answer:
             self._baseline_request = self._choose_baseline()
 
     def _choose_baseline(self) -> StoredRequest | None:
