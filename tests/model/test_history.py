@@ -137,10 +137,10 @@ def test_record_requires_access_to_the_dag(airflow, deleted):
         viewer = session.scalars(select(Role).filter_by(name="Viewer")).first()
         permissions = [one for one in viewer.permissions if not one.resource.name.startswith("DAG")]
         session.add(Role(name="No Dags", permissions=permissions))
-    airflow.user_ids["outsider"] = airflow.add_user("outsider", "No Dags")
-    assert read_list_rows(deleted, user="outsider") == []
+    airflow.user_ids["no_dags"] = airflow.add_user("no_dags", "No Dags")
+    assert read_list_rows(deleted, user="no_dags") == []
     url = f"/handoff/record?dag_id={deleted.dag_id}&run_id=R&task_id=ask"
-    assert airflow.call("outsider", "GET", url).status_code == 403
+    assert airflow.call("no_dags", "GET", url).status_code == 403
 
 
 @pytest.mark.parametrize("restart", [Run.clear, Run.recreate])
