@@ -99,6 +99,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     assert browser.url == f"{url}/handoff/link", "not even a token that is none stays in the address bar"
     look("inbox", f"{url}/handoff/inbox?view=all&dag=monthly&order=deadline", "Open the vault?")
     browser.resize(360, 640)
+    browser.run("document.documentElement.style.scrollbarWidth = 'none'")  # It takes no space on a phone.
     assert browser.run("return document.querySelector('.list').rows[4].getBoundingClientRect().bottom") <= 640
     look("asked", f"{url}/handoff/inbox?view=asked", "Waiting for Ada Lovelace")
     browser.open(gallery["yearly"])
@@ -108,7 +109,7 @@ def test_every_page_is_fit_to_be_seen(gallery: dict[str, Any], browser: Browser,
     browser.open(f"{url}/handoff/inbox?view=all&dag=monthly&per_page=50")
     number = browser.run("""
       const boxes = [...document.querySelectorAll('input[name=request]:enabled')].filter(
-        e => !e.closest('tr').innerText.includes('just_asked'));
+        e => !e.closest('tr').querySelector('a[href*=just_asked]'));
       for (const box of boxes) box.click();
       return boxes.length""")
     look("selected", shown="Review individually")
