@@ -143,6 +143,9 @@ def edit(run, old, new, task_id):
     """Change the Dag file, and wait until the run has the new task."""
     file = run.stack.dags_folders[0] / "guards_payments.py"
     file.write_text(file.read_text().replace(old, new))
+    # Airflow 3.1 commits a Dag version before its tasks, and cannot list a run's tasks in between.
+    task_path = f"/api/v2/dags/{run.dag_id}/tasks/{task_id}"
+    run.stack.until("the new Dag version", lambda: run.stack.client().get(task_path).is_success)
     run.stack.until("the new task", lambda: task_id in run.states())
 
 
