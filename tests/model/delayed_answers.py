@@ -47,11 +47,6 @@ def finish_answer(call):
     return 200 if code == 303 else code  # The answer page redirects.
 
 
-def run_once(run):
-    """Run the first task that is ready."""
-    run.airflow.execute(run.airflow.schedule(run.dag_id)[0])
-
-
 @pytest.fixture(autouse=True)
 def no_call_is_left():
     """Abort the answers that a test has left waiting."""
