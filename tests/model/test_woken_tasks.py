@@ -400,7 +400,7 @@ def test_correction_stays_visible_during_every_call_of_the_task(airflow):
 @pytest.mark.parametrize("channel", ["airflow", "rest"])
 @pytest.mark.parametrize(("has_seen_correction", "status"), [(True, 200), (False, 409)])
 def test_vote_counts_as_soon_as_airflow_shows_the_correction(airflow, channel, has_seen_correction, status):
-    """The task reopens its row before it stores its state, and sends its notifications in between."""
+    """The task reopens its row before it stores its state."""
     run = start_pending_run(airflow)
     assert run.answer("ada", quantity=4).status_code == 200
     calls = [] if has_seen_correction else [send_delayed_answer(run, "bob", channel=channel)]

@@ -57,7 +57,7 @@ class StoredRequest:
     """A request's database record and Handoff state.
 
     :param state: ``None`` for another provider's task, and until the task has suspended.
-    :param is_vote_restored: Whether the task has already reopened the row that shows a vote here.
+    :param is_vote_restored: Whether the vote came from the resume event, because the row was reopened.
     """
 
     record: RequestRecord
