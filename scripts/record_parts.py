@@ -38,6 +38,7 @@ def run_part(part: str) -> bool:
     started_at = time.monotonic()
     # The calling Make's job server is not available here.
     environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
+    environment["CI"] = "true"  # Otherwise a part would pass by skipping the tests whose tools are missing.
     has_passed = subprocess.call(["make", "--no-print-directory", part], env=environment) == 0
     minutes = round((time.monotonic() - started_at) / 60)
     RESULTS.mkdir(parents=True, exist_ok=True)
