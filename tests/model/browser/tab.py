@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 
-from selenium.common.exceptions import WebDriverException
+from selenium.common.exceptions import TimeoutException, WebDriverException
 from selenium.webdriver import ActionChains, Keys
 from tests.model.browser.proxy import ELSEWHERE
 from urllib3.exceptions import ReadTimeoutError
@@ -119,7 +119,13 @@ class Tab:
 
     def click(self, selector, *, twice=False):
         """Click an element, once it is in place and nothing covers it."""
-        element = self.browser.until(selector, lambda: self.browser.run_async(_IS_REACHABLE, selector))
+
+        def find_reachable():
+            # WebKit's driver can lose a script that follows a canceled navigation.
+            with contextlib.suppress(TimeoutException):
+                return self.browser.run_async(_IS_REACHABLE, selector)
+
+        element = self.browser.until(selector, find_reachable)
         mouse = ActionChains(self.browser.driver, duration=0)
         if twice:
             mouse.double_click(element)

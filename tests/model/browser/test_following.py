@@ -88,7 +88,9 @@ def test_typed_text_keeps_the_next_request_from_opening(airflow, run, site, brow
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    "change", ["Object.defineProperty(document, 'hidden', {value: true})", "Date.now = () => 1e14"]
+    # In Firefox, the test's scripts have their own Date.
+    "change",
+    ["Object.defineProperty(document, 'hidden', {value: true})", "window.Date.now = () => 1e14"],
 )
 def test_polling_stops_in_a_hidden_tab_and_after_some_time(site, browser, inbox, change):
     script = f"""
