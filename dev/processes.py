@@ -8,26 +8,31 @@ from __future__ import annotations
 
 import ctypes
 import os
+import random
 import signal
 import socket
 import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
 
 MARK = "HANDOFF_STACK_ID"
+#: Below the ports that Linux and macOS give to outgoing connections, and below Kubernetes' node ports.
+SERVER_PORTS = range(20_000, 30_000)
 _PR_SET_PDEATHSIG = 1
 
 
 def find_free_port() -> int:
-    """Return an unused loopback TCP port."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
+    """Return an unused loopback TCP port that no outgoing connection can take before a server binds it."""
+    for port in random.SystemRandom().sample(SERVER_PORTS, 100):  # Tests seed the default generator.
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind(("127.0.0.1", port))
+            return port
+    raise OSError(f"No free port between {SERVER_PORTS[0]} and {SERVER_PORTS[-1]}.")
 
 
 class Component:
