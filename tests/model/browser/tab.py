@@ -43,6 +43,7 @@ _ESCAPE_WHILE_WAITING = """
   setTimeout(() => {
     const escape = new KeyboardEvent('keydown', {key: 'Escape', bubbles: true, cancelable: true});
     if (document.body.dispatchEvent(escape)) stop();
+    document.body.getBoundingClientRect();  // Otherwise Firefox leaves new elements out of innerText.
     done({isLocked: document.querySelector('main').inert, text: document.body.innerText});
   }, 0)"""
 
