@@ -178,7 +178,7 @@ def test_template_in_an_argument_fails_only_with_strict_options(stage, strict, s
     """Earlier releases passed it unchanged, and a program may fill it in."""
     from airflow_handoff._airflow.supervisor import config, limits
 
-    if config.SCHEMA_WITH_ARGUMENTS not in config.list_candidate_schemas():
+    if config.read_newest_schema_version() < config.SCHEMA_WITH_ARGUMENTS:
         pytest.skip("stub tasks receive arguments from Airflow 3.4 on")
     stage.api.limit = [None, limits.TEMPLATED_ARGUMENTS]
     stage.api.arg_bindings = [{"name": "greeting", "kind": "literal", "value": "Hello {{ name }}"}]

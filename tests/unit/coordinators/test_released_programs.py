@@ -15,13 +15,12 @@ from typing import Any
 import pytest
 from tests.unit.sdks import programs
 
-from airflow_handoff._airflow.supervisor.config import SCHEMA_WITH_ARGUMENTS, list_candidate_schemas
-from airflow_handoff.compat.versions import HAS_COORDINATORS
+from airflow_handoff._airflow.supervisor.config import SCHEMA_WITH_ARGUMENTS, read_newest_schema_version
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(
-        not HAS_COORDINATORS or SCHEMA_WITH_ARGUMENTS not in list_candidate_schemas(),
+        read_newest_schema_version() < SCHEMA_WITH_ARGUMENTS,
         reason="stub tasks receive arguments from Airflow 3.4 on",
     ),
 ]
