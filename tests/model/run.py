@@ -117,6 +117,18 @@ class Run:
         """Run the tasks that are ready; see :meth:`Deployment.advance`."""
         return self.airflow.advance(self.dag_id, kill_after=kill_after)
 
+    def act_while_running(self, action):
+        """Run the scheduled request task, call *action* once it has started, and return the result."""
+        results = []
+
+        def act_once():
+            if self.state() == "running" and not results:
+                results.append(action())
+
+        self.airflow.execute(self.airflow.schedule(self.dag_id)[0], before_call=act_once)
+        (result,) = results
+        return result
+
     def state(self, task_id="ask"):
         """Return the state of a task, or ``pending`` if it is waiting for an answer."""
         state = self.airflow.task_instance(self.dag_id, task_id).state

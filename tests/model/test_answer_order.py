@@ -175,14 +175,7 @@ def test_answer_in_time_replaces_the_defaults_that_airflow_has_applied(airflow):
     run = start_pending_run(airflow, APPROVAL, defaults="Approve")
     assert run.reassign("ada", "dan").status_code == 200
     assert run.state() == "scheduled"
-    calls = []
-
-    def reject_while_running():
-        if run.state() == "running" and not calls:
-            calls.append(send_delayed_answer(run, "bob", "Reject"))
-
-    airflow.execute(airflow.schedule(run.dag_id)[0], before_call=reject_while_running)
-    (veto,) = calls
+    veto = run.act_while_running(lambda: send_delayed_answer(run, "bob", "Reject"))
     airflow.clock.shift(TIMEOUT + MINUTE)
     assert airflow.schedule(run.dag_id)
     assert not veto.resume()
@@ -271,14 +264,7 @@ def test_callback_before_the_deadline_that_progress_has_moved_counts(airflow, st
     assert run.answer("ada", "progress").is_success
     airflow.clock.shift(TIMEOUT - MINUTE)
     assert airflow.schedule(run.dag_id), "the first deadline resumes the task"
-    calls = []
-
-    def post_while_running():
-        if run.state() == "running" and not calls:
-            calls.append(send_delayed_answer(run, "ada", status_, 5))
-
-    airflow.execute(airflow.task_instance(run.dag_id, "ask"), before_call=post_while_running)
-    (callback,) = calls
+    callback = run.act_while_running(lambda: send_delayed_answer(run, "ada", status_, 5))
     airflow.clock.shift(2 * MINUTE)
     run.advance()
     assert finish_answer(callback) < 300

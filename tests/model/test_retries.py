@@ -75,16 +75,10 @@ def test_page_retries_while_airflow_has_applied_the_defaults(airflow):
         pytest.skip("before Airflow 3.3, the API server cannot resume a task on SQLite")
     run = start_pending_run(airflow, APPROVAL, defaults="Approve", response_timeout=10 * MINUTE)
     assert run.reassign("ada", "dan").status_code == 200
-    pages = []
-
-    def reject_while_running():
-        if run.state() == "running" and not pages:
-            pages.append(run.answer("bob", "Reject", channel="page"))
-
-    airflow.execute(airflow.schedule(run.dag_id)[0], before_call=reject_while_running)
+    page = run.act_while_running(lambda: run.answer("bob", "Reject", channel="page"))
     airflow.clock.shift(11 * MINUTE)
     assert airflow.schedule(run.dag_id)
-    page = send_again(airflow, "bob", pages[0])
+    page = send_again(airflow, "bob", page)
     run.advance()
     assert send_again(airflow, "bob", page).status_code == 303
     run.advance()

@@ -241,14 +241,7 @@ def test_other_timeouts_ignore_who_was_turned_away(airflow, impatient, arguments
 def test_defaults_that_airflow_has_written_are_removed(airflow, impatient, resumable):
     run = start_pending_run(airflow, APPROVAL, defaults="Approve")
     assert run.reassign("ada", "dan").status_code == 200
-    statuses = []
-
-    def reject_while_running():
-        if run.state() == "running" and not statuses:
-            statuses.append(run.answer("bob", "Reject").status_code)
-
-    airflow.execute(airflow.schedule(run.dag_id)[0], before_call=reject_while_running)
-    assert statuses == [425]
+    assert run.act_while_running(lambda: run.answer("bob", "Reject")).status_code == 425
     pass_deadline(run)
     assert_not_overruled(run, "bob")
     assert "Approved on timeout" not in read_page(run)
