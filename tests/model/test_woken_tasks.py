@@ -306,10 +306,6 @@ def test_only_the_current_call_of_ask_counts(airflow, impatient, question, state
         for subject in ("First?", "Second?"):
             ask(subject, defaults="OK", response_timeout=TIMEOUT)
 
-    def turn_bob_away():
-        if run.state() == "running" and not statuses:
-            statuses.append(run.answer("bob", "OK").status_code)
-
     run = Run(airflow, APPROVAL)
     with DAG(run.dag_id) as dag:
         task.asking(task_id="ask", remind_after=HOUR)(ask_twice)()
@@ -319,7 +315,8 @@ def test_only_the_current_call_of_ask_counts(airflow, impatient, question, state
         run.advance()
         if number == question:
             wake_task(run, HOUR)
-            airflow.execute(airflow.task_instance(run.dag_id, "ask"), before_call=turn_bob_away)
+            response = run.act_while_running(lambda: run.answer("bob", "OK"))
+            statuses.append(response.status_code)
         if number == 1:
             assert run.answer("ada", "OK").status_code == 200
     pass_deadline(run)
