@@ -55,6 +55,13 @@ def separate_execution_api(airflow, monkeypatch):
     airflow.execution_api.portal = airflow.client.portal
 
 
+def format_setting(name, value):
+    """Return the line of ``webserver_config.py`` that defines a setting."""
+    if isinstance(value, type):
+        return f"from {value.__module__} import {value.__name__} as {name}"
+    return f"{name} = {value!r}"
+
+
 @pytest.fixture
 def configure_fab(airflow, monkeypatch, tmp_path):
     """A function that writes ``webserver_config.py``, as if the API server had started with it."""
@@ -62,7 +69,7 @@ def configure_fab(airflow, monkeypatch, tmp_path):
 
     def configure(**settings):
         lines = ["from flask import current_app", "assert current_app.config"]
-        lines += [f"{name} = {value!r}" for name, value in settings.items()]
+        lines += [format_setting(name, value) for name, value in settings.items()]
         path = tmp_path / "webserver_config.py"
         path.write_text("\n".join(lines))
         monkeypatch.setenv("AIRFLOW__FAB__CONFIG_FILE", str(path))

@@ -9,6 +9,7 @@ from unittest import mock
 import pytest
 from airflow.models import Variable
 from airflow.providers.fab.auth_manager.models import User
+from airflow.providers.fab.auth_manager.security_manager.override import FabAirflowSecurityManagerOverride
 from airflow.utils.session import create_session
 from tests.model.run import Forms, Run, post_form
 from tests.model.scenarios import APPROVAL, QUORUM
@@ -27,7 +28,7 @@ def name(request, airflow, monkeypatch, configure_fab):
     elif request.param == "registration":
         configure_fab(AUTH_USER_REGISTRATION=True)
     else:
-        configure_fab(AUTH_TYPE=3, SECURITY_MANAGER_CLASS="CustomSecurityManager")
+        configure_fab(AUTH_TYPE=3, SECURITY_MANAGER_CLASS=FabAirflowSecurityManagerOverride)
     name = f"nina{next(_NUMBERS)}"
     yield name
     if name in airflow.user_ids:
