@@ -62,7 +62,7 @@ def assert_no_content(run, url, page):
     "last_state",
     [
         "approved",
-        "cleared",
+        pytest.param("cleared", marks=pytest.mark.full),
         pytest.param("rejected", marks=pytest.mark.full),
         pytest.param("corrected and reverted", marks=pytest.mark.full),
         pytest.param("failed", marks=pytest.mark.full),

@@ -17,10 +17,12 @@ from tests.model.scenarios import APPROVAL, QUORUM
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.server.services.users import first_logins
 
+#: The configurations in which a login creates an account.
+LOGINS = ("remote user", "registration", "setting")
 _NUMBERS = itertools.count()
 
 
-@pytest.fixture(params=["remote user", "registration", "setting"])
+@pytest.fixture(params=[LOGINS[0], *(pytest.param(login, marks=pytest.mark.full) for login in LOGINS[1:])])
 def name(request, airflow, monkeypatch, configure_fab):
     """The name of a user without an account, in a deployment where logins create accounts."""
     if request.param == "setting":
@@ -56,6 +58,7 @@ def ask(airflow, name, scenario=APPROVAL):
 
 
 @pytest.mark.compat
+@pytest.mark.parametrize("name", LOGINS, indirect=True)
 def test_link_works_after_the_first_login(airflow, name):
     run = ask(airflow, name)
     (link,) = run.links(name)

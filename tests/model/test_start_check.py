@@ -524,9 +524,13 @@ MAPPINGS = {
         "AC" if HAS_GROUP_SKIP_BY_INDEX else "",
     ),
 }
+MAPPINGS_IN_CI = ("same input", "group downstream", "approved results", "other input", "values with a gap")
 
 
-@pytest.mark.parametrize("shape", MAPPINGS)
+@pytest.mark.parametrize(
+    "shape",
+    [pytest.param(name, marks=() if name in MAPPINGS_IN_CI else pytest.mark.full) for name in MAPPINGS],
+)
 @pytest.mark.parametrize(
     "skips",
     [pytest.param(True, id="skipping"), pytest.param(False, id="start check alone", marks=pytest.mark.full)],

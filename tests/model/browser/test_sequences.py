@@ -16,7 +16,7 @@ from tests.model.browser.users import ROWS, ListUser, TableUser
 from tests.model.reviews import Review, link
 
 STEPS = 8
-SEEDS_IN_CI = 7
+SEEDS_IN_CI = 2
 SEEDS = [
     pytest.param(seed, marks=[pytest.mark.full] if seed >= SEEDS_IN_CI else [])
     for seed in range(int(os.environ.get("HANDOFF_SEQUENCES", "30")))

@@ -45,7 +45,7 @@ def server(api, tmp_path, monkeypatch):
     return Server(api, tmp_path)
 
 
-@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n >= 18)) for n in range(210)])
+@pytest.mark.parametrize("seed", [pytest.param(n, marks=[pytest.mark.full] * (n >= 6)) for n in range(210)])
 def test_a_generated_table_goes_the_whole_way(server, driver, seed):
     """Each step has the rows and the sums that the generator expects."""
     table = GeneratedTable(seed)
