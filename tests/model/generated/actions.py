@@ -535,6 +535,10 @@ def clear_and_mark(history):
     history.finish(approve=0.9)
 
 
+def _delete(history, ti):
+    return history.api(_user(history), "delete_task_instance", query=_select(ti), **_address(ti))
+
+
 @action(3, interferes=True)
 def delete_task(history):
     """Delete one or all instances of any task. Airflow creates them again if the Dag changes."""
@@ -548,8 +552,8 @@ def delete_task(history):
         entities = [{"task_id": ti.task_id, "map_index": one.map_index} for one in siblings]
         body = {"actions": [{"action": "delete", "entities": entities}]}
         history.api(_user(history), "bulk_task_instances", body, dag_run_id=ti.run_id)
-    else:
-        history.api(_user(history), "delete_task_instance", query=_select(ti), **_address(ti))
+    elif not _delete(history, ti).is_success:  # A guard can refuse it.
+        _delete(history, _instance(history, "work"))
     if choose.random() < 0.3:
         history.retries += 1
         history.deploy()
