@@ -41,11 +41,14 @@ def test_no_timeout_overrules_a_user_while_a_woken_task_waits(airflow):
         for plan in candidates
         if any(node.asks and rules.continues_on_timeout(node) for node in plan.nodes.values())
     )
-    results = [
-        search.run(airflow, replace(plan, actions=("stall",) * 3)) for plan in itertools.islice(timed, 3)
-    ]
-    assert not any(result.failure for result in results), "\n".join(result.report for result in results)
-    reached = sum((result.reached for result in results), Counter())
+    reached = Counter()
+    for count, plan in enumerate(itertools.islice(timed, 10), start=1):
+        result = search.run(airflow, replace(plan, actions=("stall",) * 3))
+        assert not result.failure, result.report
+        reached += result.reached
+        # Whether an answer meets a woken task depends on chance and on the Airflow version.
+        if count >= 3 and reached["answer to a woken task"]:
+            break
     assert reached["answer to a woken task"] > 0
     assert reached["turned away"] > 0
 
