@@ -535,7 +535,7 @@ def clear_and_mark(history):
     history.finish(approve=0.9)
 
 
-def _delete(history, ti):
+def _delete_instance(history, ti):
     return history.api(_user(history), "delete_task_instance", query=_select(ti), **_address(ti))
 
 
@@ -552,8 +552,8 @@ def delete_task(history):
         entities = [{"task_id": ti.task_id, "map_index": one.map_index} for one in siblings]
         body = {"actions": [{"action": "delete", "entities": entities}]}
         history.api(_user(history), "bulk_task_instances", body, dag_run_id=ti.run_id)
-    elif not _delete(history, ti).is_success:  # A guard can refuse it.
-        _delete(history, _instance(history, "work"))
+    elif not _delete_instance(history, ti).is_success:  # A guard can refuse it.
+        _delete_instance(history, _instance(history, "work"))
     if choose.random() < 0.3:
         history.retries += 1
         history.deploy()
