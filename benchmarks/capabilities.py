@@ -110,7 +110,7 @@ def measure_rendering(sources: list[SdkSource]) -> bool:
             size = len(whole())
         else:
             section = project.build_region_renderer(target)
-            size = len(section("matrix")) + sum(len(section(f"sdk {one.sdk}")) for one in project.sdks)
+            size = len(section("matrix")) + sum(len(section(f"sdk {entry.sdk}")) for entry in project.sdks)
         taken = time.process_time() - began
         good &= taken + (read - checked) <= RENDER_LIMIT
         print(f"{f'matrix and each table as {form}':32} {taken:9.3f} s   {size / 1e6:.2f} MB")

@@ -72,7 +72,7 @@ class Figure:
     samples: dict[str, list[float]]
 
     @property
-    def held(self) -> bool:
+    def meets_target(self) -> bool:
         """Whether the target is met."""
         return self.ratio <= self.bar
 
@@ -360,7 +360,7 @@ def render_table(figures: list[Figure]) -> str:
         f"{'measurement':<44} {'Airflow':<8} {'standard':>9} {'handoff':>9} {'ratio':>6} target",
         *(
             f"{f.name:<44} {f.airflow:<8} {f.standard:>7.2f} {f.unit} {f.handoff:>7.2f} {f.unit} "
-            f"{f.ratio:>6.2f} {f.bar:>6.2f} {'met' if f.held else 'MISSED'}"
+            f"{f.ratio:>6.2f} {f.bar:>6.2f} {'met' if f.meets_target else 'MISSED'}"
             for f in figures
         ),
     ]
@@ -403,7 +403,7 @@ def main() -> int:
     result = {
         "plan": asdict(plan),
         "versions": {version: read_versions(version) for version in sorted({f.airflow for f in figures})},
-        "figures": [{**asdict(f), "held": f.held} for f in figures],
+        "figures": [{**asdict(f), "held": f.meets_target} for f in figures],
     }
     if not arguments.quick:
         measured = {(f["name"], f["airflow"]) for f in result["figures"]}
@@ -413,7 +413,7 @@ def main() -> int:
         result["versions"] = {**earlier.get("versions", {}), **result["versions"]}
         save_results("hitl", result)
     print(json.dumps(result, indent=2) if arguments.json else render_table(figures))
-    return 0 if all(f.held for f in figures) else 1
+    return 0 if all(f.meets_target for f in figures) else 1
 
 
 if __name__ == "__main__":

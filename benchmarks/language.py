@@ -142,15 +142,15 @@ def compare(found: dict[str, dict[str, list[float]]], by: str = "median") -> lis
 
 def format_figure(figure: dict[str, Any]) -> str:
     """Format one result for the terminal."""
-    shown = "ok  " if figure["met"] else "MISS"
+    status = "ok  " if figure["met"] else "MISS"
     if figure["name"] == "tail":
         sides = "; ".join(
             f"{which} p99 {figure[which]['p99']:.3f} s, max {figure[which]['max']:.3f} s" for which in SIDES
         )
         bars = f"p99 {TAIL['p99']} s, max {TAIL['max']} s"
-        return f"{shown} tail: {figure['pairs']} tasks, {figure['unit']}: {sides} (targets {bars})"
+        return f"{status} tail: {figure['pairs']} tasks, {figure['unit']}: {sides} (targets {bars})"
     return (
-        f"{shown} {figure['name']}: Handoff {figure['ours']}, Airflow {figure['stock']} "
+        f"{status} {figure['name']}: Handoff {figure['ours']}, Airflow {figure['stock']} "
         f"{figure['unit']}; ratio {figure['ratio']} (target {figure['bar'] or 'none'}), "
         f"{figure['pairs']} pairs"
     )

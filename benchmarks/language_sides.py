@@ -125,7 +125,7 @@ def build_coordinator(side: str, *command: str) -> Any:
     return Theirs()
 
 
-def run(made: Any, folder: Path, client: Client) -> tuple[float, float, list[dict[str, Any]]]:
+def run_task(coordinator: Any, folder: Path, client: Client) -> tuple[float, float, list[dict[str, Any]]]:
     """Run one task, and return its start time, end time and log."""
     from airflow.sdk.api.datamodels._generated import BundleInfo, TaskInstance
     from airflow.sdk.execution_time.supervisor import _configure_logging
@@ -137,7 +137,7 @@ def run(made: Any, folder: Path, client: Client) -> tuple[float, float, list[dic
     logger, file = _configure_logging(str(path), client)  # type: ignore[arg-type]
     client.asked = 0.0
     begun = time.time()
-    made.execute_task(
+    coordinator.execute_task(
         what=ti, dag_rel_path="x.py", bundle_info=BundleInfo(name="b"), client=client, logger=logger,
         subprocess_logs_to_stdout=False,
     )  # fmt: skip
@@ -159,25 +159,25 @@ def run_script_in_turns(
     """Run a script on both sides in turn."""
     script = folder / "program.py"
     script.write_text(KIT + body)
-    made = {side: build_coordinator(side, sys.executable, str(script)) for side in SIDES}
-    return run_task_in_turns(folder, made, pairs, metric)
+    coordinators = {side: build_coordinator(side, sys.executable, str(script)) for side in SIDES}
+    return run_task_in_turns(folder, coordinators, pairs, metric)
 
 
 def run_task_in_turns(
-    folder: Path, made: dict[str, Any], pairs: int, metric: Callable[..., float]
+    folder: Path, coordinators: dict[str, Any], pairs: int, metric: Callable[..., float]
 ) -> dict[str, list[float]]:
     """Run the same task on both sides in turn."""
     client = Client()
     found: dict[str, list[float]] = {side: [] for side in SIDES}
     for number in range(pairs + 1):
         for side in SIDES if number % 2 else SIDES[::-1]:
-            value = metric(*run(made[side], folder, client))
+            value = metric(*run_task(coordinators[side], folder, client))
             if number:  # the first pair imports
                 found[side].append(value)
     return found
 
 
-def launch(folder: Path, pairs: int) -> dict[str, list[float]]:
+def measure_launch(folder: Path, pairs: int) -> dict[str, list[float]]:
     """Measure the seconds from the call to the first request of a C program with negligible startup time."""
     from airflow.sdk.coordinators.executable import ExecutableCoordinator as Stock
 
@@ -187,9 +187,9 @@ def launch(folder: Path, pairs: int) -> dict[str, list[float]]:
     root.mkdir()
     write_bundle(root / "wire", build_c_program(folder).read_bytes(), "d")
     name_dag_bundle(root)
-    made = {"ours": ExecutableCoordinator(), "stock": Stock()}
+    coordinators = {"ours": ExecutableCoordinator(), "stock": Stock()}
     return run_task_in_turns(
-        folder, made, pairs, lambda begun, over, lines: read_logged_time(lines, "asked") - begun
+        folder, coordinators, pairs, lambda begun, over, lines: read_logged_time(lines, "asked") - begun
     )
 
 
@@ -200,7 +200,7 @@ def build_c_program(folder: Path) -> Path:
     return binary
 
 
-def tail(folder: Path, pairs: int) -> dict[str, list[float]]:
+def measure_tail(folder: Path, pairs: int) -> dict[str, list[float]]:
     """Seconds from the end of the process to the end of the task."""
     body = 'succeed(); say("exit", at=time.time()); os._exit(0)'
     return run_script_in_turns(
@@ -208,7 +208,7 @@ def tail(folder: Path, pairs: int) -> dict[str, list[float]]:
     )
 
 
-def logs(folder: Path, pairs: int) -> dict[str, list[float]]:
+def measure_logs(folder: Path, pairs: int) -> dict[str, list[float]]:
     """Log lines per second."""
     count = 30_000
     body = f"""
@@ -222,7 +222,7 @@ say("begun", at=begun); succeed(); os._exit(0)
     )
 
 
-def trips(folder: Path, pairs: int) -> dict[str, list[float]]:
+def measure_round_trips(folder: Path, pairs: int) -> dict[str, list[float]]:
     """
     Measure the round trips per second of a C program.
 
@@ -234,10 +234,12 @@ def trips(folder: Path, pairs: int) -> dict[str, list[float]]:
     os.environ["HANDOFF_ROUNDS"] = str(count)
     program = ["setsid", "--wait", str(build_c_program(folder))]
 
-    def rate(begun: float, over: float, lines: list[dict[str, Any]]) -> float:
+    def compute_rate(begun: float, over: float, lines: list[dict[str, Any]]) -> float:
         return (count - 1) / (lines[-1]["until"] - lines[-1]["at"])
 
-    return run_task_in_turns(folder, {side: build_coordinator(side, *program) for side in SIDES}, pairs, rate)
+    return run_task_in_turns(
+        folder, {side: build_coordinator(side, *program) for side in SIDES}, pairs, compute_rate
+    )
 
 
 def write_xcom(folder: Path, shape: str) -> None:
@@ -260,24 +262,24 @@ def write_xcom(folder: Path, shape: str) -> None:
     (folder / "pulled.json").write_text(json.dumps(value))
 
 
-def xcom(folder: Path, side: str) -> dict[str, float]:
+def measure_xcom(folder: Path, side: str) -> dict[str, float]:
     """Measure the supervisor's CPU seconds and peak megabytes while a program pulls and pushes an XCom."""
     import airflow.sdk.coordinators.executable  # noqa: F401  # ExecutableCoordinator loads it on both sides.
 
     script, pushed = folder / "program.py", folder / "pushed.json"
-    made = build_coordinator(side, sys.executable, str(script))
+    coordinator = build_coordinator(side, sys.executable, str(script))
     script.write_text(KIT + "succeed()")
-    run(made, folder, build_http_client(folder))  # Exclude imports from the measured time.
+    run_task(coordinator, folder, build_http_client(folder))  # Exclude imports from the measured time.
     script.write_text(KIT + 'set_xcom(get_xcom("upstream")); succeed(); os._exit(0)')
     client, started = build_http_client(folder), time.process_time()
-    run(made, folder, client)
+    run_task(coordinator, folder, client)
     seconds, peak = time.process_time() - started, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     assert json.loads(pushed.read_bytes()) == json.loads((folder / "pulled.json").read_bytes())
     pushed.unlink()
     return {"time": seconds, "memory": peak / 1024}
 
 
-def bundles(folder: Path, side: str) -> float:
+def measure_bundle_lookup(folder: Path, side: str) -> float:
     """Seconds to find the command of a task among the bundles of a folder, in this fresh process."""
     from airflow.sdk.api.datamodels._generated import TaskInstance
     from airflow.sdk.execution_time.schema import get_schema_version_migrator
@@ -336,16 +338,27 @@ def name_dag_bundle(folder: Path) -> None:
     os.environ["AIRFLOW__CORE__LOAD_EXAMPLES"] = "False"  # Example Dags would add more bundles.
 
 
+#: The scenarios that alternate both sides in this process.
+PAIRED_SCENARIOS = {
+    "launch": measure_launch,
+    "tail": measure_tail,
+    "logs": measure_logs,
+    "trips": measure_round_trips,
+}
+#: The scenarios that need a new process for each run, and share a folder.
+SINGLE_SCENARIOS = {"write_xcom": write_xcom, "xcom": measure_xcom, "bundles": measure_bundle_lookup}
+
+
 def main() -> None:
     """Measure the scenario given on the command line."""
     scenario, argument = sys.argv[1:3]
     name_dag_bundle(HERE)
-    if scenario in ("write_xcom", "xcom", "bundles"):
+    if scenario in SINGLE_SCENARIOS:
         folder = Path(sys.argv[3])
-        print(json.dumps(globals()[scenario](folder, argument)))
+        print(json.dumps(SINGLE_SCENARIOS[scenario](folder, argument)))
         return
     with tempfile.TemporaryDirectory() as name:
-        print(json.dumps(globals()[scenario](Path(name), int(argument))))
+        print(json.dumps(PAIRED_SCENARIOS[scenario](Path(name), int(argument))))
 
 
 if __name__ == "__main__":

@@ -69,7 +69,7 @@ def main() -> None:
 
             first_view[str(rows)] = round(1000 * measure_cpu_seconds(pids, open_table, seconds=0), 1)
         rounds = [[measure_cpu_seconds(pids, action) for action in actions.values()] for _ in range(ROUNDS)]
-        medians = [round(1000 * statistics.median(one), 1) for one in zip(*rounds, strict=True)]
+        medians = [round(1000 * statistics.median(times), 1) for times in zip(*rounds, strict=True)]
     found = {"filtered": dict(zip(actions, medians, strict=True)), "first_view": first_view}
     print(f"CPU milliseconds: {found}")
     save_results("table_page", {"airflow": version, **found})

@@ -94,7 +94,7 @@ def measure_ratios() -> dict[str, dict[str, float]]:
         run(f"approved_{KINDS[0]}")  # Warm up the API server.
         for kind in KINDS:
             rounds = [(run(f"plain_{kind}"), run(f"approved_{kind}")) for _ in range(ROUNDS)]
-            plain, approved = (round(statistics.median(one), 2) for one in zip(*rounds, strict=True))
+            plain, approved = (round(statistics.median(times), 2) for times in zip(*rounds, strict=True))
             found[kind] = {"plain": plain, "approved": approved}
             print(f"{kind}, CPU seconds: {found[kind]}", flush=True)
     return found

@@ -61,7 +61,7 @@ def main() -> None:
         for name, path in PAGES.items():
             actions = [functools.partial(load, path.format(kind)) for kind in KINDS]
             rounds = [[measure_cpu_seconds(pids, action) for action in actions] for _ in range(ROUNDS)]
-            medians = (round(1000 * statistics.median(one), 1) for one in zip(*rounds, strict=True))
+            medians = (round(1000 * statistics.median(times), 1) for times in zip(*rounds, strict=True))
             found[name] = dict(zip(KINDS, medians, strict=True))
             print(f"{name}, CPU milliseconds: {found[name]}", flush=True)
     save_results("tables", {"airflow": version, **found})

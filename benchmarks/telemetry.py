@@ -36,11 +36,11 @@ def disable_telemetry() -> Iterator[None]:
     """Replace the telemetry functions with no-ops."""
     from airflow_handoff._request import telemetry
 
-    def same(state: Any, name: str, detail: object = "", *, at: Any = None) -> Any:
+    def ignore_event(state: Any, name: str, detail: object = "", *, at: Any = None) -> Any:
         return state
 
     with (
-        mock.patch.object(telemetry, "record_event", same),
+        mock.patch.object(telemetry, "record_event", ignore_event),
         mock.patch.object(telemetry, "emit_request_span", return_value=None),
     ):
         yield
@@ -57,7 +57,7 @@ def measure_pairs(rounds: int) -> dict[str, float]:
     with DAG("bench", schedule=None):
         task = ApprovalOperator(task_id="gate", subject="Go?", body="A body.")
 
-    def once() -> float:
+    def measure_request() -> float:
         with mock_supervisor() as driver:
             began = time.perf_counter()
             ended = driver.answer(task, "Approve")
@@ -71,7 +71,7 @@ def measure_pairs(rounds: int) -> dict[str, float]:
             # Alternate which side runs first.
             for side in ("with", "without") if number % 2 else ("without", "with"):
                 with disable_telemetry() if side == "without" else contextlib.nullcontext():
-                    spent = once()
+                    spent = measure_request()
                 if number >= 20:
                     took[side].append(spent)
     found = {side: statistics.median(times) for side, times in took.items()}
@@ -128,7 +128,7 @@ def main() -> int:
         }
         print(f"{version}: {result[version]} (limit {LIMIT})", flush=True)
     save_results("telemetry", {"rounds": options.rounds, "limit": LIMIT, **result})
-    return 0 if all(one["ratio"] <= LIMIT for one in result.values()) else 1
+    return 0 if all(figures["ratio"] <= LIMIT for figures in result.values()) else 1
 
 
 if __name__ == "__main__":
