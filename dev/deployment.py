@@ -111,6 +111,7 @@ class Deployment:
         self._original_users = {}
         #: ``fab`` or ``simple``.
         self.auth_manager = "fab"
+        self._fab_manager = client.app.state.auth_manager
         self._roles = {}
         self.user_ids = {name: self.add_user(name, role) for name, role in ROLES.items()}
 
@@ -157,7 +158,8 @@ class Deployment:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("AIRFLOW__CORE__AUTH_MANAGER", _AUTH_MANAGERS[name])
             patch.setenv("AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_USERS", users)
-            manager = app.get_auth_manager_cls()()
+            # FAB's manager works only after the API server has initialized it.
+            manager = self._fab_manager if name == "fab" else app.get_auth_manager_cls()()
             if hasattr(app, "_AuthManagerState"):
                 patch.setattr(app._AuthManagerState, "instance", manager)
             else:
