@@ -65,7 +65,7 @@ def review(name: str, refund: Refund) -> Refund | None:
 
 @dag(schedule=None, tags=["handoff", "example"])
 def agent_tool_approval() -> None:
-    @task.asking(assigned_users=["ada", "bob", "cleo"])
+    @task.asking(assigned_users=["ada", "bob", "cleo"], strict=True)
     def support() -> str:
         from pydantic_ai import ToolApproved, ToolDenied
 

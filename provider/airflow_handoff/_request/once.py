@@ -5,11 +5,15 @@ Airflow 3.3+ has a task state store. Older versions use the audit log, through t
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
+import inspect
 import json
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from typing import Any
+
+from pydantic_core import to_jsonable_python
 
 from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._schema import formats, keys
@@ -28,6 +32,49 @@ class OnceUncertain(HandoffError, AirflowFailException):
             f"once({name!r}) may already have run, and its result is unavailable because {reason}. "
             "Check whether it took effect. Clearing the task runs it again."
         )
+
+
+def compute_result(name: str, function: Callable[[], Any]) -> Any:
+    """Call the function of ``once()``, and convert its result to JSON types.
+
+    A value without a JSON form is never an error, because the side effect has already happened.
+    """
+    value = function()
+    if inspect.iscoroutine(value):
+        value = _run_coroutine(name, value)
+    lost_types: set[str] = set()
+
+    def convert_to_text(part: object) -> str:
+        lost_types.add(type(part).__name__)
+        return str(part)
+
+    result = to_jsonable_python(value, fallback=convert_to_text)
+    if lost_types:
+        log.warning(
+            "once(%r) cannot store a value of type %s, and returns its text instead. To use the result, "
+            'return JSON types, for example frame.to_dict("records") for a DataFrame.',
+            name,
+            " or ".join(sorted(lost_types)),
+        )
+    return result
+
+
+def _run_coroutine(name: str, coroutine: Coroutine[Any, Any, Any]) -> Any:
+    if _is_event_loop_running():
+        coroutine.close()
+        raise AirflowFailException(
+            f"once({name!r}) cannot run an async function inside another one. Define the @task.asking "
+            'function with "def" instead of "async def". once() then runs async functions.'
+        )
+    return asyncio.run(coroutine)
+
+
+def _is_event_loop_running() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def run_once(context: Mapping[str, Any], retries: int | None, name: str, call: Callable[[], Any]) -> Any:

@@ -58,10 +58,16 @@ class RecoveredAnswer:
             "timedout": False,
         }
 
+    @property
+    def identifies_question(self) -> bool:
+        """Whether it is known what was answered. Otherwise the answer matches every question."""
+        return self.answer.digest is not None or self.row_question is not None
+
     def serialize(self) -> dict[str, Any]:
         """Serialize the answer for the resume kwargs."""
         delegator = self.on_behalf_of.model_dump() if self.on_behalf_of else None
         recovery_fields = {
+            "digest": self.answer.digest,
             "level": self.level,
             "stands": self.is_in_row,
             "on_behalf_of": delegator,

@@ -49,6 +49,8 @@ DELEGATIONS = Format("list of delegations", 1)
 DELEGATION = Format("delegation", 2)
 REVOKED_LINKS = Format("list of revoked links", 1)
 EARLY_CALLBACKS = Format("queue of early callbacks", 1)
+#: The resume kwargs of ``@task.asking``. Version 2 adds the digests of questions and of recovered answers.
+CONVERSATION = Format("state of a @task.asking function", 2)
 ONCE_RESULT = Format("result of once()", 1)
 OUTCOME = Format("outcome XCom", 1)
 #: Version 2 replaces ``withholds`` with ``absent``, and is written only if that lists a task.

@@ -7,16 +7,18 @@ returns immediately. Code before a question must therefore be idempotent or wrap
 from __future__ import annotations
 
 import contextvars
-from collections.abc import Callable, Mapping, Sequence
+import copy
+import logging
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic import BaseModel
-from pydantic_core import to_jsonable_python
 
+from airflow_handoff._airflow import plugin_calls
 from airflow_handoff._request import arguments
-from airflow_handoff._request.once import run_once
+from airflow_handoff._request.once import compute_result, run_once
 from airflow_handoff._request.outcomes import DecidedRequest
 from airflow_handoff._request.recovery import RecoveredAnswer, parse_recovered_answer
 from airflow_handoff._request.runner import RequestRunner
@@ -25,7 +27,10 @@ from airflow_handoff.compat import comms
 from airflow_handoff.compat.errors import AirflowFailException
 from airflow_handoff.compat.taskflow import DecoratedOperator
 from airflow_handoff.exceptions import HandoffError, InvalidQuestion
+from airflow_handoff.hitl import replay
+from airflow_handoff.hitl.presentation.text import escape_markdown
 from airflow_handoff.hitl.question import Answer
+from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted, Refused
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
@@ -45,6 +50,10 @@ if TYPE_CHECKING:
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.operators.keywords import Form
 
+log = logging.getLogger(__name__)
+
+_READ_DATA_ONCE = 'Read data that can change in once(), as in invoices = once("load", read_invoices).'
+
 
 class NotAsking(HandoffError, RuntimeError):
     """Raised when ``ask`` is called in a place where it cannot suspend the task."""
@@ -59,8 +68,8 @@ class QuestionsChanged(HandoffError, AirflowFailException):
     def __init__(self, position: int, what: str) -> None:
         super().__init__(
             f"Question {position} of this task changed after it was answered: {what} A function that "
-            "calls ask() must ask the same questions in the same order on every run. Clear the task to "
-            "start over."
+            "calls ask() must ask the same questions in the same order on every run. "
+            f"{_READ_DATA_ONCE} Clear the task to start over."
         )
         self.position = position
 
@@ -72,11 +81,31 @@ class AskedAnswer(Answer):
     """
 
     form: Any = None
+    _strict: bool | None = None
 
     @property
     def choice(self) -> str:
         """The chosen option, or the first one if several were chosen."""
         return self.chosen_options[0]
+
+    def __bool__(self) -> bool:
+        self._report_mistake(
+            'The result of ask() is always true, even after "Reject". Test answer.choice == "Approve", or '
+            '"answer is not None".'
+        )
+        return True
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, (str, bool, list, tuple)):
+            self._report_mistake(
+                f"The result of ask() never equals {other!r}. Compare answer.choice instead."
+            )
+        return super().__eq__(other)
+
+    def _report_mistake(self, message: str) -> None:
+        conversation = _CURRENT.get()
+        if conversation is not None:  # Airflow may test an answer that the function has returned.
+            conversation.report_mistake(message, self._strict)
 
 
 @dataclass
@@ -87,38 +116,39 @@ class Conversation:
     :param recovered_answers: Answers from before the task was rescheduled. Each is used at most once.
     :param finish_latest: Finishes the latest request, after its answer has passed validation.
     :param once_results: The results of :func:`once`, by name.
+    :param used_once_names: The names that this replay has passed to :func:`once`.
+    :param shift_error: Set once a question has moved, after which no answer can be trusted.
     """
 
     operator: AskingFunctionOperator
     runner: RequestRunner
-    answered: list[Mapping[str, Any]]
+    answered: list[QuestionRecord]
     recovered_answers: list[RecoveredAnswer]
     finish_latest: Callable[[], Any] | None = None
     once_results: dict[str, Any] = field(default_factory=dict)
     position: int = 0
     suspended: bool = False
     model: type[BaseModel] | None = None
+    used_once_names: set[str] = field(default_factory=set)
+    reported_mistakes: set[str] = field(default_factory=set)
+    shift_error: QuestionsChanged | None = None
 
-    def ask(self, name: str | None, question: Question) -> AskedAnswer:
+    def ask(self, name: str | None, question: Question, strict: bool | None) -> AskedAnswer:
         """Return the recorded answer, or suspend the task."""
+        if self.shift_error is not None:
+            raise self.shift_error
         self.position += 1
         params = modelform.convert_form_to_params(question.form)
         self.model = _find_form_model(question.form)
-        identity = {
-            "name": name or question.subject,
-            "options": list(question.options),
-            "fields": list(params),
-        }
+        current = replay.build_record(name, question.subject, question.body, question.options, params)
         if self.position > len(self.answered):
-            self._ask_now(identity, Question(**{**question.said(), "form": params}))
+            self._ask_now(current, Question(**{**question.said(), "form": params}))
         entry = self.answered[self.position - 1]
-        for key, value in identity.items():
-            if entry[key] != value:
-                raise QuestionsChanged(self.position, f"its {key} was {entry[key]!r} and is {value!r}.")
+        self._check_question(entry, current, strict)
         if entry["answer"] is None:
-            raise HumanTimeout(self.operator.task_id, entry["reason"])
+            raise HumanTimeout(self.operator.task_id, entry["reason"] or "")
         is_latest = self.position == len(self.answered)
-        answer = Answer.model_validate(entry["answer"])
+        answer = Answer.model_validate(copy.deepcopy(entry["answer"]))
         form: Any = dict(answer.params_input)
         if self.model is not None:
             try:
@@ -128,23 +158,87 @@ class Conversation:
                     raise HumanTimeout(self.operator.task_id, str(error)) from None
                 if not is_latest:
                     raise
-                self._ask_again(identity, answer, str(error))
+                self._ask_again(answer, str(error))
         if is_latest:
             self.finish_latest_request()
-        return AskedAnswer(**{**dict(answer), "form": form})
+        asked_answer = AskedAnswer(**{**dict(answer), "form": form})
+        asked_answer._strict = strict
+        return asked_answer
 
-    def _ask_now(self, identity: Mapping[str, Any], question: Question) -> None:
+    def _check_question(self, recorded: QuestionRecord, current: QuestionRecord, strict: bool | None) -> None:
+        """Raise :class:`QuestionsChanged` if the recorded answer must not apply to this question."""
+        content_change = replay.describe_content_change(recorded, current)
+        if content_change and (other_position := replay.find_position(self.answered, current)):
+            self.shift_error = QuestionsChanged(
+                self.position,
+                f"it now has the subject and body of question {other_position}, {current['subject']!r}, "
+                "which would get the wrong answer.",
+            )
+            raise self.shift_error
+        if identity_change := replay.describe_identity_change(recorded, current):
+            raise QuestionsChanged(self.position, identity_change)
+        if content_change and strict:
+            raise QuestionsChanged(self.position, content_change)
+        if content_change and strict is None and not recorded.get("is_change_reported"):
+            self._report_change(content_change)
+            recorded["is_change_reported"] = True
+
+    def _report_change(self, change: str) -> None:
+        log.warning(
+            "Question %d changed after it was asked: %s Its answer still applies. %s Set strict=True to fail "
+            "instead, or strict=False if the change is harmless.",
+            self.position,
+            change,
+            _READ_DATA_ONCE,
+        )
+        if any(record.get("is_change_reported") for record in self.answered):
+            return  # All tasks of a run share a note of 1,000 characters.
+        ti = self.runner.context["ti"]
+        map_index = comms.get_map_index(ti)
+        label = ti.task_id if map_index < 0 else f"{ti.task_id} {map_index}"
+        note = (
+            f"{label}: question {self.position} changed after it was asked, and its answer still applied. "
+            "The task log lists all changed questions."
+        )
+        plugin_calls.add_run_note(ti, escape_markdown(note))
+
+    def report_mistake(self, message: str, strict: bool | None) -> None:
+        """Log a probable mistake in the function, or fail the task if *strict* is true."""
+        if strict:
+            raise AirflowFailException(f"{message} This is an error because of strict=True.")
+        if message not in self.reported_mistakes:
+            self.reported_mistakes.add(message)
+            log.warning("%s", message)
+
+    def call_once(self, name: str, function: Callable[[], Any]) -> Any:
+        """Return a copy of the recorded result, after calling *function* if there is none."""
+        if name in self.used_once_names:
+            self.report_mistake(
+                f"The name {name!r} was used again, but once() calls only the first function with a name. "
+                'In a loop, give each item its own name, as in once(f"pay {invoice_id}", ...). To use a '
+                "result twice, keep it in a variable.",
+                self.operator.strict,
+            )
+        if name not in self.once_results:
+            call = partial(compute_result, name, function)
+            self.once_results[name] = run_once(self.runner.context, self.operator.retries, name, call)
+        self.used_once_names.add(name)
+        return copy.deepcopy(self.once_results[name])
+
+    def _ask_now(self, record: QuestionRecord, question: Question) -> None:
         """Suspend the task with the next question, unless its answer was recovered."""
         runner = self.runner
         state = self.operator.build_question_state(self.runner, question)
         answer = self._take_recovered_answer(state)
         if answer is None:
-            self._save_progress(identity)
+            self._save_progress(record)
             runner.open_and_suspend(state)
-        self.answered.append({**identity, "answer": answer.model_dump(mode="json"), "reason": None})
+        self.answered.append({**record, "answer": answer.model_dump(mode="json"), "reason": None})
 
     def _take_recovered_answer(self, state: RequestState) -> Answer | None:
         for recovered in self.recovered_answers:
+            if not recovered.identifies_question:
+                continue
             decision = self.runner.evaluate_recovered(state, recovered)
             if isinstance(decision, Accepted):
                 self.recovered_answers.remove(recovered)
@@ -154,25 +248,22 @@ class Conversation:
                 return decision.answer
         return None
 
-    def _ask_again(self, identity: Mapping[str, Any], answer: Answer, reason: str) -> NoReturn:
+    def _ask_again(self, answer: Answer, reason: str) -> NoReturn:
         """Reopen the request because the answer fails a model that only the function knows."""
         resumed_state = self.runner.resumed_state
         assert resumed_state is not None  # noqa: S101 - recovered answers were already validated by the model
-        del self.answered[-1]
+        record = self.answered.pop()  # The request reopens with the subject and body of this record.
+        del record["answer"], record["reason"]
         self.finish_latest = None
-        self._save_progress(identity)
+        self._save_progress(record)
         self.runner.discard_answer_and_reopen(resumed_state, Refused((reason,), answer=answer))
 
-    def _save_progress(self, identity: Mapping[str, Any]) -> None:
+    def _save_progress(self, asked: QuestionRecord) -> None:
         """Save the answers so far and the current question in the resume kwargs."""
         self.suspended = True
-        self.runner.extra_kwargs = {"answered": self.answered, "asked": identity}
-        if self.recovered_answers:  # Omitted if empty, because older workers do not accept this argument.
-            self.runner.extra_kwargs["known"] = [
-                recovered.serialize() for recovered in self.recovered_answers
-            ]
-        if self.once_results:
-            self.runner.extra_kwargs["done"] = self.once_results
+        known = [recovered.serialize() for recovered in self.recovered_answers]
+        progress = Progress(answered=self.answered, asked=asked, known=known, done=self.once_results)
+        self.runner.extra_kwargs = replay.serialize_progress(progress)
 
     def finish_latest_request(self) -> None:
         """Record the latest answer and send its notifications, at most once."""
@@ -185,8 +276,10 @@ class Conversation:
         """Verify the replay after the function has returned.
 
         :raises NotAsking: If the function swallowed the exception that suspends the task.
-        :raises QuestionsChanged: If it asked fewer questions than before.
+        :raises QuestionsChanged: If it asked fewer questions than before, or if one has moved.
         """
+        if self.shift_error is not None:
+            raise self.shift_error
         if self.suspended:
             raise NotAsking(
                 f"Question {self.position} was not asked because the function caught the exception that "
@@ -220,6 +313,7 @@ def ask(
     multiple: bool = False,
     defaults: types.Texts | None = None,
     response_timeout: types.Timeout | None = None,
+    strict: bool | None = None,
 ) -> AskedAnswer:
     """Request user input from inside a ``@task.asking`` function.
 
@@ -235,11 +329,20 @@ def ask(
     :param multiple: Whether more than one option may be chosen.
     :param defaults: The options chosen on timeout.
     :param response_timeout: How long to wait for the answer.
+    :param strict: Overrides ``strict`` of ``@task.asking`` for this question.
     :raises NotAsking: If called outside a ``@task.asking`` function, or from another thread.
     :raises HumanTimeout: If the request times out and there are no defaults.
     :raises QuestionsChanged: If an earlier run of the function asked a different question at this position.
     """
-    return _get_conversation("ask").ask(
+    conversation = _get_conversation("ask")
+    if strict is None:
+        strict = conversation.operator.strict
+    if isinstance(options, str):
+        conversation.report_mistake(
+            f"options={options!r} makes each character an option. Pass a list, as in options=[{options!r}].",
+            strict,
+        )
+    return conversation.ask(
         name,
         Question(
             subject=subject,
@@ -251,6 +354,7 @@ def ask(
             multiple=multiple,
             response_timeout=response_timeout,
         ),
+        strict,
     )
 
 
@@ -260,20 +364,13 @@ def once(name: str, do: Callable[[], Any]) -> Any:
     The result survives task retries. Clearing the task discards it. If the worker dies while *do* is
     running, or before its result is stored, the retry calls it again.
 
-    :param name: Identifies the call when the function runs again.
-    :param do: A side effect that must not be repeated, such as a payment.
-    :returns: The result, converted to JSON types.
+    :param name: Identifies the call when the function runs again. In a loop, each item needs its own name.
+    :param do: A side effect that must not be repeated, such as a payment, or a query whose result must
+        not change.
+    :returns: A copy of the result, converted to JSON types.
     :raises NotAsking: If called outside a ``@task.asking`` function.
     """
-    conversation = _get_conversation("once")
-    once_results = conversation.once_results
-    task = conversation.operator
-    if name not in once_results:
-        context = conversation.runner.context
-        once_results[name] = run_once(
-            context, task.retries, name, lambda: to_jsonable_python(do(), fallback=str)
-        )
-    return once_results[name]
+    return _get_conversation("once").call_once(name, do)
 
 
 def _get_conversation(name: str) -> Conversation:
@@ -292,13 +389,18 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     :param notifiers: Notifiers called for each question.
     :param assigned_users: The default assignees for each question.
     :param response_timeout: The default timeout for each question.
+    :param strict: What happens if the subject or body of an answered question differs when the function runs
+        again. ``True`` fails the task, as do probable mistakes such as ``if ask(...):``. ``False`` applies
+        the answer. By default, the answer applies and the change is reported.
     """
 
     custom_operator_name: str = "@task.asking"
     template_fields = FunctionOperator.template_fields
     shallow_copy_attrs: Sequence[str] = ("python_callable",)
 
-    def __init__(self, *, python_callable: Callable[..., Any], **kwargs: Any) -> None:
+    def __init__(
+        self, *, python_callable: Callable[..., Any], strict: bool | None = None, **kwargs: Any
+    ) -> None:
         passed_names = self._list_passed_arguments(kwargs)
         for name in ("options", "form", "params", "multiple", "defaults", "body"):
             if name in passed_names:
@@ -312,6 +414,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
                 '@task.asking does not support "approve_if" or on_timeout="default". Give ask() defaults.'
             )
         super().__init__(python_callable=python_callable, options=Computed(), **kwargs)
+        self.strict = strict
 
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""
@@ -323,26 +426,25 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
     def execute_complete(self, context: Context, event: dict[str, Any], **kept: Any) -> Any:
         """Validate the answer and replay the function.
 
-        :param kept: The replay state: ``answered`` questions, the question ``asked``, recovered ``known``
-            answers, and the ``done`` results of :func:`once`.
+        :param kept: The progress of the function; see ``hitl/replay.py``.
         """
         if not comms.is_task_running(context):
             return super().execute_complete(context, event)
+        progress = replay.parse_progress(kept)
         runner = self._create_runner(context, **kept)
         finish_latest = None
         try:
             decided = runner.resume(event)
         except HumanTimeout as error:
-            entry: dict[str, Any] = {"answer": None, "reason": error.reason}
+            entry: QuestionRecord = {"answer": None, "reason": error.reason}
         else:
             finish_latest = partial(runner.finish, decided)
             entry = {"answer": decided.answer.model_dump(mode="json"), "reason": None}
-        answered = [*kept.get("answered", ()), {**kept.get("asked", {}), **entry}]
+        answered = [*progress["answered"], progress["asked"] | entry]
         self.log.info("Running the function again from the start with %d answers.", len(answered))
-        recovered_answers = list(map(parse_recovered_answer, kept.get("known", ())))
-        once_results = dict(kept.get("done", {}))
+        recovered_answers = list(map(parse_recovered_answer, progress["known"]))
         return self._run_conversation(
-            Conversation(self, runner, answered, recovered_answers, finish_latest, once_results)
+            Conversation(self, runner, answered, recovered_answers, finish_latest, progress["done"])
         )
 
     def _run_conversation(self, conversation: Conversation) -> Any:

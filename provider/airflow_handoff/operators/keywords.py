@@ -172,6 +172,7 @@ class AskingTaskArguments(RequestOptions, total=False):
     """The arguments of ``@task.asking``."""
 
     subject: types.Text
+    strict: bool | None
 
 
 class OperatorArguments(TaskArguments, total=False):

@@ -1,0 +1,170 @@
+"""``ask()`` and ``once()``: recorded values, retries and probable mistakes."""
+
+from __future__ import annotations
+
+from datetime import date
+from decimal import Decimal
+
+import pytest
+from dev.harness import build_event
+from pydantic import BaseModel, field_validator
+from tests.unit.operators.conversations import AskingRun, convert_to_first_format
+
+from airflow_handoff._schema.formats import FormatTooNew
+from airflow_handoff.decorators import QuestionsChanged, ask, once
+
+OPTIONS = ["Approve", "Reject"]
+
+
+@pytest.mark.parametrize(
+    ("of_task", "of_question", "state"),
+    [(True, None, "failed"), (None, True, "failed"), (False, True, "failed"), (True, False, "success")],
+)
+def test_strict_compares_the_subject_of_a_named_question(driver, of_task, of_question, state):
+    subjects = ["Pay 42?", "Pay 4200?"]
+    run = AskingRun(
+        driver, lambda: ask(subjects.pop(0), name="pay", strict=of_question).choice, strict=of_task
+    )
+    run.answer()
+    assert (run.outcome.state, run.notes) == (state, [])
+    if state == "failed":
+        assert "from 'Pay 42?' to 'Pay 4200?'" in str(run.outcome.error)
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+def test_an_unused_answer_of_an_earlier_try_never_fits_another_question(driver, is_upgraded):
+    unpaid = ["A", "B", "C"]
+    run = AskingRun(driver, lambda: [ask("Pay?", body=name, options=OPTIONS).choice for name in unpaid])
+    run.answer("Approve")
+    unpaid.remove("A")
+    run.retry()
+    kwargs = convert_to_first_format(run.outcome.kwargs) if is_upgraded else run.outcome.kwargs
+    run.resume({**kwargs, "event": build_event("Reject")})
+    assert (run.is_waiting, run.supervisor.row.body) == (True, "C")
+
+
+def test_a_retry_asks_only_the_changed_question_again(driver):
+    unpaid = ["A", "B", "C"]
+    run = AskingRun(driver, lambda: [ask("Pay?", body=name).choice for name in unpaid], strict=True)
+    run.answer()
+    run.answer()
+    unpaid[0] = "A with a fee"
+    run.retry()
+    assert run.supervisor.row.body == "A with a fee"
+    run.answer()
+    assert run.supervisor.row.body == "C"
+
+
+class Booking(BaseModel):
+    nights: int = 1
+
+    @field_validator("nights")
+    @classmethod
+    def check_nights(cls, nights):
+        if nights == 13:
+            raise ValueError("not available")
+        return nights
+
+
+def test_a_reopened_question_is_compared_with_what_it_shows(driver):
+    calls = [("42 EUR", False), ("4200 EUR", False), ("4200 EUR", True)]
+
+    def book():
+        body, strict = calls.pop(0)
+        ask("Book?", body=body, form=Booking, strict=strict)
+
+    run = AskingRun(driver, book)
+    run.answer(nights=13)
+    assert "42 EUR" in run.supervisor.row.body
+    run.answer(nights=2)
+    assert isinstance(run.outcome.error, QuestionsChanged)
+
+
+@pytest.mark.compat
+def test_recorded_values_keep_their_order_in_the_database(driver):
+    def settle():
+        invoice = once("load", lambda: {"supplier": None, "amount": Decimal("4.20"), "due": date(2027, 1, 5)})
+        answer = ask("Pay?", body=invoice, form={"reference": "", "fee": 0})
+        ask("Sure?", body=f"{answer.form}")
+        return list(invoice)
+
+    run = AskingRun(driver, settle, strict=True)
+    run.answer(reference="R1", fee=2)
+    run.answer()
+    assert run.result == ["supplier", "amount", "due"]
+
+
+def test_a_function_cannot_change_its_recorded_values(driver):
+    def settle():
+        invoice = once("load", lambda: {"amount": 100})
+        invoice["amount"] += 19
+        tags = ask(f"Pay {invoice['amount']}?", form={"tags": ["new"]}).form["tags"]
+        tags.append("paid")
+        ask("Sure?")
+        return [invoice["amount"], tags]
+
+    run = AskingRun(driver, settle)
+    run.answer(tags=["new"])
+    run.answer()
+    assert run.result == [119, ["new", "paid"]]
+
+
+def test_a_later_format_is_refused(driver):
+    run = AskingRun(driver, lambda: ask("Pay?"))
+    run.resume({**run.outcome.kwargs, "conversation": '{"version": 3}', "event": build_event("OK")})
+    assert isinstance(run.outcome.error, FormatTooNew)
+
+
+async def charge():
+    return "receipt"
+
+
+def test_once_runs_an_async_function(driver):
+    assert AskingRun(driver, lambda: once("charge", charge)).result == "receipt"
+
+
+def test_once_explains_how_to_avoid_a_nested_event_loop(driver):
+    async def settle():
+        return once("charge", charge)
+
+    assert '"def" instead of "async def"' in str(AskingRun(driver, settle).outcome.error)
+
+
+def test_once_warns_about_a_value_that_becomes_text(driver, caplog):
+    class Frame:
+        def __str__(self):
+            return "1000 rows"
+
+    assert AskingRun(driver, lambda: once("load", lambda: [Frame()]), strict=True).result == ["1000 rows"]
+    assert "type Frame" in caplog.text
+
+
+@pytest.mark.parametrize("strict", [None, True])
+@pytest.mark.parametrize(
+    ("function", "result", "remedy"),
+    [
+        (lambda: [once("pay", name.lower) for name in "ABC"], ["a", "a", "a"], "its own name"),
+        (lambda: "paid" if ask("Pay?", options=OPTIONS) else "kept", "paid", ".choice"),
+        (lambda: [ask("Pay?", options=OPTIONS) == "Reject"], [False], ".choice"),
+        (lambda: [ask("Pay?", options=OPTIONS) != "Reject"], [True], ".choice"),
+        (lambda: ask("Pay?", options="Yes").choice, "s", "Pass a list"),
+    ],
+)
+def test_a_probable_mistake_is_logged_or_fails_a_strict_task(
+    driver, caplog, function, result, remedy, strict
+):
+    run = AskingRun(driver, function, strict=strict)
+    if run.is_waiting:
+        run.answer(run.supervisor.row.options[-1])
+    if strict:
+        assert run.outcome.state == "failed"
+        assert remedy in str(run.outcome.error)
+    else:
+        assert run.result == result
+        assert remedy in caplog.text
+
+
+def test_a_strict_function_can_return_its_answer(driver):
+    run = AskingRun(driver, lambda: ask("Pay?"), strict=True)
+    run.answer()
+    assert run.outcome.state == "success"
