@@ -135,7 +135,7 @@ def test_arguments_of_a_mapped_approval(airflow):
     assert read_sentences(run, "review", 1).endswith("Reject skips it.")
     assert read_sentences(run, "strict", 0).endswith("Reject fails this task.")
     assert read_sentences(run, "decorated", 0).endswith("Reject fails this task.")
-    assert read_sentences(run, "mixed", 0) == ""
+    assert read_sentences(run, "mixed", 0).endswith("Reject fails this task.")
 
 
 @pytest.mark.full

@@ -32,6 +32,7 @@ _APPROVAL_FIELDS = (
     "_can_skip_downstream",
     "_operator_extra_links",
     "template_fields",
+    "_handoff_rules",
 )
 
 

@@ -15,50 +15,29 @@ from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import BRANCH
 
 if TYPE_CHECKING:
-    from airflow.sdk import BaseOperator
-
     from airflow_handoff.compat.structure import Operator
 
 
-def check_key_is_unique(task: Operator, hitl_class: type[BaseOperator], key: object) -> None:
-    """Check that no other HITL task in the Dag uses *key*. A task's key defaults to its task ID.
+def check_keys_are_unique(task: Operator, keys: Iterable[object], keys_by_task: Mapping[str, object]) -> None:
+    """Check that no other HITL task in the Dag uses one of a task's approval keys, except templates.
 
-    :param hitl_class: The base class of HITL tasks.
-    :param key: The approval key. Templates are not checked.
-    :raises InvalidQuestion: If the key is already in use.
+    :raises InvalidQuestion: If a key is already in use.
     """
-    dag = task.get_dag()
-    if dag is None or not is_literal(key):
-        return
-    for other in dag.task_dict.values():
-        if other.task_id != task.task_id and _get_approval_key(other, hitl_class) == key:
-            raise InvalidQuestion(
-                f"approval_key {key!r} of task {task.task_id!r} is already used by task "
-                f"{other.task_id!r} of Dag {dag.dag_id!r}. Approval keys must be unique."
-            )
-
-
-def _get_approval_key(task: Operator, hitl_class: type[BaseOperator]) -> object:
-    if not isinstance(task, MappedOperator):
-        if not isinstance(task, hitl_class):
-            return None
-        return getattr(task, "approval_key", None) or task.task_id
-    mapped_kwargs: Any = task.expand_input.value
-    if not isinstance(mapped_kwargs, (list, tuple)):
-        mapped_kwargs = [mapped_kwargs]
-    if not issubclass(task.operator_class, hitl_class):
-        return None
-    if any("approval_key" in kwargs for kwargs in mapped_kwargs):  # Each instance has its own key.
-        return None
-    return task.partial_kwargs.get("approval_key") or task.task_id
+    for key in filter(is_literal, keys):
+        for other_id, other_key in keys_by_task.items():
+            if other_id != task.task_id and other_key == key:
+                raise InvalidQuestion(
+                    f"approval_key {key!r} of task {task.task_id!r} is already used by task "
+                    f"{other_id!r} of Dag {task.dag_id!r}. Approval keys must be unique."
+                )
 
 
 def warn_about_rejections(task: Operator, operator_args: Mapping[str, Any]) -> None:
     """Warn about effects of an approval or a branch that its author may not expect.
 
-    :param operator_args: Its arguments, or those of ``partial``.
+    :param operator_args: Its effective arguments.
     """
-    on_reject = operator_args.get("on_reject") or getattr(operator_args.get("policy"), "on_reject", None)
+    on_reject = operator_args.get("on_reject")
     if operator_args.get("fail_on_reject") or on_reject in ("fail", "continue"):
         return
     if names := find_unmatched_tasks(task):
@@ -103,7 +82,7 @@ def list_result_readers(task: Operator) -> list[str]:
     )
 
 
-def _list_xcom_inputs(task: Any) -> list[tuple[Any, str]]:
+def _list_xcom_inputs(task: Operator) -> list[tuple[Operator, str]]:
     if isinstance(task, MappedOperator):
         values = [task.partial_kwargs, *list_expand_inputs(task)]
     else:

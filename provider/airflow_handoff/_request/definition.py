@@ -22,6 +22,8 @@ class RequestArguments:
 
     :param policy: ``None`` if the first answer decides.
     :param distinct_from: The IDs of those tasks, each with whether only the same map index counts.
+    :param routing: The arguments that say what an answer does to the downstream tasks.
+    :param empty_restrictions: The restrictions whose template has no value. No user is asked with one.
     """
 
     task_id: str
@@ -44,7 +46,9 @@ class RequestArguments:
     note_on_run: bool
     retries: int | None
     do_xcom_push: bool
+    routing: Mapping[str, Any]
     attachments: Any = None
+    empty_restrictions: frozenset[str] = frozenset()
 
     @property
     def effective_policy(self) -> UnresolvedPolicy:

@@ -12,6 +12,7 @@ from airflow_handoff._request import arguments, assignees, exclusions, policy, u
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
+from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import Rules
 from airflow_handoff.hitl.state import RequestState
 
@@ -34,6 +35,7 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
     rules = None
     users = request_args.assigned_users
     if request_args.policy is None:
+        _check_restrictions(request_args)
         listed_users = assignees.parse_users(users)
         normalize_user = assignees.build_account_normalizer(listed_users)
         users = tuple(dict.fromkeys(map(normalize_user, listed_users)))
@@ -41,6 +43,7 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         rules = APPROVED_BY_RULE
         users = ()
     else:
+        _check_restrictions(request_args)
         try:
             excluded_users = exclusions.find_excluded_users(request_args, context)
             rules = policy.resolve_policy(request_args.policy, vars(request_args), excluded_users)
@@ -90,6 +93,16 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         dag_params=dag_params,
     )
     return state.replace_question(question)  # This also computes the digest.
+
+
+def _check_restrictions(request_args: RequestArguments) -> None:
+    for name in sorted(request_args.empty_restrictions):
+        remedy = "give its template an empty list as the default"
+        if name == "ignore_downstream_trigger_rules":
+            remedy = "pass False"
+        raise InvalidQuestion(
+            f'"{name}" rendered as None or is undefined. If no restriction is intended, {remedy}.'
+        )
 
 
 def _warn_without_start_check(context: Context) -> None:

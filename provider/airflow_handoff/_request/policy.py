@@ -156,13 +156,28 @@ def _parse_step_notifiers(step: EscalationStep) -> tuple[Notifier, ...] | None:
     return parse_notifiers(step.notifiers)
 
 
+def is_templated_field(name: str, value: object) -> bool:
+    """Return whether Airflow renders a field of the policy that has this value."""
+    if name in ("approve_if", "resolver"):
+        return not callable(value) and not isinstance(value, Mapping)
+    return name in FIELDS and name not in (*_CALLABLE_FIELDS, "business_hours", "comment")
+
+
+def list_nested_values(value: object) -> list[object]:
+    """Return the single values in an argument, including those of its groups and escalation steps."""
+    if isinstance(value, Group | EscalationStep | ApprovalPolicy):
+        value = vars(value)
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, list | tuple | set | frozenset):
+        return [nested for item in value for nested in list_nested_values(item)]
+    return [value]
+
+
 def _pop_callables(fields: dict[str, Any]) -> dict[str, Any]:
     """Remove and return the fields that are called instead of rendered."""
-    callables = {name: fields.pop(name) for name in _CALLABLE_FIELDS if name in fields}
-    for name in ("approve_if", "resolver"):
-        if callable(fields.get(name)) or isinstance(fields.get(name), Mapping):
-            callables[name] = fields.pop(name)
-    return callables
+    names = [name for name, value in fields.items() if not is_templated_field(name, value)]
+    return {name: fields.pop(name) for name in names}
 
 
 def _parse_groups(groups: Any) -> list[dict[str, Any]]:

@@ -300,6 +300,9 @@ class RequestRunner:
                 write = self._can_rewrite_row()
             reassignments = state.reassignments or self._fetch_reassignments()
             state = transitions.replace_delegates(state, delegations, reassignments)
+        if self.arguments.kind in ("approval", "branch"):
+            dag_version_id = str(self.context["ti"].dag_version_id)
+            state = transitions.record_routing(state, self.arguments.routing, dag_version_id)
         self.task._expose_question(state)  # Notifiers read the question from the task.
         notifying_started_at = utcnow()
         selected_notifiers = self.arguments.notifiers if notifiers is None else list(notifiers)

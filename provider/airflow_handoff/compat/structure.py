@@ -10,6 +10,7 @@ from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorParti
 from airflow.sdk.definitions.param import ParamsDict
 
 if TYPE_CHECKING:
+    from airflow.sdk import BaseOperator
     from airflow.sdk.types import Operator, RuntimeTaskInstanceProtocol
 
 __all__ = [
@@ -21,6 +22,7 @@ __all__ = [
     "RuntimeTaskInstanceProtocol",
     "add_mapped_task_check",
     "add_partial_validation",
+    "can_override_partial",
     "is_being_configured",
     "is_default_execution_timeout",
     "list_expand_inputs",
@@ -78,7 +80,12 @@ def _check_when_dag_is_complete(
     return task
 
 
-def is_being_configured(task: Any) -> bool:
+def can_override_partial(task: MappedOperator) -> bool:
+    """Return whether an instance may repeat an argument of ``partial``. With ``strict=True``, it fails."""
+    return not task._disallow_kwargs_override
+
+
+def is_being_configured(task: BaseOperator) -> bool:
     """Return whether an operator's constructor has finished, and the task has not started."""
     return bool(getattr(task, "_BaseOperator__instantiated", False)) and not task._lock_for_execution
 

@@ -157,6 +157,8 @@ class ApprovalPolicy(_StableRepr):
 
 
 FIELDS: tuple[str, ...] = tuple(field.name for field in dataclasses.fields(ApprovalPolicy))
+#: The templated arguments whose absence would let more users answer, or more tasks run.
+RESTRICTIONS = ("assigned_users", "distinct_from", "escalate_to", "ignore_downstream_trigger_rules")
 #: Fields that apply only to approvals, because other requests have no votes to count.
 APPROVAL_ONLY = frozenset(
     {"required_approvals", "required_rejections", "groups", "on_reject", "revise", "max_rounds", "supersede"}

@@ -278,6 +278,8 @@ class RequestState(_FrozenModel):
     :param threads: Maps each address to the message that follow-ups reply to.
     :param slack_members: The Slack members who can answer, each with their user's ID or name.
     :param dag_params: The Dag's params, if the standard operators would add them to the form (Airflow 3.1).
+    :param routing: The ``TaskRules`` with the routing that the task resolved, for an approval or a branch.
+    :param routing_dag_version: The ID of the Dag version in which it did so.
     """
 
     # Aliases are the names in the stored format.
@@ -322,6 +324,8 @@ class RequestState(_FrozenModel):
     slack_members: tuple[tuple[str, str], ...] = ()
     dag_params: tuple[str, ...] = ()
     attachments: tuple[File, ...] = ()
+    routing: str | None = None
+    routing_dag_version: str | None = None
 
     @property
     def table(self) -> ShownTable | None:
@@ -346,6 +350,8 @@ class RequestState(_FrozenModel):
             omitted["result_round"] = True
         if not self.dag_params:
             omitted["dag_params"] = True
+        if self.routing is None:
+            omitted.update(routing=True, routing_dag_version=True)
         if not self.attachments:
             omitted["attachments"] = True
         return {

@@ -10,6 +10,7 @@ from airflow_handoff.hitl.files import File
 from airflow_handoff.hitl.policy import Excluded, Rules, unique_users
 from airflow_handoff.hitl.question import Question, Respondent, Vote
 from airflow_handoff.hitl.state import Delegation, InvalidAnswer, RequestState, Undelivered
+from airflow_handoff.hitl.task_rules import build_task_rules
 from airflow_handoff.hitl.verdict import Counted, apply_decision, find_next_timer
 
 #: Retry delays for undelivered notifications.
@@ -165,3 +166,11 @@ def record_deliveries(
         reasons=tuple(dict.fromkeys(reasons)), nobody=none_delivered, tries=tries + 1, again_at=retry_at
     )
     return state.model_copy(update={"notified": delivered, "undelivered": undelivered})
+
+
+def record_routing(
+    state: RequestState, routing_args: Mapping[str, object], dag_version_id: str
+) -> RequestState:
+    """Store what each answer does, for the request page."""
+    routing = build_task_rules(routing_args).serialize()
+    return state.model_copy(update={"routing": routing, "routing_dag_version": dag_version_id})

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import XComArg
 
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import is_being_configured
-from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy
+from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy, Group
+from airflow_handoff.operators.effective import get_operator_class, read_arguments
+
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import Operator
+    from airflow_handoff.operators.hitl import HITLOperator
 
 #: The fields that the template field ``policy`` has as plain mappings instead of Handoff's classes.
 _CONVERTED_FIELDS = ("groups", "escalation")
@@ -32,7 +37,9 @@ class PolicyArguments:
 
     def get_field(self, name: str) -> Any:
         """Return a field, which is rendered once the task runs, or ``None`` if it is not set."""
-        if name in _CONVERTED_FIELDS or (name not in self.templated and name not in self.source):
+        is_unchanged = self.templated.get(name, _MISSING) is self.source.get(name, _MISSING)
+        is_converted = name in _CONVERTED_FIELDS and name in self.templated and name in self.written
+        if is_unchanged or is_converted:
             return self.written.get(name)
         return self.templated.get(name)
 
@@ -62,12 +69,26 @@ def _omit_key(mapping: Mapping[str, Any], omitted: str) -> dict[str, Any]:
     return {key: value for key, value in mapping.items() if key != omitted}
 
 
-def _is_own_attribute(task: Any) -> bool:
+def _is_own_attribute(task: HITLOperator) -> bool:
     """Return whether an assignment is to a subclass's own attribute, which only has the name of an argument.
 
     It is if it happens while a subclass is being created or is running. A cluster policy runs in between.
     """
     return not type(task).__module__.startswith("airflow_handoff.") and not is_being_configured(task)
+
+
+def _remember_value(task: HITLOperator, name: str, value: object) -> None:
+    """Keep a value that is being replaced. ``mock.patch.object`` expects ``del`` to restore it."""
+    key = f"_replaced_{name}"
+    vars(task)[key] = (value, vars(task).get(key))
+
+
+def _recall_value(task: HITLOperator, name: str) -> Any:
+    key = f"_replaced_{name}"
+    if vars(task).get(key) is None:
+        raise AttributeError(f"{name!r} has not been assigned to task {task.task_id!r}.")
+    value, vars(task)[key] = vars(task)[key]
+    return value
 
 
 class PolicyAttribute:
@@ -77,7 +98,7 @@ class PolicyAttribute:
         self._owner = owner
         self._name = name
 
-    def __get__(self, task: Any, owner: type | None = None) -> Any:
+    def __get__(self, task: HITLOperator | None, owner: type | None = None) -> Any:
         if task is None:
             return self
         if self._name in vars(task):
@@ -87,8 +108,9 @@ class PolicyAttribute:
             return inherited
         return task._policy_arguments.get_field(self._name)
 
-    def __set__(self, task: Any, value: Any) -> None:
+    def __set__(self, task: HITLOperator, value: Any) -> None:
         if self._name not in vars(task) and not _is_own_attribute(task):
+            _remember_value(task, self._name, task._policy_arguments.get_field(self._name))
             task._policy_arguments = task._policy_arguments.set_field(self._name, value)
             if is_being_configured(task):  # As Airflow does for template fields.
                 XComArg.apply_upstream_relationship(task, task._policy_arguments.update_templated().templated)
@@ -97,11 +119,15 @@ class PolicyAttribute:
         else:
             vars(task)[self._name] = value
 
+    def __delete__(self, task: HITLOperator) -> None:
+        if vars(task).pop(self._name, _MISSING) is _MISSING:
+            task._store_argument(self._name, _recall_value(task, self._name))
+
 
 class TemplatedPolicyAttribute:
     """The attribute ``policy``."""
 
-    def __get__(self, task: Any, owner: type | None = None) -> Any:
+    def __get__(self, task: HITLOperator | None, owner: type | None = None) -> Any:
         if task is None:
             return self
         if "policy" in vars(task):
@@ -109,7 +135,9 @@ class TemplatedPolicyAttribute:
         task._policy_arguments = task._policy_arguments.update_templated()
         return task._policy_arguments.templated
 
-    def __set__(self, task: Any, value: Any) -> None:
+    def __set__(self, task: HITLOperator, value: Any) -> None:
+        affected = {name: vars(task).get(name) for name in ("_policy_arguments", "comment", "comment_mode")}
+        _remember_value(task, "policy", affected)
         if isinstance(value, Mapping):  # Airflow assigns the rendered fields.
             task._policy_arguments = replace(task._policy_arguments.update_templated(), templated=dict(value))
         elif not isinstance(value, ApprovalPolicy) and _is_own_attribute(task):
@@ -122,21 +150,28 @@ class TemplatedPolicyAttribute:
             if is_being_configured(task):
                 XComArg.apply_upstream_relationship(task, task.policy)
 
+    def __delete__(self, task: HITLOperator) -> None:
+        if vars(task).pop("policy", _MISSING) is _MISSING:
+            vars(task).update(_recall_value(task, "policy"))
+
 
 class AttachmentsAttribute:
     """The attribute ``attachments``. A list is meant for another operator, such as Slack's."""
 
-    def __get__(self, task: Any, owner: type | None = None) -> Any:
+    def __get__(self, task: HITLOperator | None, owner: type | None = None) -> Any:
         return None if task is None else vars(task).get("attachments")
 
-    def __set__(self, task: Any, value: Any) -> None:
+    def __set__(self, task: HITLOperator, value: Any) -> None:
         is_unused = vars(task).get("attachments") is None
         if is_unused and not _is_own_attribute(task) and not isinstance(value, list):
             task._has_attachments = True
         vars(task)["attachments"] = value
 
+    def __delete__(self, task: HITLOperator) -> None:
+        vars(task).pop("attachments", None)
 
-def pass_attachments(task: Any, attachments: object, default_args: Mapping[str, Any]) -> None:
+
+def pass_attachments(task: HITLOperator, attachments: object, default_args: Mapping[str, Any]) -> None:
     """Store the argument ``attachments``, unless it is a list from ``default_args``."""
     default_value = default_args.get("attachments")
     is_for_another_operator = isinstance(default_value, list) and default_value == attachments
@@ -145,12 +180,27 @@ def pass_attachments(task: Any, attachments: object, default_args: Mapping[str, 
         task._has_attachments = True
 
 
-def apply_assigned_arguments(task: Any, assigned: Mapping[str, Any]) -> None:
-    """Apply the attributes of a mapped task, which Airflow does not pass to the operator of an instance."""
-    for name, value in assigned.items():
-        if name in FIELDS and name != "comment":
-            task._policy_arguments = task._policy_arguments.set_field(name, value)
-        elif name == "attachments":
-            pass_attachments(task, value, assigned)
-        else:
-            setattr(task, name, value)
+def list_ignored_restrictions(task: Operator) -> list[str]:
+    """Return the attributes of a subclass that look like a restriction, but do not apply."""
+    scopes: list[Mapping[str, Any]] = [vars(cls) for cls in get_operator_class(task).__mro__]
+    if not task.is_mapped:
+        scopes.insert(0, vars(task))
+    names = []
+    for name in ("required_approvals", "allow_self_approval", "distinct_from", "groups", "policy"):
+        # The attribute may be a mixin's, and a property must not be called.
+        value = next((scope[name] for scope in scopes if _is_restriction(name, scope.get(name))), None)
+        rules = value.written() if isinstance(value, ApprovalPolicy) else {name: value}
+        if value is not None and read_arguments(task, rules) != rules:
+            names.append(name)
+    return names
+
+
+def _is_restriction(name: str, value: object) -> bool:
+    if name == "required_approvals":
+        return isinstance(value, str) or (isinstance(value, int) and value > 1)
+    if name == "allow_self_approval":
+        return value is False
+    if name == "distinct_from":
+        return isinstance(value, str | list | tuple) and bool(value)
+    items = value if isinstance(value, list | tuple) else [value]
+    return any(isinstance(item, Group | ApprovalPolicy) for item in items)

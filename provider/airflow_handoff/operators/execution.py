@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -15,6 +16,7 @@ class Execution:
     """The state that cannot be passed as arguments, because subclasses override the standard signatures.
 
     :param empty_arguments: The restrictions that have rendered as ``None`` or are undefined.
+    :param enforced_arguments: The rendered values from ``set_argument``.
     :param resumed_state: The state from the resume kwargs, or that of a recovered answer.
     :param replayed_arguments: The arguments of the runner that has recovered that answer.
     :param skips_tasks: Whether a decision skips tasks. It does not if a subclass bypasses
@@ -23,6 +25,7 @@ class Execution:
     """
 
     empty_arguments: frozenset[str] = frozenset()
+    enforced_arguments: Mapping[str, object] | None = None
     resumed_state: RequestState | None = None
     replayed_arguments: RequestArguments | None = None
     skips_tasks: bool = False

@@ -8,7 +8,6 @@ The classes must stay in this module, because serialized Dags store its name and
 
 from __future__ import annotations
 
-import json
 import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -42,6 +41,7 @@ from airflow_handoff.compat.params import list_inherited_params
 from airflow_handoff.compat.structure import ParamsDict, add_partial_validation
 from airflow_handoff.compat.suspension import find_delivery_error
 from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import (
@@ -55,10 +55,22 @@ from airflow_handoff.hitl.policy import (
     OnTimeout,
 )
 from airflow_handoff.hitl.question import COMMENT, Answer, FormField, Question
-from airflow_handoff.operators import attributes, branches, forms, mapping, overrides, rendering
+from airflow_handoff.operators import (
+    attributes,
+    branches,
+    effective,
+    enforcement,
+    forms,
+    mapping,
+    overrides,
+    record,
+    rendering,
+)
 from airflow_handoff.operators.attributes import PolicyArguments, PolicyAttribute
+from airflow_handoff.operators.effective import get_argument
+from airflow_handoff.operators.enforcement import set_argument
 from airflow_handoff.operators.execution import Execution
-from airflow_handoff.operators.mapping import UNKNOWN, get_argument, iter_instance_arguments
+from airflow_handoff.operators.mapping import UNKNOWN, iter_instance_arguments
 from airflow_handoff.operators.pagelink import AnswerPageLink
 from airflow_handoff.operators.prefilled_links import build_prefilled_link
 from airflow_handoff.operators.summary import ApprovalSummaryOperator, drop_summarized_tasks
@@ -69,7 +81,7 @@ if TYPE_CHECKING:
 
     from airflow_handoff._request.definition import RequestArguments
     from airflow_handoff._request.runner import RequestRunner
-    from airflow_handoff.compat.structure import MappedOperator, RuntimeTaskInstanceProtocol
+    from airflow_handoff.compat.structure import MappedOperator, Operator, RuntimeTaskInstanceProtocol
     from airflow_handoff.hitl import annotations as types
     from airflow_handoff.hitl.state import RequestKind, RequestState
     from airflow_handoff.operators.keywords import ApprovalArguments, ChoiceArguments, TaskArguments
@@ -92,6 +104,7 @@ __all__ = [
     "SkipImpossible",
     "TooManyRefused",
     "get_argument",
+    "set_argument",
 ]
 
 Notifier = Callable[[Any], Any]
@@ -191,7 +204,7 @@ class HITLOperator(BaseOperator):
     _has_attachments = False
     #: The current request, for use by notifiers.
     current_request: RequestState | None = None
-    #: The template fields that the API server reads from the serialized Dag.
+    #: The template fields that identify a task, and from which earlier API servers read its rules.
     _read_by_server: ClassVar[Sequence[str]] = ("approval_key",)
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
@@ -202,18 +215,13 @@ class HITLOperator(BaseOperator):
 
     @classmethod
     def get_serialized_fields(cls) -> frozenset[str]:
-        """Add the arguments from which the request page tells what each answer does."""
+        """Add the record of the task's rules, which the API server reads."""
         fields: frozenset[str] = super().get_serialized_fields()  # type: ignore[no-untyped-call]
-        return fields | {"_handoff_routing"}
+        return fields | {task_rules.RECORD_FIELD}
 
     @property
-    def _handoff_routing(self) -> str:
-        """The arguments as JSON, because Airflow cannot deserialize a dictionary in a custom field."""
-        routing = {
-            "fail_on_reject": bool(getattr(self, "fail_on_reject", False)),
-            "options_mapping": getattr(self, "options_mapping", None),
-        }
-        return json.dumps(routing, skipkeys=True, default=lambda _: None)
+    def _handoff_rules(self) -> str:
+        return record.build_record(self).serialize()
 
     def __new__(cls, *args: Any, **kwargs: Any) -> Self:
         """Record the task's own params, because Airflow 3.1 merges in the Dag's before ``__init__``.
@@ -300,8 +308,7 @@ class HITLOperator(BaseOperator):
         self._set_form(params, self._given_params)  # type: ignore[attr-defined]
         self._withhold_templated_params(self._given_params)  # type: ignore[attr-defined]
         self.hitl_summary_extra: dict[str, Any] = {}
-        if (mapped_task := mapping.find_mapped_task(self)) is not None:
-            attributes.apply_assigned_arguments(self, mapping.read_assigned_arguments(mapped_task))
+        enforcement.inherit_arguments(self)
         self.validate_options()
         self.validate_params()
         self.validate_defaults()
@@ -315,9 +322,16 @@ class HITLOperator(BaseOperator):
         #: When a comment is required.
         self.comment_mode = mode if isinstance(mode, str) else None
 
-    def _get_rule(self, name: str) -> Any:
-        """Return a field of the policy. A subclass may have its own attribute of that name."""
-        return self._policy_arguments.get_field(name)
+    def _store_argument(self, name: str, value: Any) -> None:
+        """Store an argument as the constructor does, even if a subclass has an attribute of that name."""
+        if name in FIELDS and name != "comment":
+            self._policy_arguments = self._policy_arguments.set_field(name, value)
+        elif name == "attachments":
+            if not isinstance(value, list):  # A list is meant for another operator.
+                self.attachments = value
+                self._has_attachments = True
+        else:
+            setattr(self, name, value)
 
     def _get_comment_mode(self) -> str | None:
         assigned_mode: object = self.comment
@@ -384,11 +398,27 @@ class HITLOperator(BaseOperator):
         :param instances: The known arguments of each instance.
         """
         mapping.finish_mapped_task(task)
-        for operator_args in instances:
-            if operator_args.get("approval_key") is not None:
-                dagchecks.check_key_is_unique(task, HITLOperator, operator_args["approval_key"])
+        record.attach_record(task)
+        cls._check_in_dag(task, [operator_args.get("approval_key") for operator_args in instances])
+
+    @classmethod
+    def _check_in_dag(cls, task: Operator, approval_keys: Sequence[object]) -> None:
+        """Run the checks that plain and mapped tasks share."""
+        dag = task.get_dag()
+        if dag is not None and any(key is not None for key in approval_keys):
+            keys_by_task = {
+                other.task_id: get_argument(other, "approval_key") or other.task_id
+                for other in dag.tasks
+                if issubclass(effective.get_operator_class(other), HITLOperator)
+            }
+            dagchecks.check_keys_are_unique(task, approval_keys, keys_by_task)
+        operator_args = {
+            name: None if isinstance(value, effective.Expanded) else value
+            for name, value in effective.read_arguments(task).items()
+        }
+        dagchecks.warn_about_superseding(task, operator_args["supersede"])
         if cls.kind in ("approval", "branch"):
-            dagchecks.warn_about_rejections(task, task.partial_kwargs)
+            dagchecks.warn_about_rejections(task, operator_args)
 
     def _move_execution_timeout(self) -> None:
         timeout = mapping.get_passed_execution_timeout(self)
@@ -413,15 +443,10 @@ class HITLOperator(BaseOperator):
             super().resolve_template_files()
         finally:
             self.template_fields = fields
-        if self.approval_key is not None:
-            dagchecks.check_key_is_unique(self, HITLOperator, self.approval_key)
-        on_reject = self._get_rule("on_reject")
-        dagchecks.resolve_reject_branch(self, on_reject)
-        dagchecks.warn_about_superseding(self, self._get_rule("supersede"))
-        if arguments.is_literal(self._get_rule("distinct_from")):
+        self._check_in_dag(self, [self.approval_key])
+        dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
+        if arguments.is_literal(get_argument(self, "distinct_from")):
             self._resolve_distinct_from()
-        if self.kind in ("approval", "branch"):
-            dagchecks.warn_about_rejections(self, {**vars(self), "on_reject": on_reject})
 
     def render_template_fields(self, context: Context, jinja_env: Any = None) -> None:
         """Render the templates, and let notifiers and callbacks find this task in the context."""
@@ -435,7 +460,7 @@ class HITLOperator(BaseOperator):
         rendered = super().render_template(content, context, *args, **kwargs)
         names = rendering.find_argument_names(self, content)
         if names:
-            rendered = rendering.restore_literals(content, rendered, self.get_template_env())
+            rendered = rendering.restore_types(content, rendered, names, self.get_template_env())
         if names and rendering.is_nothing(rendered):
             self._update_execution(empty_arguments=self._execution.empty_arguments | names)
         return rendered
@@ -466,29 +491,36 @@ class HITLOperator(BaseOperator):
 
         if self._execution.replayed_arguments is not None:
             return self._execution.replayed_arguments
+        enforcement.restore_enforced_arguments(self, context)
         if self._execution.resumed_state is None:
-            rendering.check_restrictions(self, self._execution.empty_arguments, self._policy_arguments)
+            for name in attributes.list_ignored_restrictions(self):
+                self.log.warning(
+                    "The attribute %s of this subclass has no effect on who must answer. Pass it to "
+                    "super().__init__(), or call set_argument in a cluster policy.",
+                    name,
+                )
             self._check_attributes()
             self._complete_form(context)
         self.hitl_summary_extra.update(self._describe_routing())
-        groups = build_task_mapping(self).groups if self._get_rule("distinct_from") else ()
+        groups = build_task_mapping(self).groups if get_argument(self, "distinct_from") else ()
         earlier_tasks = {name: self.dag.get_task(name) for name in self._resolve_distinct_from()}
         policy = self._build_policy()
-        notifiers = policies.parse_notifiers(self.notifiers or ())
+        operator_args = effective.read_arguments(self)
+        notifiers = policies.parse_notifiers(operator_args["notifiers"] or ())
         if policy is not None:
             notifiers = policies.add_event_notifiers(notifiers, policy.callables)
         return RequestArguments(
             task_id=self.task_id,
             kind=self.kind,
-            approval_key=self.approval_key,
-            subject=self.subject,
-            body=self.body,
-            options=self.options,
-            defaults=self.defaults,
-            multiple=self.multiple,
+            approval_key=operator_args["approval_key"],
+            subject=operator_args["subject"],
+            body=operator_args["body"],
+            options=operator_args["options"],
+            defaults=operator_args["defaults"],
+            multiple=operator_args["multiple"],
             form=self.form,
-            assigned_users=self.assigned_users,
-            response_timeout=self.response_timeout,
+            assigned_users=operator_args["assigned_users"],
+            response_timeout=operator_args["response_timeout"],
             policy=policy,
             distinct_from={
                 name: bool(groups) and build_task_mapping(task).groups == groups
@@ -497,11 +529,15 @@ class HITLOperator(BaseOperator):
             comment_mode=self._get_comment_mode(),
             fail_on_reject=getattr(self, "fail_on_reject", False),
             notifiers=notifiers,
-            signed_links=self.signed_links,
-            note_on_run=self.note_on_run,
+            signed_links=operator_args["signed_links"],
+            note_on_run=operator_args["note_on_run"],
             retries=self.retries,
             do_xcom_push=self.do_xcom_push,
-            attachments=self.attachments if self._has_attachments else None,
+            attachments=operator_args["attachments"],
+            routing={
+                name: operator_args[name] for name in task_rules.ROUTING_ARGUMENTS if name in operator_args
+            },
+            empty_restrictions=rendering.find_empty_restrictions(self, operator_args),
         )
 
     def _check_attributes(self) -> None:
@@ -526,7 +562,7 @@ class HITLOperator(BaseOperator):
         return getattr(type(self), name) is not getattr(base, name)
 
     def _resolve_distinct_from(self) -> list[str]:
-        names = arguments.to_string_list(self._get_rule("distinct_from") or ())
+        names = arguments.to_string_list(get_argument(self, "distinct_from") or ())
         return [dagchecks.resolve_upstream_id(self, name) for name in names]
 
     def _expose_question(self, state: RequestState) -> Mapping[str, Any]:
@@ -828,7 +864,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     def _check_attributes(self) -> None:
         super()._check_attributes()
         self._check_approval_arguments({"reject_policy": self.reject_policy})
-        dagchecks.resolve_reject_branch(self, self._get_rule("on_reject"))
+        dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
 
     @classmethod
     def _check_arguments(cls, operator_args: Mapping[str, Any]) -> None:
@@ -852,13 +888,13 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     @property
     def _fails_on_reject(self) -> bool:
         return not self._continues_on_reject and (
-            self.fail_on_reject or self._get_rule("on_reject") == "fail"
+            self.fail_on_reject or get_argument(self, "on_reject") == "fail"
         )
 
     @property
     def _continues_on_reject(self) -> bool:
         """Whether downstream tasks run after either answer."""
-        return not self._execution.skips_tasks or self._get_rule("on_reject") == CONTINUE
+        return not self._execution.skips_tasks or get_argument(self, "on_reject") == CONTINUE
 
     def _determine_outcome(self, state: RequestState, answer: Answer) -> tuple[str, str | None]:
         if self.APPROVE in answer.chosen_options:
@@ -873,7 +909,7 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
         if self._continues_on_reject:
             skipping.exclude_tasks(self, context, value, targets=[], later_tasks=False)
             return
-        branch = dagchecks.resolve_reject_branch(self, self._get_rule("on_reject"))
+        branch = dagchecks.resolve_reject_branch(self, get_argument(self, "on_reject"))
         if approved:
             if branch:
                 reject_tasks = skipping.select_direct_downstream(self, branch)

@@ -1,19 +1,26 @@
-"""The arguments of a mapped HITL task, for which Airflow creates no operator until an instance runs."""
+"""Check and prepare a mapped HITL task, for which Airflow creates no operator until an instance runs."""
 
 from __future__ import annotations
 
-import functools
-import inspect
 from collections.abc import Collection, Iterator, Mapping
 from itertools import islice, product
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from airflow.sdk import BaseOperator, XComArg
 
-from airflow_handoff._request import arguments, dagchecks
+from airflow_handoff._request import arguments
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import MappedOperator, is_default_execution_timeout
-from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy
+from airflow_handoff.hitl.policy import FIELDS
+from airflow_handoff.operators.effective import (
+    list_argument_names,
+    list_possible_values,
+    merge_default_args,
+    read_arguments,
+)
+
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import Operator
 
 UNKNOWN = object()
 #: The mapped arguments that affect parse-time validation.
@@ -82,20 +89,6 @@ def add_prerequisites(
     return {name: merged_args[name] for name in names if name in merged_args} | dict(operator_args)
 
 
-@functools.cache
-def list_argument_names(operator_class: type, *, include_subclasses: bool = False) -> frozenset[str]:
-    """Return the names of the arguments that Handoff's constructors add to those of ``BaseOperator``.
-
-    :param include_subclasses: Whether to add those of other constructors.
-    """
-    names: set[str] = set()
-    for cls in operator_class.__mro__:
-        is_wanted = include_subclasses or cls.__module__.startswith("airflow_handoff.")
-        if is_wanted and "__init__" in vars(cls):
-            names.update(inspect.signature(vars(cls)["__init__"]).parameters)
-    return frozenset(names - {*inspect.signature(BaseOperator.__init__).parameters, "python_callable"})
-
-
 def keep_default_args(operator_class: type, partial_kwargs: dict[str, Any], default_args: Any) -> None:
     """Pass a task's own ``default_args`` to its instances. Airflow keeps only those of ``BaseOperator``."""
     names = list_argument_names(operator_class, include_subclasses=True)
@@ -103,23 +96,24 @@ def keep_default_args(operator_class: type, partial_kwargs: dict[str, Any], defa
         partial_kwargs["default_args"] = kept
 
 
-def merge_default_args(dag: Any, task_group: Any, operator_args: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the arguments of ``partial`` with the ``default_args`` that its instances will have."""
-    default_args: dict[str, Any] = {}
-    for source in (dag, task_group):
-        default_args.update(getattr(source, "default_args", None) or {})
-    return {**default_args, **(operator_args.get("default_args") or {}), **operator_args}
-
-
 def finish_mapped_task(task: MappedOperator) -> None:
     """Do what the constructor does for a plain task. The Dag is complete, and no cluster policy has run."""
-    operator_args = merge_default_args(task.dag, task.task_group, task.partial_kwargs)
-    policy = operator_args.get("policy")
-    if isinstance(policy, ApprovalPolicy):
-        operator_args.update(policy.written())
-    XComArg.apply_upstream_relationship(task, [operator_args.get(name) for name in FIELDS])
-    dagchecks.warn_about_superseding(task, operator_args.get("supersede"))
+    add_dependencies(task)
     vars(task).setdefault(_PASSED_TIMEOUT, task.partial_kwargs.get("execution_timeout"))
+
+
+def add_dependencies(task: Operator) -> None:
+    """Make a task depend on the tasks whose results are its arguments. Airflow sees only some of them."""
+    names = {*FIELDS, *task.template_fields} - {"policy"}
+    values = [list_possible_values(value) for name, value in read_arguments(task).items() if name in names]
+    references = XComArg.iter_xcom_references(policies.list_nested_values(values))
+    source_ids = {source.task_id for source, _ in references} - task.upstream_task_ids
+    dag = task.get_dag()
+    if dag is None or not source_ids:
+        return
+    # Airflow has already checked for cycles. In the default_args of a task group, a source is a copy.
+    for source_id in source_ids - {task.task_id} - task.get_flat_relative_ids(upstream=False):
+        task.set_upstream(dag.get_task(source_id))
 
 
 def find_mapped_task(instance: BaseOperator) -> MappedOperator | None:
@@ -129,50 +123,9 @@ def find_mapped_task(instance: BaseOperator) -> MappedOperator | None:
     return task if isinstance(task, MappedOperator) else None
 
 
-def read_assigned_arguments(task: MappedOperator) -> dict[str, Any]:
-    """Return the arguments that were set as attributes of a mapped task, as by a cluster policy."""
-    names = list_argument_names(task.operator_class)
-    return {name: value for name, value in vars(task).items() if name in names}
-
-
 def get_passed_execution_timeout(instance: BaseOperator) -> Any:
     """Return the ``execution_timeout`` that the Dag has passed, unlike a default or a cluster policy's."""
     timeout = instance.execution_timeout
     if (task := find_mapped_task(instance)) is not None:
         timeout = vars(task).get(_PASSED_TIMEOUT, timeout)
     return None if is_default_execution_timeout(timeout) else timeout
-
-
-def get_argument(task: Any, name: str) -> Any:
-    """Return an argument of a HITL task, whether it is mapped or not. This is meant for cluster policies.
-
-    :returns: ``None`` if it is not set. If it can differ between the instances of a mapped task, what
-        was passed to ``expand`` or ``expand_kwargs``.
-    """
-    if not isinstance(task, MappedOperator):
-        return getattr(task, name, None)
-    if name in vars(task):
-        return vars(task)[name]
-    if (value := _get_field(vars(task), name)) is not None:
-        return value
-    mapped: Any = task.expand_input.value
-    # With strict=True, the default of expand_kwargs, an instance that repeats an argument of partial fails.
-    is_fixed = name in task.partial_kwargs and getattr(task, "_disallow_kwargs_override", False)
-    if not is_fixed and _may_expand_argument(mapped, name):
-        return mapped
-    return _get_field(merge_default_args(task.dag, task.task_group, task.partial_kwargs), name)
-
-
-def _may_expand_argument(mapped: Any, name: str) -> bool:
-    if isinstance(mapped, Mapping):
-        return name in mapped or (name in FIELDS and "policy" in mapped)
-    if isinstance(mapped, list | tuple):
-        return any(_may_expand_argument(instance, name) for instance in mapped)
-    return True  # The result of another task.
-
-
-def _get_field(operator_args: Mapping[str, Any], name: str) -> Any:
-    value = operator_args.get(name)
-    if value is None and name in FIELDS:
-        return getattr(operator_args.get("policy"), name, None)
-    return value

@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import jinja2
 
 from airflow_handoff._request import arguments
-from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators.attributes import PolicyArguments
+from airflow_handoff.hitl.policy import FIELDS, RESTRICTIONS
+
+if TYPE_CHECKING:
+    from airflow.sdk import Context
+
+    from airflow_handoff.operators.hitl import HITLOperator
 
 #: The arguments of the standard operators that only Handoff renders.
 EXTRA_TEMPLATE_FIELDS = ("options", "defaults", "assigned_users")
-#: The template fields whose absence would let more users answer, or more tasks run.
-_RESTRICTIONS = ("assigned_users", "escalate_to", "ignore_downstream_trigger_rules")
+#: The arguments, and the field of a group or escalation step, that take a list of names.
+_NAME_LISTS = frozenset(("assigned_users", "distinct_from", "escalate_to", "users"))
 #: The template fields in which text without a template stays text.
 _ARGUMENTS = frozenset(
     (
@@ -26,19 +33,19 @@ _ARGUMENTS = frozenset(
         "policy",
         "payload_schema",
         *EXTRA_TEMPLATE_FIELDS,
-        *_RESTRICTIONS,
+        *(name for name in RESTRICTIONS if name not in FIELDS),
     )
 )
 
 
-def find_argument_names(task: Any, content: object) -> frozenset[str]:
+def find_argument_names(task: HITLOperator, content: object) -> frozenset[str]:
     """Return the arguments of Handoff that have *content* as their value. Airflow does not pass the name."""
     if content is None:
         return frozenset()
     return frozenset(name for name in _ARGUMENTS if content is getattr(task, name, None))
 
 
-def is_kept_as_written(task: Any, content: object) -> bool:
+def is_kept_as_written(task: HITLOperator, content: object) -> bool:
     """Return whether *content* is an attachment's path, or literal options or assignees."""
     # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
     if type(content) is type(Path()) and isinstance(task.attachments, Mapping):
@@ -54,19 +61,53 @@ def _has_template_syntax(value: object, environment: jinja2.Environment) -> bool
     return any(mark in str(text) for mark in marks for text in arguments.to_string_list(value))
 
 
-def restore_literals(original: Any, rendered: Any, environment: jinja2.Environment) -> Any:
-    """Undo the conversion of text without a template. Native rendering would make ``"1.50"`` a number."""
+def restore_types(
+    original: Any, rendered: Any, names: Collection[str], environment: jinja2.Environment
+) -> Any:
+    """Undo conversions: native rendering makes ``"1.50"`` a number, and the default makes a list text.
+
+    :param names: The arguments or keys that have this value.
+    """
     if isinstance(original, str):
-        is_converted = not isinstance(rendered, str) and not _has_template_syntax(original, environment)
-        return original if is_converted else rendered
+        if not _has_template_syntax(original, environment):
+            return rendered if isinstance(rendered, str) else original
+        return rendered if _NAME_LISTS.isdisjoint(names) else _parse_list_text(rendered)
     if type(original) is dict and type(rendered) is dict:
-        return {key: restore_literals(original[key], value, environment) for key, value in rendered.items()}
+        is_policy = not {"policy", "groups", "escalation"}.isdisjoint(names)
+        return {
+            key: restore_types(original[key], value, [key] if is_policy else [], environment)
+            for key, value in rendered.items()
+        }
     if type(original) in (list, tuple) and type(rendered) is type(original):
+        item_names = set(names) - _NAME_LISTS
         pairs = zip(original, rendered, strict=True)
         return type(original)(
-            restore_literals(item, rendered_item, environment) for item, rendered_item in pairs
+            restore_types(item, rendered_item, item_names, environment) for item, rendered_item in pairs
         )
     return rendered
+
+
+def _parse_list_text(value: object) -> object:
+    if isinstance(value, str) and value.startswith("["):
+        with suppress(SyntaxError, TypeError, ValueError):
+            return ast.literal_eval(value)
+    return value
+
+
+def render_argument(task: HITLOperator, name: str, value: object, context: Context) -> object:
+    """Render an argument that was stored after Airflow rendered the others, and return it."""
+    policy = task._policy_arguments.update_templated()
+    if name in policy.templated:
+        template = policy.templated[name]
+        rendered = restore_types(
+            template, task.render_template(template, context), [name], task.get_template_env()
+        )
+        task._policy_arguments = replace(policy, templated={**policy.templated, name: rendered})
+        return task._policy_arguments.get_field(name)
+    if name in _ARGUMENTS or name in ("response_timeout", "reject_policy"):
+        value = task.render_template(value, context)
+        setattr(task, name, value)
+    return value
 
 
 def is_nothing(value: object) -> bool:
@@ -74,17 +115,10 @@ def is_nothing(value: object) -> bool:
     return value is None or isinstance(value, jinja2.Undefined) or (isinstance(value, str) and not value)
 
 
-def check_restrictions(task: Any, empty_arguments: Collection[str], policy: PolicyArguments) -> None:
-    """Raise if the template of a restriction has no value.
-
-    :param empty_arguments: The template fields that rendered as nothing. A subclass may have set them since.
-    """
-    values = {name: getattr(task, name) for name in _RESTRICTIONS if name in empty_arguments}
-    if not arguments.is_literal(policy.written.get("distinct_from")):
-        values["distinct_from"] = policy.get_field("distinct_from")
-    for name, value in values.items():
-        if is_nothing(value):
-            raise InvalidQuestion(
-                f'"{name}" rendered as None or is undefined. If no restriction is intended, give its '
-                "template a default, such as an empty list."
-            )
+def find_empty_restrictions(task: HITLOperator, operator_args: Mapping[str, Any]) -> frozenset[str]:
+    """Return the restrictions whose template has no value, unless a subclass has set them since."""
+    names = set(task._execution.empty_arguments)
+    if not arguments.is_literal(task._policy_arguments.written.get("distinct_from")):
+        names.add("distinct_from")
+    restrictions = names.intersection(RESTRICTIONS, operator_args)
+    return frozenset(name for name in restrictions if is_nothing(operator_args[name]))

@@ -11,7 +11,7 @@ from airflow_handoff._request import arguments, counting, dagchecks, skipping
 from airflow_handoff._request.outcomes import HumanRejected
 from airflow_handoff.compat import comms, standard
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators import mapping
+from airflow_handoff.operators import effective, enforcement, mapping
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
@@ -38,8 +38,9 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
     """
 
     inherits_from_skipmixin = _can_skip_downstream = True
-    #: A template field by which the API server identifies subclasses.
+    #: A template field by which the API server identifies summaries.
     _approval_summary = True
+    template_fields: Sequence[str] = ("_approval_summary",)
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         """Add the identifying template field."""
@@ -60,8 +61,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
         self.of = [of] if isinstance(of, str) else list(of or ())
         self.require = require
         self.on_reject = on_reject
-        if (mapped_task := mapping.find_mapped_task(self)) is not None:
-            vars(self).update(mapping.read_assigned_arguments(mapped_task))
+        enforcement.inherit_arguments(self)
         self._check_attributes()
 
     @classmethod
@@ -86,6 +86,7 @@ class ApprovalSummaryOperator(BaseOperator, standard.SkipMixin):
 
         :raises HumanRejected: If there are too few and ``on_reject`` is ``"fail"``.
         """
+        enforcement.assign_arguments(self, effective.get_enforced_arguments(self))
         # A cluster policy may have changed the attributes.
         self._check_attributes()
         self.of = arguments.to_string_list(self.of or ())

@@ -10,7 +10,7 @@ import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, get_args, get_type_hints
+from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, cast, get_args, get_type_hints
 
 from airflow.sdk import Param
 from pydantic import BaseModel
@@ -32,7 +32,7 @@ from airflow_handoff.hitl.question import Answer, FormField
 from airflow_handoff.hitl.question import Question as AskedQuestion
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Refused
-from airflow_handoff.operators import mapping
+from airflow_handoff.operators import effective, enforcement, mapping
 from airflow_handoff.operators.hitl import (
     ApprovalOperator,
     HITLBranchOperator,
@@ -169,7 +169,8 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
 
     def _create_state(self, runner: RequestRunner, *, is_new_request: bool = False) -> RequestState:
         value = call_decorated_function(self, runner.context)
-        question = self._convert_to_question(runner, value)
+        question_fields = self._convert_to_question(runner, value).said()
+        question = Question(**enforcement.drop_enforced_arguments(self, question_fields))
         return self._build_question_state(runner, question, is_new_request)
 
     def _build_question_state(
@@ -320,7 +321,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
         # This overrides default_args. The result is stored in an XCom anyway, while it waits for approval.
         kwargs.setdefault("do_xcom_push", True)
         super().__init__(python_callable=python_callable, **kwargs)
-        _check_on_reject(self._get_rule("on_reject"))
+        _check_on_reject(effective.get_argument(self, "on_reject"))
         hint = resolve_return_annotation(python_callable)
         self.result_model = hint if modelform.is_model(hint) else None
 
@@ -333,7 +334,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
     def _check_attributes(self) -> None:
         super()._check_attributes()
-        _check_on_reject(self._get_rule("on_reject"))  # It may also be a template.
+        _check_on_reject(effective.get_argument(self, "on_reject"))  # It may also be a template.
         if not self.do_xcom_push and (names := dagchecks.list_result_readers(self)):
             raise InvalidQuestion(
                 f"{', '.join(names)} would receive None instead of the approved result. Set "
@@ -382,6 +383,7 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
 
         :param question_fields: The fields of a :class:`Question`, including the result.
         """
+        question_fields = enforcement.drop_enforced_arguments(self, question_fields)
         result = question_fields["result"]
         if isinstance(result, BaseModel) and type(result) is not self.result_model:
             raise InvalidQuestion(
@@ -543,7 +545,7 @@ def create_decorator(
     )
     # A mapped task creates no operator at parse time.
     if issubclass(operator_class, (ApprovalOperator, HITLBranchOperator)):
-        _check_on_reject(arguments.get("on_reject") or getattr(arguments.get("policy"), "on_reject", None))
+        _check_on_reject(effective.flatten_arguments(arguments).get("on_reject"))
     if function is None:
         return lambda decorated_function: add_mapped_task_check(
             task_decorator(decorated_function), _prepare_mapped_task
@@ -556,13 +558,12 @@ def _prepare_mapped_task(task: MappedOperator, decorator_args: Mapping[str, Any]
     return _check_mapped_task
 
 
-def _check_mapped_task(task: Any) -> None:
-    mapping.finish_mapped_task(task)
+def _check_mapped_task(task: MappedOperator) -> None:
+    if issubclass(task.operator_class, HITLOperator):
+        task.operator_class._check_mapped_in_dag(task, instances=())
     if issubclass(task.operator_class, FunctionOperator):
-        operator_args = mapping.merge_default_args(task.dag, task.task_group, task.partial_kwargs)
-        task.operator_class._register_models(task.python_callable, operator_args)
-    if issubclass(task.operator_class, (ApprovalOperator, HITLBranchOperator)):
-        dagchecks.warn_about_rejections(task, task.partial_kwargs)
+        function = cast("DecoratedOperator", task).python_callable
+        task.operator_class._register_models(function, effective.read_arguments(task))
     if issubclass(task.operator_class, ApprovalFunctionOperator):
         task._can_skip_downstream = _skips_by_index(task)
 
@@ -617,7 +618,8 @@ def apply_overrides(
         operator.params = arguments.build_default_params(values["form"])
     for name, value in values.items():
         setattr(operator, name, value)
-    return replace(request_args, **values)
+    given_names = {name for name, value in values.items() if value is not None}
+    return replace(request_args, empty_restrictions=request_args.empty_restrictions - given_names, **values)
 
 
 def set_fallback_argument(operator_args: dict[str, Any], name: str, fallback: object) -> None:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any
 
-from airflow.sdk import DAG, Param, TaskGroup, task
+from airflow.sdk import DAG, BaseOperator, Param, TaskGroup, task
 from airflow.serialization.serialized_objects import LazyDeserializedDAG
 
 from airflow_handoff.operators import conversation, hitl, taskflow
@@ -165,7 +165,7 @@ EXAMPLES = {
     "timeout_notifiers": (NOTIFIER, {}),
 }
 _DEFAULT_ARGS = ("Dag default_args", "group default_args", "task default_args")
-_COMMON_WAYS = (*_DEFAULT_ARGS, "attribute")
+_COMMON_WAYS = (*_DEFAULT_ARGS, "attribute", "set_argument")
 _MAPPED_WAYS = tuple(f"mapped {way}" for way in ("argument", *_COMMON_WAYS, "partial_kwargs"))
 
 
@@ -194,18 +194,26 @@ def get_example(subject, name):
 def build_task(subject, way, setting, others, **dag_arguments):
     """Return the task of a new Dag, after Airflow's last check and a cluster policy.
 
-    :param setting: The arguments to set in this way. *others* go to the constructor.
+    :param setting: The arguments to set in this way, or a function that returns them for the result of the
+        task ``source``. *others* go to the constructor.
     """
+    is_dag_default = way.endswith("Dag default_args")
+    default_args = dict(setting) if is_dag_default and not callable(setting) else {}
+    dag = DAG("site", default_args=default_args, **dag_arguments)
+    if callable(setting):
+        setting = setting(BaseOperator(task_id="source", dag=dag).output)
+        if is_dag_default:
+            dag.default_args.update(setting)
     is_mapped = way.startswith("mapped ")
     way = way.removeprefix("mapped ")
     arguments = {**subject.required, **others}
-    if way not in ("attribute", "partial_kwargs"):
+    if way not in ("attribute", "partial_kwargs", "set_argument"):
         arguments = {name: value for name, value in arguments.items() if name not in setting}
     by_way = {name: dict(setting) if way == name else {} for name in (*_DEFAULT_ARGS, "argument", "override")}
     arguments |= by_way["argument"]
     if way == "task default_args":
         arguments["default_args"] = dict(setting)
-    with DAG("site", default_args=by_way["Dag default_args"], **dag_arguments) as dag:
+    with dag:
         earlier, other, pay, wait = (
             task(task_id=name)(compute_question)() for name in ("earlier", "other", "pay", "wait")
         )
@@ -223,12 +231,19 @@ def build_task(subject, way, setting, others, **dag_arguments):
         ask = dag.get_task("ask")
         [earlier, other] >> ask >> [pay, wait]
     dag.resolve_template_files()
+    _apply_cluster_policy(ask, way, setting)
+    return ask
+
+
+def _apply_cluster_policy(ask, way, setting):
     if way == "attribute":
         for name, value in setting.items():
             setattr(ask, name, value)
+    if way == "set_argument":
+        for name, value in setting.items():
+            hitl.set_argument(ask, name, value)
     if way == "partial_kwargs":
         ask.partial_kwargs.update(setting)
-    return ask
 
 
 def _call_decorator(subject, arguments, overrides, is_mapped):

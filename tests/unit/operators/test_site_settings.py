@@ -31,7 +31,13 @@ from tests.unit.operators.test_callback import posted
 
 from airflow_handoff._request.runner import RequestRunner
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, EscalationStep, Group
+from airflow_handoff.operators.hitl import (
+    ApprovalOperator,
+    ApprovalPolicy,
+    EscalationStep,
+    Group,
+    get_argument,
+)
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 ROOT = Path(__file__).parents[3]
@@ -59,8 +65,8 @@ READ_BY_OPERATOR = [
     "sum_columns",
 ]
 #: The arguments that may need more than an assignment, and what the error must then name.
-ADVICE_FOR_ATTRIBUTES = {"form": '"params"', "options": "defaults ['OK']"}
-TIMES = ("asked_at", "wakes_at", "people_at", "deadline", "ti_id")
+ADVICE_FOR_ATTRIBUTES = {"form": '"params"', "params": '"params" instead', "options": "defaults ['OK']"}
+TIMES = ("asked_at", "wakes_at", "people_at", "deadline", "ti_id", "routing_dag_version")
 
 
 def start(ask, conf=None):
@@ -122,7 +128,9 @@ def find_differences(subject):
             count += 1
             actual = observe_effect(subject, way, {name: value}, others)
             if isinstance(actual, Exception):
-                advice = ADVICE_FOR_ATTRIBUTES.get(name) if way.endswith("attribute") else None
+                advice = (
+                    ADVICE_FOR_ATTRIBUTES.get(name) if way.endswith(("attribute", "set_argument")) else None
+                )
                 if advice is None or advice not in str(actual):
                     differences[name, way] = repr(actual)
             elif actual == without:
@@ -222,7 +230,7 @@ def test_undefined_value_does_not_weaken_a_rule(name):
             continue  # Each call of ask() has its own options.
         others = get_example(subject, argument)[1]
         for value in (MISSING, *NESTED_TEMPLATES.get(argument, ())):
-            for way in ("argument", "attribute", "mapped argument", "mapped attribute"):
+            for way in ("argument", "attribute", "mapped argument", "mapped attribute", "set_argument"):
                 for is_native in (True, False):
                     dag_arguments = {
                         "template_undefined": jinja2.Undefined,
@@ -257,7 +265,7 @@ def test_native_rendering_changes_no_literal(name):
 
 
 @pytest.mark.parametrize("argument", ["assigned_users", "distinct_from"])
-@pytest.mark.parametrize("way", ["argument", "attribute", "mapped attribute"])
+@pytest.mark.parametrize("way", ["argument", "attribute", "mapped attribute", "mapped set_argument"])
 def test_restriction_that_renders_as_none_fails(argument, way):
     ask = build_task(APPROVAL, way, {argument: "{{ none }}"}, {}, render_template_as_native_obj=True)
     error = start(ask)[0].error
@@ -410,7 +418,10 @@ def test_documented_cluster_policy_accepts_a_quorum_in_partial_that_no_instance_
         )
     if strict:
         TASK_POLICY(ask)
-        assert (ask.required_approvals, ask.allow_self_approval) == (3, False)
+        assert (get_argument(ask, "required_approvals"), get_argument(ask, "allow_self_approval")) == (
+            3,
+            False,
+        )
     else:
         with pytest.raises(AirflowClusterPolicyViolation, match="in partial"):
             TASK_POLICY(ask)

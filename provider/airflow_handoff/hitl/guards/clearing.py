@@ -170,11 +170,10 @@ def _will_run_again(
 
 def makes_decision(node: Node, instances: Collection[Instance]) -> bool:
     """Return whether a task makes a decision, as opposed to collecting input with a form or a callback."""
-    options = node.arguments.get("options")
     return bool(
         node.kind != "request"
-        or (isinstance(options, list) and len(options) > 1)
+        or node.rules.has_choice
         or any(instance.option_count > 1 for instance in instances)
-        or node.get_policy_field("distinct_from")
-        or node.get_policy_field("allow_self_approval") is False
+        or node.rules.distinct_from
+        or not node.rules.allow_self_approval
     )

@@ -12,6 +12,7 @@ from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.task_records import TaskRecords
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.hitl.task_rules import TaskRules
 
 #: A successful summary or loop gate that has not run.
 MARKED = "marked"
@@ -55,7 +56,7 @@ def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceD
     state = _derive_state(node, records)
     stored_routing = records.routing
     if records.state == "skipped" and Event.MARKED_SKIPPED in records.entries:
-        can_exclude = node.kind in ("decision", "summary") and node.get_policy_field("on_reject") != CONTINUE
+        can_exclude = node.kind in ("decision", "summary") and node.rules.on_reject != CONTINUE
         if can_exclude:
             return InstanceDecision(state, infer_rejection_routing(graph, node))
         return InstanceDecision(state)
@@ -87,19 +88,20 @@ def _derive_state(node: Node, records: TaskRecords) -> str | None:
     is_marked = not records.has_started or records.is_suspended or Event.MARKED in records.entries
     never_asked = not records.has_request and records.try_number <= 1
     # With a quorum, the row has only the last vote, which can be Approve although the request was rejected.
-    has_quorum = isinstance(node.arguments.get("policy"), str) or any(
-        map(node.get_policy_field, ("required_approvals", "required_rejections", "groups"))
-    )
-    is_answered = REJECT in records.chosen or (APPROVE in records.chosen and not has_quorum)
+    is_answered = REJECT in records.chosen or (APPROVE in records.chosen and not node.rules.may_have_quorum)
     if records.xcoms or records.outcomes or is_marked or never_asked or is_answered:
         return "success"
     return UNRECORDED
 
 
-def infer_rejection_routing(graph: Graph, approval: Node) -> Routing:
-    """Return the routing of a rejection that has no record, as far as the serialized Dag reveals it."""
+def infer_rejection_routing(graph: Graph, approval: Node, rules: TaskRules | None = None) -> Routing:
+    """Return the routing of a rejection that has no record, as far as the serialized Dag reveals it.
+
+    :param rules: What an open request has resolved, instead of the task's rules.
+    """
+    rules = rules or approval.rules
     followed = {name for name in approval.children if graph.nodes[name].kind == "summary"}
-    branch = str(approval.get_policy_field("on_reject") or "")
+    branch = rules.on_reject or ""
     is_branch = branch.startswith(BRANCH)
     if is_branch:
         # The name of the task or group may be relative to an enclosing group.
@@ -110,7 +112,7 @@ def infer_rejection_routing(graph: Graph, approval: Node) -> Routing:
     return Routing(
         skipped=frozenset(),
         followed=frozenset(followed),
-        all_levels=bool(approval.arguments.get("ignore_downstream_trigger_rules")) and not is_branch,
-        reject_policy=approval.arguments.get("reject_policy") or "any",
+        all_levels=rules.ignore_downstream_trigger_rules and not is_branch,
+        reject_policy=rules.reject_policy or "any",
         absent=find_tasks_mapped_over(graph, approval, without_result),
     )

@@ -2,22 +2,19 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
-from airflow_handoff.hitl.state import RequestKind
+from airflow_handoff.hitl.state import RequestKind, RequestState
+from airflow_handoff.hitl.task_rules import TaskRules
 
-#: The serialized field with the JSON of the arguments that Airflow does not serialize by itself.
-ROUTING_FIELD = "_handoff_routing"
 #: A subclass can route as it likes, and these modules have Handoff's own operators for a single question.
 _KNOWN_MODULES = ("airflow_handoff.operators.hitl", "airflow_handoff.operators.taskflow")
-_ROUTING_ARGUMENTS = ("fail_on_reject", "on_reject", "options_mapping", "policy", "reject_policy")
 #: Tasks with these trigger rules do not start because a parent has succeeded.
 _OTHER_TRIGGER_RULES = ("always", "one_failed", "all_failed", "all_skipped")
 #: Tasks with these start although, or because, a parent has failed.
@@ -28,11 +25,25 @@ class QuestionKind(NamedTuple):
     """The parts of a request that its routing depends on.
 
     :param can_be_revised: Whether a rejection leads to another round instead of deciding the request.
+    :param resolved_rules: The routing of an open request, which replaces that of the serialized task.
     """
 
     kind: RequestKind
     options: tuple[str, ...]
     can_be_revised: bool
+    resolved_rules: TaskRules | None = None
+
+
+def classify_request(state: RequestState, dag_version_id: str) -> QuestionKind:
+    """Return what the routing of an open request depends on.
+
+    :param dag_version_id: The version with which the task will resume. It may route differently.
+    """
+    can_be_revised = state.policy is not None and state.round < state.policy.max_rounds
+    resolved_rules = None
+    if state.routing is not None and state.routing_dag_version == dag_version_id:
+        resolved_rules = TaskRules.parse(state.routing)
+    return QuestionKind(state.kind, tuple(state.question.options), can_be_revised, resolved_rules)
 
 
 class Forecast(NamedTuple):
@@ -57,16 +68,8 @@ def list_relevant_tasks(graph: Graph, node: Node) -> set[str]:
 
 
 def is_predictable(node: Node) -> bool:
-    """Return whether the serialized task has everything that its routing depends on."""
-    arguments = node.arguments
-    if arguments.get("_task_module") not in _KNOWN_MODULES or node.loop:
-        return False
-    if not arguments.get("_is_mapped"):
-        return ROUTING_FIELD in arguments
-    expanded = arguments[arguments["_expand_input_attr"]]
-    if arguments["_expand_input_attr"] == "op_kwargs_expand_input":  # The arguments of a decorated function.
-        return True
-    return expanded["type"] == "dict-of-lists" and set(_ROUTING_ARGUMENTS).isdisjoint(expanded["value"])
+    """Return whether the routing of a task follows from its arguments."""
+    return node.arguments.get("_task_module") in _KNOWN_MODULES and not node.loop
 
 
 def forecast_options(
@@ -132,26 +135,24 @@ def _is_skip_certain(node: Node, child: Node, decision: InstanceDecision) -> boo
 
 def _simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict[str, InstanceDecision]:
     """Return the record that each option would leave."""
-    arguments = node.arguments  # A mapped task has all its arguments.
-    if ROUTING_FIELD in arguments:
-        arguments = json.loads(arguments[ROUTING_FIELD])
     options = question.options
+    if question.kind not in ("approval", "branch"):
+        return dict.fromkeys(options, InstanceDecision("success"))
+    rules = question.resolved_rules or node.rules
+    if not rules.is_routing_known:
+        return {}
     if question.kind == "approval":
-        decisions = _simulate_approval(graph, node, arguments)
+        decisions = _simulate_approval(graph, node, rules)
         if question.can_be_revised:
             decisions.pop(REJECT, None)
         return decisions
-    if question.kind != "branch":
-        return dict.fromkeys(options, InstanceDecision("success"))
-    mapping = arguments.get("options_mapping") or {}
+    mapping = dict(rules.options_mapping)
     branches = {option: _find_branch(node, mapping.get(option, option)) for option in options}
     return {option: _follow_branch(graph, node, branch) for option, branch in branches.items() if branch}
 
 
-def _simulate_approval(graph: Graph, node: Node, arguments: Mapping[str, Any]) -> dict[str, InstanceDecision]:
-    on_reject = str(node.get_policy_field("on_reject") or "skip")
-    if "{" in on_reject or isinstance(node.arguments.get("policy"), str):  # A template, or not serializable.
-        return {}
+def _simulate_approval(graph: Graph, node: Node, rules: TaskRules) -> dict[str, InstanceDecision]:
+    on_reject = rules.on_reject or "skip"
     passes = InstanceDecision("success")
     if on_reject == CONTINUE:
         return {APPROVE: passes, REJECT: passes}
@@ -161,9 +162,9 @@ def _simulate_approval(graph: Graph, node: Node, arguments: Mapping[str, Any]) -
     approval = (
         InstanceDecision("success", Routing(frozenset(branch), reject_policy="all")) if branch else passes
     )
-    if on_reject == "fail" or arguments.get("fail_on_reject"):
+    if on_reject == "fail" or rules.fail_on_reject:
         return {APPROVE: approval, REJECT: InstanceDecision("failed")}
-    routing = infer_rejection_routing(graph, node)
+    routing = infer_rejection_routing(graph, node, rules)
     if branch:
         return {APPROVE: approval, REJECT: _follow_branch(graph, node, branch, routing.reject_policy)}
     return {APPROVE: approval, REJECT: InstanceDecision("success", routing)}

@@ -9,14 +9,20 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Literal
 
-from airflow_handoff._schema.envelopes import list_serialized_tasks, strip_envelopes, unwrap_mapping
+import msgspec
+
+from airflow_handoff._schema.envelopes import list_serialized_tasks, unwrap_mapping
+from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.hitl.guards import stored_rules
+from airflow_handoff.hitl.task_rules import TaskRules
 
 #: A ``request`` only collects an answer. A ``decision`` is an approval or a branch, whose answer can exclude
 #: downstream tasks. A ``summary`` or the ``gate`` of a loop turns earlier answers into a decision.
 DeciderKind = Literal["request", "decision", "summary", "gate"]
 #: The formats of serialized Dags in Airflow 3.0 to 3.4.
 _VERSIONS = (2, 3)
+_LOOP_GATE = "LoopGateOperator"
 
 
 class UnreadableDag(HandoffError):
@@ -74,19 +80,17 @@ class Node:
         """The trigger rule."""
         return str(self.arguments.get("trigger_rule") or "all_success")
 
-    def get_policy_field(self, name: str) -> Any:
-        """Return an unrendered field of the policy, if it is serialized."""
-        if name in self.arguments:
-            return self.arguments[name]
-        policy = self.arguments.get("policy")
-        return policy.get(name) if isinstance(policy, Mapping) else None
+    @cached_property
+    def rules(self) -> TaskRules:
+        """The effective arguments of a HITL task."""
+        return stored_rules.read_task_rules(self.arguments)
 
 
 class Graph:
     """The tasks of one Dag version.
 
     :param serialized: The ``dag`` object of the serialized Dag.
-    :raises UnreadableDag: If its edges cannot be found.
+    :raises UnreadableDag: If its edges or the gate of a loop cannot be found, or a record cannot be read.
     """
 
     def __init__(self, serialized: Mapping[str, Any]) -> None:
@@ -125,8 +129,9 @@ class Graph:
                 expand_inputs=tuple(frozenset(_find_xcom_references(value)) for value in input_lists),
                 loop=loop,
                 kind=classify_task(task, follows_request=follows_request),
-                arguments=strip_envelopes({**task, **(task.get("partial_kwargs") or {})}),
+                arguments=stored_rules.merge_serialized_fields(task),
             )
+        _check_nodes(serialized.get("dag_id"), self.nodes.values())
 
     @cached_property
     def summaries_and_downstream(self) -> frozenset[str]:
@@ -168,6 +173,19 @@ class Graph:
         return relative_ids
 
 
+def _check_nodes(dag_id: str | None, nodes: Collection[Node]) -> None:
+    """Raise if the guards would miss something that this release does not recognize."""
+    gated_loops = {node.loop for node in nodes if node.arguments.get("task_type") == _LOOP_GATE}
+    for node in nodes:
+        if node.kind and node.loop and node.loop not in gated_loops:
+            raise UnreadableDag(f"The loop of task {node.task_id} in Dag {dag_id} has no known gate.")
+        if node.kind and (record := stored_rules.find_record(node.arguments)) is not None:
+            try:
+                TaskRules.parse(record)
+            except (FormatTooNew, TypeError, ValueError, msgspec.ValidationError) as error:
+                raise UnreadableDag(f"Cannot read task {node.task_id} of Dag {dag_id}: {error}") from error
+
+
 def read_graph(serialized: Mapping[str, Any]) -> Graph | None:
     """Return the graph of a serialized Dag, or ``None`` if it has no Handoff HITL task.
 
@@ -202,10 +220,11 @@ def classify_task(task: Mapping[str, Any], *, follows_request: bool = False) -> 
         if task.get("_can_skip_downstream") or withholds_result(task):
             return "decision"
         return "request"
-    is_subclass = "_approval_summary" in (task.get("template_fields") or ())
-    if is_subclass or task.get("_task_module") == "airflow_handoff.operators.summary":
+    has_marker = "_approval_summary" in (task.get("template_fields") or ())
+    # In Dags that earlier releases stored, only subclasses have the marker.
+    if has_marker or task.get("_task_module") == "airflow_handoff.operators.summary":
         return "summary"
-    if follows_request and task.get("task_type") == "LoopGateOperator":
+    if follows_request and task.get("task_type") == _LOOP_GATE:
         return "gate"
     return None
 

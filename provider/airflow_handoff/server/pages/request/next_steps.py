@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from airflow_handoff._airflow import apiserver
+from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import stages, starts
 from airflow_handoff.hitl.guards import forecast
 from airflow_handoff.hitl.guards.graph import Graph, UnreadableDag
@@ -38,15 +39,13 @@ def _read_forecasts(request: StoredRequest) -> Mapping[str, forecast.Forecast]:
     _, _, version, dag_hash = version_info
     try:
         graph = approval_keys.read_graph(record.dag_id, version, dag_hash)
-    except (approval_keys.DagVersionNotFound, UnreadableDag):
+        question = forecast.classify_request(request.state, str(version))
+    except (approval_keys.DagVersionNotFound, FormatTooNew, UnreadableDag):
         return {}
     node = graph.nodes.get(record.task_id) if graph else None
     if graph is None or node is None or not forecast.is_predictable(node):
         return {}
     task_states = stages.read_task_states(record, *_list_relevant_tasks(graph, record.task_id))
-    state = request.state
-    can_be_revised = state.policy is not None and state.round < state.policy.max_rounds
-    question = forecast.QuestionKind(state.kind, tuple(state.question.options), can_be_revised)
     return _forecast_options(graph, record.task_id, question, frozenset(task_states.items()))
 
 

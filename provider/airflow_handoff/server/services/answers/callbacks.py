@@ -21,7 +21,6 @@ from starlette.concurrency import run_in_threadpool
 
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries, keys
-from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store import answers, attempts, audit_log, dags, records, variables
 from airflow_handoff._store.records import TaskKey
 from airflow_handoff.hitl.delivery import callback
@@ -55,8 +54,6 @@ MAX_PROGRESS_UPDATES = 2_000
 MAX_EARLY_CALLBACKS = 50
 _MAX_IDEMPOTENCY_KEY_CHARS = 200
 _MAX_ATTEMPTS = 20
-#: How templates, XComs and Dag params appear in a serialized argument.
-_UNRESOLVED_MARKERS = ("{{", "{%", '"xcomref"', "DagParam")
 #: Error codes that the answer service has already counted in metrics.
 _ALREADY_COUNTED_CODES = frozenset({"answered", "asked_again", "busy", "late"})
 
@@ -439,11 +436,7 @@ def _find_callback_task(address: Address) -> tuple[TaskKey, CallbackSettings]:
 
 def _read_literal_schema(task: dict[str, Any]) -> dict[str, Any]:
     """Return the payload schema of a serialized task, or an empty one if only the running task knows it."""
-    serialized = task.get("partial_kwargs", task).get("payload_schema")
-    schema = strip_envelopes(serialized)
-    text = json.dumps(serialized)
-    if not isinstance(schema, dict) or any(marker in text for marker in _UNRESOLVED_MARKERS):
-        return {}
+    schema: dict[str, Any] = json.loads(approval_keys.read_task_rules(task).payload_schema or "{}")
     # The arguments of a mapped task are not validated until it runs.
     if find_form_problems({PAYLOAD: FormField(PAYLOAD, schema)}):
         return {}

@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 
 from airflow_handoff._schema import keys
 from airflow_handoff._schema.envelopes import strip_envelopes
+from airflow_handoff._schema.formats import FormatTooNew
 from airflow_handoff._store import dags, records
-from airflow_handoff.hitl.guards import graph
+from airflow_handoff.hitl.guards import graph, stored_rules
+from airflow_handoff.hitl.task_rules import TaskRules
 from airflow_handoff.server.known_dags import KNOWN_DAGS
 
 if TYPE_CHECKING:
     from uuid import UUID
 
-#: The template field that holds the key.
-_KEY_FIELD = "approval_key"
 #: A version changes if all of its runs are deleted. Lists need the keys too often to check its hash.
 _CACHE_SECONDS = 30
 
@@ -42,10 +42,17 @@ def _extract_approval_keys(tasks: Mapping[str, dict[str, Any]]) -> Mapping[str, 
     keys_by_task = {}
     for task_id, task in tasks.items():
         if graph.is_request(task):
-            partial_kwargs = strip_envelopes(task.get("partial_kwargs")) or {}  # Set for mapped tasks.
-            key = strip_envelopes(task.get(_KEY_FIELD) or partial_kwargs.get(_KEY_FIELD))
-            keys_by_task[task_id] = key if key and isinstance(key, str) else task_id
+            keys_by_task[task_id] = read_task_rules(task).approval_key or task_id
     return keys_by_task
+
+
+def read_task_rules(task: Mapping[str, Any]) -> TaskRules:
+    """Return the rules of a serialized task. A record of a later release must not make a whole list fail."""
+    fields = stored_rules.merge_serialized_fields(task)
+    try:
+        return stored_rules.read_task_rules(fields)
+    except FormatTooNew:
+        return stored_rules.derive_task_rules(fields)
 
 
 def read_graph(

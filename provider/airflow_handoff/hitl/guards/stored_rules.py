@@ -1,0 +1,83 @@
+"""Read the rules of a serialized task: from its record, or from its template fields if it has none."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from airflow_handoff._schema.envelopes import strip_envelopes
+from airflow_handoff.hitl.policy import FIELDS
+from airflow_handoff.hitl.task_rules import (
+    RECORD_FIELD,
+    RECORDED_ARGUMENTS,
+    ROUTING_ARGUMENTS,
+    RULE_ARGUMENTS,
+    TaskRules,
+    build_task_rules,
+)
+
+#: The JSON of ``fail_on_reject`` and ``options_mapping`` in a plain task from before the record.
+_EARLIER_ROUTING_FIELD = "_handoff_routing"
+
+
+def merge_serialized_fields(task: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the fields of a serialized task as plain values, including the arguments of ``partial``."""
+    fields: Mapping[str, Any] = strip_envelopes({**task, **(task.get("partial_kwargs") or {})})
+    return fields
+
+
+def find_record(fields: Mapping[str, Any]) -> str | None:
+    """Return the text of a task's record, if it has one."""
+    default_args = fields.get("default_args")
+    holder = default_args if fields.get("_is_mapped") and isinstance(default_args, Mapping) else fields
+    return holder.get(RECORD_FIELD)
+
+
+def read_task_rules(fields: Mapping[str, Any]) -> TaskRules:
+    """Return the rules of a task, given the result of :func:`merge_serialized_fields`.
+
+    :raises FormatTooNew: If a later release wrote its record.
+    """
+    record = find_record(fields)
+    return derive_task_rules(fields) if record is None else TaskRules.parse(record)
+
+
+def derive_task_rules(fields: Mapping[str, Any]) -> TaskRules:
+    """Return the rules that the template fields reveal. Airflow may have cut them, or made them text."""
+    policy = fields.get("policy")
+    values = {**policy, **fields} if isinstance(policy, Mapping) else dict(fields)
+    values |= json.loads(fields.get(_EARLIER_ROUTING_FIELD, "{}"))
+    unknown = {name for name in RECORDED_ARGUMENTS if _is_computed(values.get(name))}
+    if "distinct_from" in unknown:
+        values["distinct_from"] = str(values["distinct_from"])
+    if isinstance(policy, str):
+        unknown |= set(FIELDS) - {"distinct_from"}
+        # The repr of an ApprovalPolicy also has the fields that are not set.
+        if "distinct_from" in policy and "distinct_from=None" not in policy:
+            values["distinct_from"] = policy
+            if "{" in policy or "XComArg" in policy:
+                unknown.add("distinct_from")
+    if _EARLIER_ROUTING_FIELD not in fields:  # A mapped task also lacks its default_args.
+        unknown.update(ROUTING_ARGUMENTS)
+    # Airflow serializes a reference as a template, as its repr or as a mapping. Each has the task's ID.
+    rules = map(str, _list_rule_values(fields))
+    xcom_sources = [rule for rule in rules if "xcom" in rule.lower() or "'task_id'" in rule]
+    return build_task_rules(values, unknown, xcom_sources)
+
+
+def _is_computed(value: object) -> bool:
+    return any(mark in str(value) for mark in ("{{", "{%", "{#", "XComArg", "DagParam", "'task_id'"))
+
+
+def _list_rule_values(fields: Mapping[str, Any]) -> list[object]:
+    """Return the serialized values of the rule arguments, including those that the task expands over."""
+    rules = [value for name, value in fields.items() if name in RULE_ARGUMENTS]
+    expand_input = fields.get("expand_input")
+    if not fields.get("_is_mapped") or not expand_input:
+        return rules
+    if expand_input["type"] == "dict-of-lists":
+        rules += [value for name, value in expand_input["value"].items() if name in RULE_ARGUMENTS]
+    else:  # expand_kwargs can set any argument.
+        rules.append(expand_input["value"])
+    return rules

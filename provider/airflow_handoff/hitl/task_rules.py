@@ -1,0 +1,119 @@
+"""The record of a task's arguments from which the API server guards the task and predicts its routing."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import msgspec
+
+from airflow_handoff._schema import formats
+from airflow_handoff.hitl.policy import FIELDS, RESTRICTIONS
+
+#: The serialized field of a plain task, or the key in the ``default_args`` of a mapped one.
+RECORD_FIELD = "_handoff_rules"
+#: The arguments that say what an answer does to the downstream tasks.
+ROUTING_ARGUMENTS = (
+    "fail_on_reject",
+    "ignore_downstream_trigger_rules",
+    "on_reject",
+    "options_mapping",
+    "reject_policy",
+)
+#: The arguments that say who decides a request, or how it is decided without an answer.
+RULE_ARGUMENTS = frozenset(
+    {"defaults", "options", "options_mapping", "policy", "response_timeout", *RESTRICTIONS, *FIELDS}
+)
+_QUORUM_ARGUMENTS = ("required_approvals", "required_rejections", "groups")
+#: The arguments from which :func:`build_task_rules` builds a record.
+RECORDED_ARGUMENTS = (
+    *ROUTING_ARGUMENTS,
+    *_QUORUM_ARGUMENTS,
+    "allow_self_approval",
+    "approval_key",
+    "distinct_from",
+    "options",
+    "payload_schema",
+)
+
+
+class TaskRules(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The effective arguments of a HITL task, as far as the API server needs them.
+
+    :param may_have_quorum: Whether one vote may not be enough.
+    :param has_choice: Whether there are known to be several options.
+    :param payload_schema: The literal schema of a callback, as JSON.
+    :param unknown: The arguments that only the running task knows. Their fields have the template, if any.
+    :param xcom_sources: The templates by which a rule reads an XCom.
+    """
+
+    version: int
+    approval_key: str | None = None
+    fail_on_reject: bool = False
+    ignore_downstream_trigger_rules: bool = False
+    on_reject: str | None = None
+    options_mapping: tuple[tuple[str, str], ...] = ()
+    reject_policy: str | None = None
+    allow_self_approval: bool = True
+    distinct_from: tuple[str, ...] = ()
+    may_have_quorum: bool = False
+    has_choice: bool = False
+    payload_schema: str | None = None
+    unknown: tuple[str, ...] = ()
+    xcom_sources: tuple[str, ...] = ()
+
+    @property
+    def is_routing_known(self) -> bool:
+        """Whether the record says what each answer does."""
+        return set(ROUTING_ARGUMENTS).isdisjoint(self.unknown)
+
+    def serialize(self) -> str:
+        """Return JSON text, because Airflow cannot deserialize a dictionary in a custom field."""
+        return json.dumps(msgspec.to_builtins(self))
+
+    @classmethod
+    def parse(cls, text: str) -> TaskRules:
+        """Read a record.
+
+        :raises FormatTooNew: If a later release wrote it.
+        """
+        record = json.loads(text)
+        formats.TASK_RULES.check_version(record)
+        return msgspec.convert(record, cls)
+
+
+def build_task_rules(
+    values: Mapping[str, Any], unknown: Iterable[str] = (), xcom_sources: Iterable[str] = ()
+) -> TaskRules:
+    """Build a record from arguments, which may be invalid if a cluster policy has set them."""
+    unknown_names = set(unknown).intersection(RECORDED_ARGUMENTS)
+    options_mapping = values.get("options_mapping")
+    branches = options_mapping.items() if isinstance(options_mapping, Mapping) else ()
+    schema = values.get("payload_schema")
+    has_schema = schema and isinstance(schema, dict) and "payload_schema" not in unknown_names
+    return TaskRules(
+        version=formats.TASK_RULES.version,
+        approval_key=_keep_text(values.get("approval_key")),
+        fail_on_reject=bool(values.get("fail_on_reject")),
+        ignore_downstream_trigger_rules=bool(values.get("ignore_downstream_trigger_rules")),
+        on_reject=_keep_text(values.get("on_reject")),
+        options_mapping=tuple(sorted((str(key), name) for key, name in branches if isinstance(name, str))),
+        reject_policy=_keep_text(values.get("reject_policy"), default="any"),
+        allow_self_approval=values.get("allow_self_approval") is not False,
+        distinct_from=tuple(sorted(set(filter(_keep_text, _list_items(values.get("distinct_from")))))),
+        may_have_quorum=any(name in unknown_names or values.get(name) for name in _QUORUM_ARGUMENTS),
+        has_choice=len(_list_items(values.get("options"))) > 1,
+        payload_schema=json.dumps(schema, skipkeys=True, default=lambda _: None) if has_schema else None,
+        unknown=tuple(sorted(unknown_names)),
+        xcom_sources=tuple(sorted(set(xcom_sources))),
+    )
+
+
+def _keep_text(value: object, default: str = "") -> str | None:
+    """Return a value if it is text other than the default, which the record omits."""
+    return value if isinstance(value, str) and value != default else None
+
+
+def _list_items(value: object) -> list[Any]:
+    return list(value) if isinstance(value, list | tuple | set | frozenset) else [value]

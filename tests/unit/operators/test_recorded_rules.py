@@ -1,0 +1,106 @@
+"""However an argument is set, the dependencies, the request page and the guards agree with the task."""
+
+# ruff: noqa: D103 - the test names state the expected behavior
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task, list_ways
+from tests.unit.operators.test_site_settings import start
+
+from airflow_handoff._airflow.supervisor.serialization import dump_dag
+from airflow_handoff.hitl.guards import forecast, protection
+from airflow_handoff.hitl.guards.graph import UnreadableDag, read_graph
+from airflow_handoff.hitl.presentation.next_steps import describe_forecasts
+from airflow_handoff.hitl.state import RequestState
+from airflow_handoff.operators.hitl import ApprovalPolicy, EscalationStep, Group
+
+pytestmark = [pytest.mark.compat, pytest.mark.filterwarnings("ignore::UserWarning")]
+APPROVAL = SUBJECTS["ApprovalOperator"]
+STAFF = Group(name="staff", users=[f"employee.number.{number}@finance.example.com" for number in range(150)])
+#: Each function returns arguments with the result of the task ``source``.
+RULES = {
+    "assignees": lambda source: {"assigned_users": source},
+    "quorum": lambda source: {"required_approvals": source},
+    "group after a long one": lambda source: {"groups": [STAFF, Group(name="owners", users=source)]},
+    "escalation": lambda source: {"escalation": EscalationStep(after=HOUR, users=source)},
+    "policy": lambda source: {"policy": ApprovalPolicy(groups=Group(name="owners", users=source))},
+}
+#: Handoff is not called for these, so it cannot add a dependency.
+UNSEEN_WAYS = ("mapped attribute", "mapped partial_kwargs")
+CONTINUES = "Approve continues with pay and wait."
+SENTENCES = [
+    ("ApprovalOperator", {"remind_after": HOUR}, f"{CONTINUES} Reject skips them."),
+    ("ApprovalOperator", {"on_reject": "continue"}, "Either answer continues with pay and wait."),
+    ("approval", {"fail_on_reject": True}, f"{CONTINUES} Reject fails this task."),
+    (
+        "ApprovalOperator",
+        {"policy": ApprovalPolicy(on_reject="fail")},
+        f"{CONTINUES} Reject fails this task.",
+    ),
+    ("HITLBranchOperator", {"options_mapping": {"pay": "wait"}}, "Your answer continues with wait"),
+]
+
+
+def read_dag_graph(ask):
+    return read_graph(json.loads(json.dumps(dump_dag(ask.dag))))
+
+
+def open_request(ask):
+    return RequestState.from_kwargs({"handoff": start(ask)[0].handoff})
+
+
+def read_sentence(graph, state, dag_version_id):
+    """Return the text of the page, without the condition that only a mapped task has."""
+    question = forecast.classify_request(state, dag_version_id)
+    forecasts = forecast.forecast_options(graph, graph.nodes["ask"], question, {})
+    parts = describe_forecasts(state, forecasts, shows_names=True) if forecasts else []
+    return "".join(part.text for part in parts).replace(" if the other upstream tasks allow it", "")
+
+
+@pytest.mark.parametrize("name", ["ApprovalOperator", pytest.param("approval", marks=pytest.mark.full)])
+@pytest.mark.parametrize("rule", RULES)
+def test_source_of_a_rule_is_upstream_and_protected(name, rule):
+    for way in ("argument", *list_ways(SUBJECTS[name])):
+        if way == "group default_args":
+            continue  # Airflow copies the source with its Dag, and then refuses the dependency.
+        ask = build_task(SUBJECTS[name], way, RULES[rule], {})
+        graph = read_dag_graph(ask)
+        assert ("source" in graph.nodes["ask"].parents) == (way not in UNSEEN_WAYS), way
+        assert protection.is_xcom_protected(graph, "source", "return_value"), way
+        assert not protection.is_xcom_protected(graph, "other", "return_value"), way
+
+
+def test_respondents_of_an_earlier_task_are_protected():
+    for way in ("argument", *list_ways(APPROVAL)):
+        graph = read_dag_graph(build_task(APPROVAL, way, {"distinct_from": ["earlier"]}, {"groups": STAFF}))
+        assert protection.is_xcom_protected(graph, "earlier", "return_value"), way
+        assert not protection.is_xcom_protected(graph, "other", "return_value"), way
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "setting", "expected"), SENTENCES)
+def test_page_says_what_the_task_does(name, setting, expected):
+    for way in ("argument", *list_ways(SUBJECTS[name])):
+        ask = build_task(SUBJECTS[name], way, setting, {})
+        graph = read_dag_graph(ask)
+        state = open_request(ask)
+        assert read_sentence(graph, state, state.routing_dag_version).startswith(expected), way
+        after_edit = read_sentence(graph, state, "a later version")
+        assert after_edit.startswith(expected) or (after_edit == "" and "expand" in way), way
+
+
+def test_only_the_open_request_knows_a_templated_routing():
+    ask = build_task(APPROVAL, "argument", {"on_reject": "{{ 'fail' }}"}, {})
+    graph = read_dag_graph(ask)
+    state = open_request(ask)
+    assert read_sentence(graph, state, state.routing_dag_version) == f"{CONTINUES} Reject fails this task."
+    assert read_sentence(graph, state, "a later version") == ""
+
+
+def test_record_of_a_later_release_is_not_guessed():
+    text = json.dumps(dump_dag(build_task(APPROVAL, "argument", {}, {}).dag))
+    with pytest.raises(UnreadableDag, match="format version 2"):
+        read_graph(json.loads(text.replace(r"{\"version\": 1", r"{\"version\": 2")))
