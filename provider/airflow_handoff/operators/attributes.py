@@ -4,18 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from airflow.sdk import XComArg
+from airflow.sdk import BaseOperator, XComArg
 
 from airflow_handoff._request import policy as policies
 from airflow_handoff.compat.structure import is_being_configured
-from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy, Group
-from airflow_handoff.operators.effective import get_operator_class, read_arguments
-
-if TYPE_CHECKING:
-    from airflow_handoff.compat.structure import Operator
-    from airflow_handoff.operators.hitl import HITLOperator
+from airflow_handoff.hitl.policy import COMMENT_MODES, FIELDS, ApprovalPolicy, CommentMode
+from airflow_handoff.operators.execution import Execution
 
 #: The fields that the template field ``policy`` has as plain mappings instead of Handoff's classes.
 _CONVERTED_FIELDS = ("groups", "escalation")
@@ -69,7 +65,7 @@ def _omit_key(mapping: Mapping[str, Any], omitted: str) -> dict[str, Any]:
     return {key: value for key, value in mapping.items() if key != omitted}
 
 
-def _is_own_attribute(task: HITLOperator) -> bool:
+def _is_own_attribute(task: BaseHITLOperator) -> bool:
     """Return whether an assignment is to a subclass's own attribute, which only has the name of an argument.
 
     It is if it happens while a subclass is being created or is running. A cluster policy runs in between.
@@ -77,13 +73,13 @@ def _is_own_attribute(task: HITLOperator) -> bool:
     return not type(task).__module__.startswith("airflow_handoff.") and not is_being_configured(task)
 
 
-def _remember_value(task: HITLOperator, name: str, value: object) -> None:
+def _remember_value(task: BaseHITLOperator, name: str, value: object) -> None:
     """Keep a value that is being replaced. ``mock.patch.object`` expects ``del`` to restore it."""
     key = f"_replaced_{name}"
     vars(task)[key] = (value, vars(task).get(key))
 
 
-def _recall_value(task: HITLOperator, name: str) -> Any:
+def _recall_value(task: BaseHITLOperator, name: str) -> Any:
     key = f"_replaced_{name}"
     if vars(task).get(key) is None:
         raise AttributeError(f"{name!r} has not been assigned to task {task.task_id!r}.")
@@ -98,7 +94,7 @@ class PolicyAttribute:
         self._owner = owner
         self._name = name
 
-    def __get__(self, task: HITLOperator | None, owner: type | None = None) -> Any:
+    def __get__(self, task: BaseHITLOperator | None, owner: type | None = None) -> Any:
         if task is None:
             return self
         if self._name in vars(task):
@@ -108,7 +104,7 @@ class PolicyAttribute:
             return inherited
         return task._policy_arguments.get_field(self._name)
 
-    def __set__(self, task: HITLOperator, value: Any) -> None:
+    def __set__(self, task: BaseHITLOperator, value: Any) -> None:
         if self._name not in vars(task) and not _is_own_attribute(task):
             _remember_value(task, self._name, task._policy_arguments.get_field(self._name))
             task._policy_arguments = task._policy_arguments.set_field(self._name, value)
@@ -119,7 +115,7 @@ class PolicyAttribute:
         else:
             vars(task)[self._name] = value
 
-    def __delete__(self, task: HITLOperator) -> None:
+    def __delete__(self, task: BaseHITLOperator) -> None:
         if vars(task).pop(self._name, _MISSING) is _MISSING:
             task._store_argument(self._name, _recall_value(task, self._name))
 
@@ -127,7 +123,7 @@ class PolicyAttribute:
 class TemplatedPolicyAttribute:
     """The attribute ``policy``."""
 
-    def __get__(self, task: HITLOperator | None, owner: type | None = None) -> Any:
+    def __get__(self, task: BaseHITLOperator | None, owner: type | None = None) -> Any:
         if task is None:
             return self
         if "policy" in vars(task):
@@ -135,7 +131,7 @@ class TemplatedPolicyAttribute:
         task._policy_arguments = task._policy_arguments.update_templated()
         return task._policy_arguments.templated
 
-    def __set__(self, task: HITLOperator, value: Any) -> None:
+    def __set__(self, task: BaseHITLOperator, value: Any) -> None:
         affected = {name: vars(task).get(name) for name in ("_policy_arguments", "comment", "comment_mode")}
         _remember_value(task, "policy", affected)
         if isinstance(value, Mapping):  # Airflow assigns the rendered fields.
@@ -150,7 +146,7 @@ class TemplatedPolicyAttribute:
             if is_being_configured(task):
                 XComArg.apply_upstream_relationship(task, task.policy)
 
-    def __delete__(self, task: HITLOperator) -> None:
+    def __delete__(self, task: BaseHITLOperator) -> None:
         if vars(task).pop("policy", _MISSING) is _MISSING:
             vars(task).update(_recall_value(task, "policy"))
 
@@ -158,20 +154,20 @@ class TemplatedPolicyAttribute:
 class AttachmentsAttribute:
     """The attribute ``attachments``. A list is meant for another operator, such as Slack's."""
 
-    def __get__(self, task: HITLOperator | None, owner: type | None = None) -> Any:
+    def __get__(self, task: BaseHITLOperator | None, owner: type | None = None) -> Any:
         return None if task is None else vars(task).get("attachments")
 
-    def __set__(self, task: HITLOperator, value: Any) -> None:
+    def __set__(self, task: BaseHITLOperator, value: Any) -> None:
         is_unused = vars(task).get("attachments") is None
         if is_unused and not _is_own_attribute(task) and not isinstance(value, list):
             task._has_attachments = True
         vars(task)["attachments"] = value
 
-    def __delete__(self, task: HITLOperator) -> None:
+    def __delete__(self, task: BaseHITLOperator) -> None:
         vars(task).pop("attachments", None)
 
 
-def pass_attachments(task: HITLOperator, attachments: object, default_args: Mapping[str, Any]) -> None:
+def pass_attachments(task: BaseHITLOperator, attachments: object, default_args: Mapping[str, Any]) -> None:
     """Store the argument ``attachments``, unless it is a list from ``default_args``."""
     default_value = default_args.get("attachments")
     is_for_another_operator = isinstance(default_value, list) and default_value == attachments
@@ -180,27 +176,65 @@ def pass_attachments(task: HITLOperator, attachments: object, default_args: Mapp
         task._has_attachments = True
 
 
-def list_ignored_restrictions(task: Operator) -> list[str]:
-    """Return the attributes of a subclass that look like a restriction, but do not apply."""
-    scopes: list[Mapping[str, Any]] = [vars(cls) for cls in get_operator_class(task).__mro__]
-    if not task.is_mapped:
-        scopes.insert(0, vars(task))
-    names = []
-    for name in ("required_approvals", "allow_self_approval", "distinct_from", "groups", "policy"):
-        # The attribute may be a mixin's, and a property must not be called.
-        value = next((scope[name] for scope in scopes if _is_restriction(name, scope.get(name))), None)
-        rules = value.written() if isinstance(value, ApprovalPolicy) else {name: value}
-        if value is not None and read_arguments(task, rules) != rules:
-            names.append(name)
-    return names
+class BaseHITLOperator(BaseOperator):
+    """The attributes in which ``HITLOperator`` keeps its policy, comment mode and attachments."""
 
+    _execution = Execution()
+    _policy_arguments = PolicyArguments()
+    #: The templated fields of the policy. Assigning an ``ApprovalPolicy`` sets each field that it has.
+    policy = TemplatedPolicyAttribute()
+    required_approvals = PolicyAttribute()
+    required_rejections = PolicyAttribute()
+    groups = PolicyAttribute()
+    allow_self_approval = PolicyAttribute()
+    distinct_from = PolicyAttribute()
+    resolver = PolicyAttribute()
+    approve_if = PolicyAttribute()
+    remind_after = PolicyAttribute()
+    remind_every = PolicyAttribute()
+    escalation = PolicyAttribute()
+    business_hours = PolicyAttribute()
+    supersede = PolicyAttribute()
+    on_timeout = PolicyAttribute()
+    on_reject = PolicyAttribute()
+    revise = PolicyAttribute()
+    max_rounds = PolicyAttribute()
+    reminder_notifiers = PolicyAttribute()
+    answered_notifiers = PolicyAttribute()
+    escalated_notifiers = PolicyAttribute()
+    timeout_notifiers = PolicyAttribute()
+    cancelled_notifiers = PolicyAttribute()
+    event_notifiers = PolicyAttribute()
+    attachments = AttachmentsAttribute()
+    #: Whether ``attachments`` is the argument. A subclass may use this name for something else.
+    _has_attachments = False
 
-def _is_restriction(name: str, value: object) -> bool:
-    if name == "required_approvals":
-        return isinstance(value, str) or (isinstance(value, int) and value > 1)
-    if name == "allow_self_approval":
-        return value is False
-    if name == "distinct_from":
-        return isinstance(value, str | list | tuple) and bool(value)
-    items = value if isinstance(value, list | tuple) else [value]
-    return any(isinstance(item, Group | ApprovalPolicy) for item in items)
+    def _set_comment(self, mode: bool | CommentMode | None) -> None:
+        #: Whether the Airflow UI shows a comment field. A cluster policy can also assign a mode.
+        self.comment = bool(mode)
+        #: When a comment is required.
+        self.comment_mode = mode if isinstance(mode, str) else None
+
+    def _store_argument(self, name: str, value: Any) -> None:
+        """Store an argument as the constructor does, even if a subclass has an attribute of that name."""
+        if name in FIELDS and name != "comment":
+            self._policy_arguments = self._policy_arguments.set_field(name, value)
+        elif name == "attachments":
+            if not isinstance(value, list):  # A list is meant for another operator.
+                self.attachments = value
+                self._has_attachments = True
+        else:
+            setattr(self, name, value)
+
+    def _get_comment_mode(self) -> str | None:
+        assigned_mode: object = self.comment
+        if isinstance(assigned_mode, str) and assigned_mode in COMMENT_MODES:
+            return assigned_mode
+        return None if self.comment is False else self.comment_mode
+
+    def _build_policy(self) -> policies.UnresolvedPolicy | None:
+        """Return the policy as it is now, or ``None`` if the first answer decides."""
+        return self._policy_arguments.build_policy(self._get_comment_mode())
+
+    def _update_execution(self, **changes: Any) -> None:
+        self._execution = replace(self._execution, **changes)

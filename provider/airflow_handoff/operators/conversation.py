@@ -33,6 +33,7 @@ from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted, Refused
+from airflow_handoff.operators.enforcement import drop_enforced_arguments
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
     Computed,
@@ -466,6 +467,7 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
         for name in ("assigned_users", "response_timeout"):
             if overrides[name] is None:
                 del overrides[name]
+        overrides = drop_enforced_arguments(self, overrides)
         return runner.build_state(apply_overrides(self, runner.arguments, overrides))
 
     def _find_answer_errors(

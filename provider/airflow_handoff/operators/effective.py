@@ -17,7 +17,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Any, TypeGuard
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from airflow.sdk import BaseOperator
@@ -25,12 +25,12 @@ from airflow.sdk import BaseOperator
 from airflow_handoff._request.policy import is_templated_field
 from airflow_handoff.compat.structure import MappedOperator, can_override_partial
 from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy
+from airflow_handoff.operators.attributes import BaseHITLOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import DAG, TaskGroup
 
     from airflow_handoff.compat.structure import Operator
-    from airflow_handoff.operators.hitl import HITLOperator
 
 #: The attribute of a task that has the values from ``set_argument``, by name.
 ENFORCED_ATTRIBUTE = "_handoff_enforced"
@@ -82,7 +82,7 @@ def list_possible_values(value: object) -> list[object]:
 
 def get_enforced_arguments(task: Operator) -> Mapping[str, Any]:
     """Return the values from ``set_argument``, which are rendered once the task asks."""
-    if is_hitl_operator(task) and task._execution.enforced_arguments is not None:
+    if isinstance(task, BaseHITLOperator) and task._execution.enforced_arguments is not None:
         return task._execution.enforced_arguments
     enforced: Mapping[str, Any] = vars(task).get(ENFORCED_ATTRIBUTE, {})
     return enforced
@@ -91,11 +91,6 @@ def get_enforced_arguments(task: Operator) -> Mapping[str, Any]:
 def get_operator_class(task: Operator) -> type:
     """Return the class of a plain task, or of the instances of a mapped one."""
     return task.operator_class if isinstance(task, MappedOperator) else type(task)
-
-
-def is_hitl_operator(task: Operator) -> TypeGuard[HITLOperator]:
-    """Return whether a task is a ``HITLOperator``, whose module imports this one."""
-    return hasattr(task, "_policy_arguments")
 
 
 @functools.cache
@@ -134,7 +129,7 @@ def flatten_arguments(operator_args: Mapping[str, Any]) -> dict[str, Any]:
 
 def _read_attribute(task: Operator, name: str) -> Any:
     """Return an argument of a plain task. A subclass may have its own attribute of that name."""
-    if is_hitl_operator(task):
+    if isinstance(task, BaseHITLOperator):
         if name == "comment":
             return task._get_comment_mode() or task.comment
         if name in FIELDS:

@@ -10,6 +10,7 @@ from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import FIELDS, ApprovalPolicy
 from airflow_handoff.operators import effective, mapping, rendering
+from airflow_handoff.operators.attributes import BaseHITLOperator
 from airflow_handoff.operators.effective import ENFORCED_ATTRIBUTE
 from airflow_handoff.suggestions import format_suggestion
 
@@ -17,7 +18,6 @@ if TYPE_CHECKING:
     from airflow.sdk import BaseOperator, Context
 
     from airflow_handoff.compat.structure import Operator
-    from airflow_handoff.operators.hitl import HITLOperator
 
 _OPERATOR_MODULES = ("airflow_handoff.operators.hitl", "airflow_handoff.operators.summary")
 
@@ -72,7 +72,7 @@ def _enforce_arguments(task: Operator, changes: Mapping[str, Any]) -> None:
 def assign_arguments(task: BaseOperator, values: Mapping[str, Any]) -> None:
     """Store arguments as the constructor does, even if a subclass has an attribute of the same name."""
     for name, value in values.items():
-        if effective.is_hitl_operator(task):
+        if isinstance(task, BaseHITLOperator):
             task._store_argument(name, value)
         else:
             setattr(task, name, value)
@@ -102,7 +102,7 @@ def _would_lower_hidden_quorum(task: MappedOperator, instance: BaseOperator) -> 
     return not isinstance(visible, effective.Expanded) and visible != constructed
 
 
-def restore_enforced_arguments(task: HITLOperator, context: Context) -> None:
+def restore_enforced_arguments(task: BaseHITLOperator, context: Context) -> None:
     """Set and render the values again before the task asks, because Dag code may have replaced them."""
     rendered = {}
     for name, value in vars(task).get(ENFORCED_ATTRIBUTE, {}).items():

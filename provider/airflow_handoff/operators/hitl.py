@@ -11,14 +11,13 @@ from __future__ import annotations
 import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from airflow_handoff.compat.versions import require_airflow
 
 require_airflow("airflow_handoff.operators.hitl")
 
-from airflow.sdk import BaseOperator, BaseOperatorLink
+from airflow.sdk import BaseOperatorLink
 
 from airflow_handoff._request import (
     arguments,
@@ -45,7 +44,6 @@ from airflow_handoff.hitl import task_rules
 from airflow_handoff.hitl.business_hours import BusinessHours
 from airflow_handoff.hitl.guards.routing import Routing
 from airflow_handoff.hitl.policy import (
-    COMMENT_MODES,
     CONTINUE,
     FIELDS,
     ApprovalPolicy,
@@ -66,10 +64,9 @@ from airflow_handoff.operators import (
     record,
     rendering,
 )
-from airflow_handoff.operators.attributes import PolicyArguments, PolicyAttribute
+from airflow_handoff.operators.attributes import PolicyArguments
 from airflow_handoff.operators.effective import get_argument
 from airflow_handoff.operators.enforcement import set_argument
-from airflow_handoff.operators.execution import Execution
 from airflow_handoff.operators.mapping import UNKNOWN, iter_instance_arguments
 from airflow_handoff.operators.pagelink import AnswerPageLink
 from airflow_handoff.operators.prefilled_links import build_prefilled_link
@@ -115,7 +112,7 @@ def request_input(*args: Any, **kwargs: Any) -> Any:
     return standard.load_request_input()(*args, **kwargs)
 
 
-class HITLOperator(BaseOperator):
+class HITLOperator(attributes.BaseHITLOperator):
     """Wait for a user to choose an option and, if there are ``params``, to fill in a form.
 
     Templated arguments also accept an ``XComArg``.
@@ -163,32 +160,6 @@ class HITLOperator(BaseOperator):
     )
     operator_extra_links: Collection[BaseOperatorLink] = (AnswerPageLink(),)
     kind: ClassVar[RequestKind] = "hitl"
-    _execution = Execution()
-    _policy_arguments = PolicyArguments()
-    #: The templated fields of the policy. Assigning an ``ApprovalPolicy`` sets each field that it has.
-    policy = attributes.TemplatedPolicyAttribute()
-    required_approvals = PolicyAttribute()
-    required_rejections = PolicyAttribute()
-    groups = PolicyAttribute()
-    allow_self_approval = PolicyAttribute()
-    distinct_from = PolicyAttribute()
-    resolver = PolicyAttribute()
-    approve_if = PolicyAttribute()
-    remind_after = PolicyAttribute()
-    remind_every = PolicyAttribute()
-    escalation = PolicyAttribute()
-    business_hours = PolicyAttribute()
-    supersede = PolicyAttribute()
-    on_timeout = PolicyAttribute()
-    on_reject = PolicyAttribute()
-    revise = PolicyAttribute()
-    max_rounds = PolicyAttribute()
-    reminder_notifiers = PolicyAttribute()
-    answered_notifiers = PolicyAttribute()
-    escalated_notifiers = PolicyAttribute()
-    timeout_notifiers = PolicyAttribute()
-    cancelled_notifiers = PolicyAttribute()
-    event_notifiers = PolicyAttribute()
     # Templates and the results of upstream tasks are rendered before Dag code reads these.
     subject: str
     body: str | None
@@ -199,9 +170,6 @@ class HITLOperator(BaseOperator):
     response_timeout: Any
     form: dict[str, FormField]
     params: ParamsDict
-    attachments = attributes.AttachmentsAttribute()
-    #: Whether ``attachments`` is the argument. A subclass may use this name for something else.
-    _has_attachments = False
     #: The current request, for use by notifiers.
     current_request: RequestState | None = None
     #: The template fields that identify a task, and from which earlier API servers read its rules.
@@ -315,33 +283,6 @@ class HITLOperator(BaseOperator):
         # A subclass may have replaced the checks of the options and defaults.
         other_args = {name: value for name, value in vars(self).items() if name != "options"}
         arguments.check_literals(self.kind, other_args, self.form, self._build_policy())
-
-    def _set_comment(self, mode: bool | CommentMode | None) -> None:
-        #: Whether the Airflow UI shows a comment field. A cluster policy can also assign a mode.
-        self.comment = bool(mode)
-        #: When a comment is required.
-        self.comment_mode = mode if isinstance(mode, str) else None
-
-    def _store_argument(self, name: str, value: Any) -> None:
-        """Store an argument as the constructor does, even if a subclass has an attribute of that name."""
-        if name in FIELDS and name != "comment":
-            self._policy_arguments = self._policy_arguments.set_field(name, value)
-        elif name == "attachments":
-            if not isinstance(value, list):  # A list is meant for another operator.
-                self.attachments = value
-                self._has_attachments = True
-        else:
-            setattr(self, name, value)
-
-    def _get_comment_mode(self) -> str | None:
-        assigned_mode: object = self.comment
-        if isinstance(assigned_mode, str) and assigned_mode in COMMENT_MODES:
-            return assigned_mode
-        return None if self.comment is False else self.comment_mode
-
-    def _build_policy(self) -> policies.UnresolvedPolicy | None:
-        """Return the policy as it is now, or ``None`` if the first answer decides."""
-        return self._policy_arguments.build_policy(self._get_comment_mode())
 
     def _withhold_templated_params(self, task_param_names: frozenset[str]) -> None:
         #: Fields with templated defaults. Values from ``expand`` are never rendered.
@@ -467,9 +408,6 @@ class HITLOperator(BaseOperator):
 
     # -- Execution, delegated to the request runner
 
-    def _update_execution(self, **changes: Any) -> None:
-        self._execution = replace(self._execution, **changes)
-
     @contextmanager
     def _allow_skipping(self, skips_tasks: bool = True) -> Iterator[None]:
         previous = self._execution.skips_tasks
@@ -493,7 +431,7 @@ class HITLOperator(BaseOperator):
             return self._execution.replayed_arguments
         enforcement.restore_enforced_arguments(self, context)
         if self._execution.resumed_state is None:
-            for name in attributes.list_ignored_restrictions(self):
+            for name in overrides.list_ignored_restrictions(self):
                 self.log.warning(
                     "The attribute %s of this subclass has no effect on who must answer. Pass it to "
                     "super().__init__(), or call set_argument in a cluster policy.",

@@ -1,4 +1,4 @@
-"""Read the form of a subclass that changes ``self.params`` or overrides ``serialized_params``.
+"""Read what a subclass changes: ``params``, ``serialized_params``, and attributes named like arguments.
 
 The standard operators keep their form in ``params``. Handoff keeps only the defaults there; see
 :func:`airflow_handoff._request.arguments.build_default_params`.
@@ -14,10 +14,14 @@ from airflow.sdk import Param
 
 from airflow_handoff._request import arguments
 from airflow_handoff.compat.structure import ParamsDict
+from airflow_handoff.hitl.policy import ApprovalPolicy, Group
 from airflow_handoff.hitl.question import COMMENT, FormField
+from airflow_handoff.operators.effective import get_operator_class, read_arguments
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
+
+    from airflow_handoff.compat import structure
 
 
 class Operator(Protocol):
@@ -82,3 +86,29 @@ def read_form_from_serialized_params(task: Operator) -> dict[str, FormField]:
             name, schema, field.get("description"), has_default=not is_required, value=field["value"]
         )
     return form
+
+
+def list_ignored_restrictions(task: structure.Operator) -> list[str]:
+    """Return the attributes of a subclass that look like a restriction, but do not apply."""
+    scopes: list[Mapping[str, Any]] = [vars(cls) for cls in get_operator_class(task).__mro__]
+    if not task.is_mapped:
+        scopes.insert(0, vars(task))
+    names = []
+    for name in ("required_approvals", "allow_self_approval", "distinct_from", "groups", "policy"):
+        # The attribute may be a mixin's, and a property must not be called.
+        value = next((scope[name] for scope in scopes if _is_restriction(name, scope.get(name))), None)
+        rules = value.written() if isinstance(value, ApprovalPolicy) else {name: value}
+        if value is not None and read_arguments(task, rules) != rules:
+            names.append(name)
+    return names
+
+
+def _is_restriction(name: str, value: object) -> bool:
+    if name == "required_approvals":
+        return isinstance(value, str) or (isinstance(value, int) and value > 1)
+    if name == "allow_self_approval":
+        return value is False
+    if name == "distinct_from":
+        return isinstance(value, str | list | tuple) and bool(value)
+    items = value if isinstance(value, list | tuple) else [value]
+    return any(isinstance(item, Group | ApprovalPolicy) for item in items)

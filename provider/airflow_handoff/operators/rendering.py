@@ -13,11 +13,11 @@ import jinja2
 
 from airflow_handoff._request import arguments
 from airflow_handoff.hitl.policy import FIELDS, RESTRICTIONS
+from airflow_handoff.operators.attributes import BaseHITLOperator
 
 if TYPE_CHECKING:
     from airflow.sdk import Context
 
-    from airflow_handoff.operators.hitl import HITLOperator
 
 #: The arguments of the standard operators that only Handoff renders.
 EXTRA_TEMPLATE_FIELDS = ("options", "defaults", "assigned_users")
@@ -38,14 +38,14 @@ _ARGUMENTS = frozenset(
 )
 
 
-def find_argument_names(task: HITLOperator, content: object) -> frozenset[str]:
+def find_argument_names(task: BaseHITLOperator, content: object) -> frozenset[str]:
     """Return the arguments of Handoff that have *content* as their value. Airflow does not pass the name."""
     if content is None:
         return frozenset()
     return frozenset(name for name in _ARGUMENTS if content is getattr(task, name, None))
 
 
-def is_kept_as_written(task: HITLOperator, content: object) -> bool:
+def is_kept_as_written(task: BaseHITLOperator, content: object) -> bool:
     """Return whether *content* is an attachment's path, or literal options or assignees."""
     # Airflow 3.1 fails if a local path does not exist, and the task may resume on another worker.
     if type(content) is type(Path()) and isinstance(task.attachments, Mapping):
@@ -94,7 +94,7 @@ def _parse_list_text(value: object) -> object:
     return value
 
 
-def render_argument(task: HITLOperator, name: str, value: object, context: Context) -> object:
+def render_argument(task: BaseHITLOperator, name: str, value: object, context: Context) -> object:
     """Render an argument that was stored after Airflow rendered the others, and return it."""
     policy = task._policy_arguments.update_templated()
     if name in policy.templated:
@@ -115,7 +115,7 @@ def is_nothing(value: object) -> bool:
     return value is None or isinstance(value, jinja2.Undefined) or (isinstance(value, str) and not value)
 
 
-def find_empty_restrictions(task: HITLOperator, operator_args: Mapping[str, Any]) -> frozenset[str]:
+def find_empty_restrictions(task: BaseHITLOperator, operator_args: Mapping[str, Any]) -> frozenset[str]:
     """Return the restrictions whose template has no value, unless a subclass has set them since."""
     names = set(task._execution.empty_arguments)
     if not arguments.is_literal(task._policy_arguments.written.get("distinct_from")):

@@ -13,10 +13,11 @@ from airflow.providers.standard.operators import hitl as standard
 from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task
 from tests.unit.operators.test_site_settings import TASK_POLICY, start
 
+from airflow_handoff import decorators
 from airflow_handoff.decorators import Question
 from airflow_handoff.exceptions import InvalidQuestion
-from airflow_handoff.operators.attributes import list_ignored_restrictions
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalPolicy, Group, get_argument, set_argument
+from airflow_handoff.operators.overrides import list_ignored_restrictions
 
 pytestmark = [pytest.mark.compat, pytest.mark.filterwarnings("ignore::UserWarning")]
 APPROVAL = SUBJECTS["ApprovalOperator"]
@@ -100,12 +101,18 @@ def test_recipe_refuses_the_standard_operator(way):
         TASK_POLICY(build_payment(standard.ApprovalOperator, way))
 
 
+def call_ask():
+    decorators.ask("Pay?", assigned_users=["rita"], response_timeout=9 * HOUR)
+
+
 def return_question():
     return Question(body="Pay?", assigned_users=["rita"], response_timeout=9 * HOUR)
 
 
 @pytest.mark.parametrize("way", ["set_argument", "mapped set_argument"])
-@pytest.mark.parametrize(("name", "function"), [("approval", return_question), ("hitl", return_question)])
+@pytest.mark.parametrize(
+    ("name", "function"), [("approval", return_question), ("hitl", return_question), ("asking", call_ask)]
+)
 def test_function_cannot_override_it(name, function, way):
     subject = dataclasses.replace(SUBJECTS[name], function=function)
     outcome, _ = start(build_task(subject, way, {"assigned_users": ["ada"], "response_timeout": None}, {}))
