@@ -33,6 +33,7 @@ from airflow_handoff.hitl.question import Answer
 from airflow_handoff.hitl.replay import Progress, QuestionRecord
 from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.validation import Accepted, Refused
+from airflow_handoff.operators.effective import get_enforced_arguments
 from airflow_handoff.operators.enforcement import drop_enforced_arguments
 from airflow_handoff.operators.hitl import ApprovalPolicy, HITLOperator, HumanTimeout
 from airflow_handoff.operators.taskflow import (
@@ -336,7 +337,7 @@ def ask(
     :raises QuestionsChanged: If an earlier run of the function asked a different question at this position.
     """
     conversation = _get_conversation("ask")
-    if strict is None:
+    if strict is None or "strict" in get_enforced_arguments(conversation.operator):
         strict = conversation.operator.strict
     if isinstance(options, str):
         conversation.report_mistake(

@@ -158,6 +158,7 @@ EXAMPLES = {
     "revise": (revise, {}),
     "row_key": ("id", {}),
     "signed_links": (True, {}),
+    "strict": (True, {}),
     "subject": ("Release?", {}),
     "sum_by": ("currency", {"row_key": "id"}),
     "sum_columns": (["amount"], {"row_key": "id"}),

@@ -61,6 +61,7 @@ READ_BY_OPERATOR = [
     "reject_policy",
     "require",
     "row_key",
+    "strict",
     "sum_by",
     "sum_columns",
 ]
