@@ -42,7 +42,7 @@
   go: [Reschedule]
 - do: Request human input
   python: [ask_human]
-  rust: [Context::ask_human, Question::new, Question::options, Question::body, Question::defaults, Question::multiple, Question::field, Question::form, Question::assigned_to, Question::timeout, Field::new, Field::value, Field::description, Field::schema]
+  rust: [Context::ask_human, Question::new, Question::options, Question::body, Question::defaults, Question::multiple, Question::field, Question::form, Question::assigned_to, Question::timeout, Question::strict, Field::new, Field::value, Field::description, Field::schema]
   go: [Context.AskHuman, Question]
 - do: Read the answer
   python: [Answer, Answer.choice]

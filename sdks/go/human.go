@@ -18,6 +18,12 @@ type Question struct {
 	Params   map[string]any // form fields and their initial values
 
 	AssignedUsers []messages.HITLUser // defaults to all users
+
+	// If Body or Options differ when the function runs again, the answer applies and the change is logged. Strict fails
+	// the task instead, and AllowChanges omits the log message. A question that has moved to the position of another
+	// always fails the task.
+	Strict       bool
+	AllowChanges bool
 }
 
 // Answer is the user's response, or the defaults if the request timed out.
@@ -36,24 +42,6 @@ func (a Answer) Choice() string {
 	return a.Options[0]
 }
 
-// The next_method of a task that is awaiting input, and the keys of its next_kwargs.
-const (
-	askMethod  = "handoff_sdk.ask_human"
-	answersKey = "handoff_sdk_answers"
-	subjectKey = "handoff_sdk_subject"
-	resumeKey  = "handoff_sdk_resume"
-)
-
-// readAnswers returns the answers that this try has received.
-func readAnswers(tiContext messages.TIRunContext) []any {
-	if tiContext.NextMethod != askMethod {
-		return nil
-	}
-	kwargs, _ := tiContext.NextKwargs.(map[string]any)
-	earlierAnswers, _ := kwargs[answersKey].([]any)
-	return append(earlierAnswers, map[string]any{"subject": kwargs[subjectKey], "event": kwargs["event"]})
-}
-
 // AskHuman requests input from a user and returns the answer.
 //
 // The first call returns an error that the task must return: it makes the process exit while the request is pending.
@@ -63,18 +51,24 @@ func readAnswers(tiContext messages.TIRunContext) []any {
 // Handoff's guards do not know that a task asks, so a user who marks it or a later task as successful gets past the
 // question. For an approval in a native Dag, use [Dag.Approval], [Dag.ApprovalWith] or [Dag.ApproveValue].
 func (c *Context) AskHuman(question Question) (Answer, error) {
-	if c.replayedCount < len(c.answers) {
-		previous, _ := c.answers[c.replayedCount].(map[string]any)
-		c.replayedCount++
-		if previous["subject"] != question.Subject {
-			return Answer{}, fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions "+
-				"in the same order each time it runs", c.replayedCount, previous["subject"], question.Subject)
-		}
-		event, _ := previous["event"].(map[string]any)
-		return parseAnswer(question, event)
-	}
+	return c.askQuestion(question, false)
+}
+
+func (c *Context) askQuestion(question Question, allowsRewording bool) (Answer, error) {
 	if len(question.Options) == 0 {
 		question.Options = []string{"OK"}
+	}
+	if c.shiftError != nil {
+		return Answer{}, c.shiftError
+	}
+	if c.replayedCount < len(c.answers) {
+		recorded, _ := c.answers[c.replayedCount].(object)
+		c.replayedCount++
+		if err := c.checkQuestion(recorded, question, allowsRewording); err != nil {
+			return Answer{}, err
+		}
+		event, _ := recorded["event"].(object)
+		return parseAnswer(question, event)
 	}
 	detail := messages.CreateHITLDetailPayload{TIID: c.id, Subject: question.Subject, Body: question.Body,
 		Options: question.Options, Defaults: question.Defaults, Params: map[string]any{},
@@ -90,7 +84,7 @@ func (c *Context) AskHuman(question Question) (Answer, error) {
 		return Answer{}, err
 	}
 	message := messages.AwaitInputTask{NextMethod: askMethod, Timeout: formatTimeout(question.Timeout),
-		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject}}
+		NextKwargs: object{answersKey: c.answers, subjectKey: question.Subject, contentKey: describeContent(question)}}
 	if c.resumed != nil {
 		message.NextKwargs[resumeKey] = c.resumed
 	}
@@ -103,7 +97,7 @@ func parseAnswer(question Question, event map[string]any) (Answer, error) {
 		return Answer{}, Fail(fmt.Sprintf("the request %q was not answered: %s", question.Subject, reason))
 	}
 	answer := Answer{TimedOut: event["timedout"] == true}
-	answer.Params, _ = event["params_input"].(map[string]any)
+	answer.Params, _ = copyValue(event["params_input"]).(map[string]any)
 	user, _ := event["responded_by_user"].(map[string]any)
 	answer.By, _ = user["name"].(string)
 	options, _ := event["chosen_options"].([]any)

@@ -225,6 +225,9 @@ func callFunction(function Function, ctx *Context) (err error) {
 	if err != nil || parent.Err() != nil {
 		return err
 	}
+	if ctx.shiftError != nil { // the function has ignored it
+		return ctx.shiftError
+	}
 	return ctx.pushResult(result)
 }
 

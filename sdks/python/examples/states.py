@@ -70,7 +70,9 @@ def woken(event, kept):
 @task(DAG)
 def ask():
     """Request human input."""
-    answer = ask_human("Publish?", ["yes", "no"], body="The **report** is ready.", params={"reason": "none"})
+    answer = ask_human(
+        "Publish?", ["yes", "no"], body="The **report** is ready.", params={"reason": "none"}, strict=True
+    )
     log.info("chosen: %s", answer.choice)
     return [answer.choice, answer.params_input, answer.responded_by["name"]]
 
@@ -78,8 +80,8 @@ def ask():
 @task(DAG)
 def interview():
     """Ask twice: the second question depends on the first answer."""
-    first = ask_human("Which colour?", ["red", "blue"])
-    second = ask_human(f"Really {first.choice}?", ["yes", "no"])
+    first = ask_human("Which colour?", ["red", "blue"], strict=True)
+    second = ask_human(f"Really {first.choice}?", ["yes", "no"], strict=True)
     return [first.choice, second.choice]
 
 
@@ -93,7 +95,7 @@ def defer_then_ask():
 @defer_then_ask.resume("ready")
 def ready(event, kept):
     """Request input from a resume function, which then receives the answer."""
-    answer = ask_human("Now?", ["yes", "no"])
+    answer = ask_human("Now?", ["yes", "no"], strict=True)
     return [kept, isinstance(event, datetime), answer.choice]
 
 

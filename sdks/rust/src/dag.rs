@@ -243,7 +243,8 @@ impl Dag {
     /// Adds an approval task. If the request is rejected, its direct downstream tasks are skipped.
     ///
     /// Prefer [`Dag::approve_value`] or [`Dag::approval_with`]. Unlike them, this task has no policy and
-    /// releases no value, but it also runs under Airflow's coordinator.
+    /// releases no value, but it also runs under Airflow's coordinator. The answer applies to a reworded
+    /// question, unless that is [strict](Question::strict).
     #[track_caller]
     pub fn approval(
         &self,
@@ -253,8 +254,7 @@ impl Dag {
         let task = self.task(id, move |context: &Context| {
             let question = question(context)?.options(["Approve", "Reject"]);
             // A new build may have reworded the pending question.
-            let answered = context.replay().answered_subject();
-            let answer = context.ask_human(answered.map_or(question, Question::new))?;
+            let answer = context.ask_human(question.allow_rewording())?;
             if answer.choice() != "Approve" {
                 context.follow(&[])?;
             }

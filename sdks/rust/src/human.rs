@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::messages::{AwaitInputTask, CreateHITLDetailPayload, HITLUser};
 use crate::outcome::{HumanTimeout, Park, Parked, TaskError, TaskResult};
-use crate::replay::ASK_METHOD;
+use crate::replay::{Comparison, ASK_METHOD};
 use crate::time;
 use crate::value::Value;
 
@@ -17,6 +17,7 @@ use crate::value::Value;
 pub struct Question {
     detail: CreateHITLDetailPayload,
     timeout: Option<Duration>,
+    comparison: Comparison,
     problem: Option<Error>,
 }
 
@@ -85,6 +86,20 @@ impl Question {
     /// Sets how long the request waits for an answer.
     pub fn timeout(mut self, timeout: Duration) -> Question {
         self.timeout = Some(timeout);
+        self
+    }
+
+    /// Sets what happens if the body or the options differ when the function runs again.
+    ///
+    /// `true` fails the task, and `false` applies the answer. By default, the answer applies and the change is
+    /// logged. A question that has moved to the position of another always fails the task.
+    pub fn strict(mut self, strict: bool) -> Question {
+        self.comparison.strict = Some(strict);
+        self
+    }
+
+    pub(crate) fn allow_rewording(mut self) -> Question {
+        self.comparison.allows_rewording = true;
         self
     }
 
@@ -204,7 +219,7 @@ impl Context {
     /// ```
     /// # use airflow_handoff_sdk::{Context, Question, TaskResult};
     /// fn choose(ctx: &Context) -> TaskResult<String> {
-    ///     let answer = ctx.ask_human(Question::new("Which region?").options(["eu", "us"]))?;
+    ///     let answer = ctx.ask_human(Question::new("Which region?").options(["eu", "us"]).strict(true))?;
     ///     Ok(answer.choice().to_owned())
     /// }
     /// ```
@@ -216,7 +231,7 @@ impl Context {
     /// defaults are reported before the request is created.
     pub fn ask_human(&self, question: Question) -> TaskResult<Answer> {
         let mut replay = self.replay();
-        if let Some(event) = replay.next(&question.detail.subject)? {
+        if let Some(event) = replay.next(&question.detail, question.comparison)? {
             if let Some(error) = event.get("error").and_then(Value::as_str) {
                 let timeout = HumanTimeout { subject: question.detail.subject, reason: error.to_owned() };
                 return Err(timeout.into());
@@ -231,9 +246,8 @@ impl Context {
             return Err(problem.into());
         }
         question.check_options()?;
-        let subject = question.detail.subject.clone();
+        let next_kwargs = replay.next_kwargs(&question.detail, self.resumed());
         self.client().request(&CreateHITLDetailPayload { ti_id: self.ti_id().into(), ..question.detail })?;
-        let next_kwargs = replay.next_kwargs(subject, self.resumed());
         Err(TaskError::Park(Parked(Box::new(Park::Await(AwaitInputTask {
             next_method: ASK_METHOD.into(),
             next_kwargs: Some(next_kwargs),

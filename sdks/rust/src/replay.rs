@@ -1,5 +1,8 @@
 use std::collections::BTreeMap;
 
+use sha2::{Digest, Sha256};
+
+use crate::messages::CreateHITLDetailPayload;
 use crate::outcome::{TaskError, TaskResult};
 use crate::value::Value;
 
@@ -7,13 +10,26 @@ use crate::value::Value;
 pub(crate) const ASK_METHOD: &str = "handoff_sdk.ask_human";
 const ANSWERS: &str = "handoff_sdk_answers";
 const SUBJECT: &str = "handoff_sdk_subject";
+const CONTENT: &str = "handoff_sdk_content";
 const RESUME: &str = "handoff_sdk_resume";
+const REMEDY: &str =
+    "Read data that can change only once, and keep it in the task state store (ctx.state()).";
+
+/// Which changes of a question are accepted.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Comparison {
+    pub(crate) strict: Option<bool>,
+    /// Treats a changed subject like a changed body.
+    pub(crate) allows_rewording: bool,
+}
 
 /// The answers that this try has received, and how many of them have been replayed.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     answers: Vec<Value>,
     used: usize,
+    /// Set once a question has moved, after which no answer can be trusted.
+    shift_error: Option<String>,
 }
 
 impl Replay {
@@ -23,27 +39,78 @@ impl Replay {
         }
         let mut answers = kwargs.get(ANSWERS).and_then(Value::as_array).unwrap_or_default().to_vec();
         let part = |key: &str| kwargs.get(key).cloned().unwrap_or_default();
-        answers.push([("subject", part(SUBJECT)), ("event", part("event"))].into());
-        Replay { answers, used: 0 }
+        answers
+            .push([("subject", part(SUBJECT)), ("content", part(CONTENT)), ("event", part("event"))].into());
+        Replay { answers, ..Default::default() }
     }
 
-    /// Returns the subject of the next answer to replay.
-    pub(crate) fn answered_subject(&self) -> Option<String> {
-        self.answers.get(self.used)?.get("subject")?.as_str().map(str::to_owned)
+    /// Fails if a question has moved to the position of another.
+    pub(crate) fn check_order(&self) -> TaskResult<()> {
+        match &self.shift_error {
+            Some(reason) => Err(TaskError::fail_without_retry(reason)),
+            None => Ok(()),
+        }
     }
 
-    pub(crate) fn next(&mut self, subject: &str) -> TaskResult<Option<Value>> {
-        let Some(answer) = self.answers.get(self.used) else { return Ok(None) };
-        let earlier_subject = answer.get("subject").and_then(Value::as_str).unwrap_or_default();
-        if earlier_subject != subject {
+    /// Returns the event of the next answer, or `None` if the question is new.
+    pub(crate) fn next(
+        &mut self,
+        question: &CreateHITLDetailPayload,
+        comparison: Comparison,
+    ) -> TaskResult<Option<Value>> {
+        self.check_order()?;
+        let index = self.used;
+        let Some(answer) = self.answers.get(index) else { return Ok(None) };
+        let earlier_subject = get_subject(answer);
+        if earlier_subject != question.subject && !comparison.allows_rewording {
             return Err(TaskError::message(format!(
-                "question {} changed from {earlier_subject:?} to {subject:?}: a task must ask the same \
-                 questions in the same order each time it runs",
-                self.used + 1
+                "question {} changed from {earlier_subject:?} to {:?}: a task must ask the same questions in \
+                 the same order each time it runs. {REMEDY}",
+                index + 1,
+                question.subject
             )));
         }
+        let event = answer.get("event").cloned().unwrap_or_default();
         self.used += 1;
-        Ok(Some(answer.get("event").cloned().unwrap_or_default()))
+        self.check_content(index, question, comparison.strict)?;
+        Ok(Some(event))
+    }
+
+    fn check_content(
+        &mut self,
+        index: usize,
+        question: &CreateHITLDetailPayload,
+        strict: Option<bool>,
+    ) -> TaskResult<()> {
+        let answer = &self.answers[index];
+        let content = describe_content(question);
+        let has_same_digest = |other: &Value| get_content_field(other, "digest") == content.get("digest");
+        if get_content_field(answer, "digest").is_none() || has_same_digest(answer) {
+            return Ok(());
+        }
+        let heading =
+            format!("Question {} ({:?}) changed after it was asked", index + 1, get_subject(answer));
+        if let Some(other_index) = self.answers.iter().position(has_same_digest) {
+            self.shift_error = Some(format!(
+                "{heading}: it now equals question {}, which would get the wrong answer. {REMEDY}",
+                other_index + 1
+            ));
+            return self.check_order();
+        }
+        let change = describe_change(answer, &question.subject, &content);
+        if strict == Some(true) {
+            return Err(TaskError::fail_without_retry(format!("{heading}: {change}. {REMEDY}")));
+        }
+        if strict.is_none() && answer.get("reported").is_none() {
+            tracing::warn!(
+                "{heading}: {change}. Its answer still applies. {REMEDY} Set strict(true) to fail instead, or \
+                 strict(false) if the change is harmless."
+            );
+            if let Value::Map(entries) = &mut self.answers[index] {
+                entries.push(("reported".into(), Value::Bool(true)));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the `next_kwargs` for a new question.
@@ -51,16 +118,50 @@ impl Replay {
     /// `resumed` is the name and arguments of the resume function that is asking, if any.
     pub(crate) fn next_kwargs(
         &self,
-        subject: String,
+        question: &CreateHITLDetailPayload,
         resumed: Option<(&str, &Value)>,
     ) -> BTreeMap<String, Value> {
         let answers = Value::Array(self.answers.clone());
-        let mut next_kwargs =
-            BTreeMap::from([(ANSWERS.to_owned(), answers), (SUBJECT.into(), subject.into())]);
+        let mut next_kwargs = BTreeMap::from([
+            (ANSWERS.to_owned(), answers),
+            (SUBJECT.into(), question.subject.as_str().into()),
+            (CONTENT.into(), describe_content(question)),
+        ]);
         if let Some((name, kwargs)) = resumed.filter(|(name, _)| *name != ASK_METHOD) {
             next_kwargs.insert(RESUME.into(), [("name", name.into()), ("kwargs", kwargs.clone())].into());
         }
         next_kwargs
+    }
+}
+
+/// Returns the record of what a question shows. Every SDK computes the same digest.
+fn describe_content(question: &CreateHITLDetailPayload) -> Value {
+    let options = question.options.iter().map(String::as_str);
+    let texts = [question.subject.as_str(), question.body.as_deref().unwrap_or_default()];
+    let mut hasher = Sha256::new();
+    for part in texts.into_iter().chain(options.clone()) {
+        hasher.update(format!("{}:{part}", part.len()));
+    }
+    let digest = format!("v1:{:x}", hasher.finalize());
+    [("digest", digest.into()), ("options", Value::Array(options.map(Value::from).collect()))].into()
+}
+
+/// Returns `None` for an answer that an earlier release recorded.
+fn get_content_field<'a>(answer: &'a Value, name: &str) -> Option<&'a Value> {
+    answer.get("content")?.get(name)
+}
+
+fn get_subject(answer: &Value) -> &str {
+    answer.get("subject").and_then(Value::as_str).unwrap_or_default()
+}
+
+fn describe_change(answer: &Value, subject: &str, content: &Value) -> &'static str {
+    if get_subject(answer) != subject {
+        "its subject differs"
+    } else if get_content_field(answer, "options") != content.get("options") {
+        "its options differ"
+    } else {
+        "its body differs"
     }
 }
 

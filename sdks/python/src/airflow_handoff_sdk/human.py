@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import copy
 import logging
 
 from airflow_handoff_sdk.context import current_context
 from airflow_handoff_sdk.errors import HumanTimeout
 from airflow_handoff_sdk.jsonsafe import check, revive
-from airflow_handoff_sdk.outcomes import Suspend, iso_duration
-from airflow_handoff_sdk.replay import ASK_METHOD
+from airflow_handoff_sdk.outcomes import Fail, Suspend, iso_duration
+from airflow_handoff_sdk.replay import ASK_METHOD, describe_content
 from airflow_handoff_sdk.requests import UNSET, AwaitInputTask, CreateHITLDetailPayload
 
 TYPE_CHECKING = False
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 class Answer:
     """The user's response, or the defaults if the request timed out."""
 
-    __slots__ = ("chosen_options", "params_input", "responded_at", "responded_by", "timedout")
+    __slots__ = ("_strict", "chosen_options", "params_input", "responded_at", "responded_by", "timedout")
 
     def __init__(self, event: dict[str, Any]) -> None:
         self.chosen_options: list[str] = list(event.get("chosen_options") or ())
@@ -30,11 +31,32 @@ class Answer:
         self.responded_at: datetime | None = revive(event.get("responded_at"))
         self.responded_by: dict[str, str] | None = event.get("responded_by_user")
         self.timedout = bool(event.get("timedout"))
+        self._strict: bool | None = None
 
     @property
     def choice(self) -> str:
         """The first chosen option, or an empty string if there is none."""
         return self.chosen_options[0] if self.chosen_options else ""
+
+    def __bool__(self) -> bool:
+        message = (
+            'An answer is always true, even after "Reject". Test answer.choice, or "answer is not None".'
+        )
+        _report_mistake(message, self._strict)
+        return True
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, (str, bool, list, tuple)):
+            _report_mistake(f"An answer never equals {other!r}. Compare answer.choice instead.", self._strict)
+        return NotImplemented
+
+    __hash__ = object.__hash__
+
+
+def _report_mistake(message: str, strict: bool | None) -> None:
+    if strict:
+        raise Fail(f"{message} This is an error because of strict=True.")
+    logging.getLogger("airflow_handoff_sdk").warning("%s", message)
 
 
 def ask_human(
@@ -47,6 +69,7 @@ def ask_human(
     params: dict[str, Any] | None = None,
     assigned_users: Sequence[dict[str, str]] | None = None,
     timeout: Duration | None = None,
+    strict: bool | None = None,
 ) -> Answer:
     """Request input from a user and return the answer.
 
@@ -63,17 +86,25 @@ def ask_human(
     :param params: form fields by name: a value, or ``{"value": ..., "schema": {...}, "description": ...}``.
     :param assigned_users: the users who can answer, as ``{"id": ..., "name": ...}``. Defaults to all users.
     :param timeout: seconds or a ``timedelta``.
+    :param strict: what happens if the body or the options differ when the function runs again. ``True`` fails
+        the task, and ``False`` applies the answer. By default, the answer applies and the change is logged.
+    :raises Fail: if a strict question has changed, or if any question has moved to the position of another.
     :raises HumanTimeout: if a request without defaults times out. The task then fails without retries, unless
         the function catches the error or the retry policy decides otherwise.
     :raises ValueError: for empty or duplicate options, or invalid defaults.
     """
     context = current_context()
     replay = context.replay
-    event = replay.next(subject)
+    if isinstance(options, str):
+        message = f"options={options!r} makes each character an option. Pass a list, as in [{options!r}]."
+        _report_mistake(message, strict)
+    content = describe_content(subject, body, options)
+    event = replay.next(subject, content, strict)
     if event is not None:
         if event.get("error"):
             raise HumanTimeout(f"{subject!r}: {event['error']}")
-        answer = Answer(event)
+        answer = Answer(copy.deepcopy(event))
+        answer._strict = strict
         user = (answer.responded_by or {}).get("name")
         fields = {"subject": subject, "options": answer.chosen_options, "user": user}
         logging.getLogger("airflow_handoff_sdk").info("Received an answer.", extra=fields)
@@ -94,7 +125,9 @@ def ask_human(
     raise Suspend(
         AwaitInputTask(
             next_method=ASK_METHOD,
-            next_kwargs=replay.build_resume_kwargs(subject, context.next_method, context.next_kwargs),
+            next_kwargs=replay.build_resume_kwargs(
+                subject, content, context.next_method, context.next_kwargs
+            ),
             timeout=UNSET if timeout is None else iso_duration(timeout),
         )
     )

@@ -2,17 +2,33 @@
 
 from __future__ import annotations
 
+import logging
+
 from airflow_handoff_sdk.errors import SdkError
+from airflow_handoff_sdk.outcomes import Fail
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any
+    from typing import Any, Sequence
 
 #: The ``next_method`` of a task that is awaiting input.
 ASK_METHOD = "handoff_sdk.ask_human"
 _ANSWERS = "handoff_sdk_answers"
 _SUBJECT = "handoff_sdk_subject"
+_CONTENT = "handoff_sdk_content"
 _RESUME = "handoff_sdk_resume"
+_REMEDY = "Read data that can change only once, and keep it in the task state store (ctx.state)."
+
+
+def describe_content(subject: str, body: str | None, options: Sequence[str]) -> dict[str, Any]:
+    """Return the record of what a question shows. Every SDK computes the same digest."""
+    import hashlib  # Most tasks ask nothing.
+
+    digest = hashlib.sha256()
+    for part in (subject, body or "", *options):
+        encoded = str(part).encode("utf-8", "replace")
+        digest.update(b"%d:%s" % (len(encoded), encoded))
+    return {"digest": f"v1:{digest.hexdigest()}", "options": list(options)}
 
 
 class Replay:
@@ -21,36 +37,67 @@ class Replay:
     def __init__(self, next_method: str | None, next_kwargs: Any) -> None:
         self.answers: list[dict[str, Any]] = []
         self.used = 0
+        #: Set once a question has moved, after which no answer can be trusted.
+        self.shift_error: Fail | None = None
         #: The name and arguments of the resume function that asked, if any.
         self.asking_function: tuple[str, dict[str, Any]] | None = None
         if next_method == ASK_METHOD and isinstance(next_kwargs, dict):
             self.answers = list(next_kwargs.get(_ANSWERS) or ())
             event = next_kwargs.get("event") or {}
-            self.answers.append({"subject": next_kwargs.get(_SUBJECT), "event": event})
+            content = next_kwargs.get(_CONTENT)  # Earlier releases did not record it.
+            self.answers.append({"subject": next_kwargs.get(_SUBJECT), "content": content, "event": event})
             if _RESUME in next_kwargs:
                 self.asking_function = (next_kwargs[_RESUME]["name"], next_kwargs[_RESUME]["kwargs"])
 
-    def next(self, subject: str) -> dict[str, Any] | None:
+    def next(self, subject: str, content: dict[str, Any], strict: bool | None) -> dict[str, Any] | None:
         """Return the event of the next answer, or ``None`` if the question is new."""
+        if self.shift_error is not None:
+            raise self.shift_error
         if self.used >= len(self.answers):
             return None
         answer = self.answers[self.used]
         if answer["subject"] != subject:
             raise SdkError(
                 f"question {self.used + 1} changed from {answer['subject']!r} to {subject!r}: a task "
-                "must ask the same questions in the same order each time it runs"
+                f"must ask the same questions in the same order each time it runs. {_REMEDY}"
             )
         self.used += 1
+        self._check_content(answer, content, strict)
         return answer["event"]  # type: ignore[no-any-return]
 
+    def _check_content(self, answer: dict[str, Any], content: dict[str, Any], strict: bool | None) -> None:
+        recorded = answer.get("content")
+        if recorded is None or recorded["digest"] == content["digest"]:
+            return
+        heading = f"Question {self.used} ({answer['subject']!r}) changed after it was asked"
+        for position, other in enumerate(self.answers, start=1):
+            if (other.get("content") or {}).get("digest") == content["digest"]:
+                self.shift_error = Fail(
+                    f"{heading}: it now equals question {position}, which would get the wrong answer. "
+                    f"{_REMEDY}"
+                )
+                raise self.shift_error
+        change = "its body differs" if recorded["options"] == content["options"] else "its options differ"
+        if strict:
+            raise Fail(f"{heading}: {change}. {_REMEDY}")
+        if strict is None and not answer.get("reported"):
+            answer["reported"] = True
+            logging.getLogger("airflow_handoff_sdk").warning(
+                "%s: %s. Its answer still applies. %s Set strict=True to fail instead, or strict=False if "
+                "the change is harmless.",
+                heading,
+                change,
+                _REMEDY,
+            )
+
     def build_resume_kwargs(
-        self, subject: str, method: str | None, kwargs: dict[str, Any] | None
+        self, subject: str, content: dict[str, Any], method: str | None, kwargs: dict[str, Any] | None
     ) -> dict[str, Any]:
         """Return the ``next_kwargs`` for a new question.
 
         :param method: the resume function that is running with ``kwargs``, if any.
         """
-        state: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject}
+        state: dict[str, Any] = {_ANSWERS: self.answers, _SUBJECT: subject, _CONTENT: content}
         if method is not None and method != ASK_METHOD:
             state[_RESUME] = {"name": method, "kwargs": kwargs or {}}
         return state

@@ -1,0 +1,112 @@
+package airflowhandoff
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"airflowhandoff/messages"
+)
+
+// The next_method of a task that is awaiting input, and the keys of its next_kwargs.
+const (
+	askMethod  = "handoff_sdk.ask_human"
+	answersKey = "handoff_sdk_answers"
+	subjectKey = "handoff_sdk_subject"
+	contentKey = "handoff_sdk_content"
+	resumeKey  = "handoff_sdk_resume"
+)
+
+const changeRemedy = "Read data that can change only once, and keep it in the task state store (ctx.State())."
+
+// readAnswers returns the answers that this try has received.
+func readAnswers(tiContext messages.TIRunContext) []any {
+	if tiContext.NextMethod != askMethod {
+		return nil
+	}
+	kwargs, _ := tiContext.NextKwargs.(object)
+	earlierAnswers, _ := kwargs[answersKey].([]any)
+	latest := object{"subject": kwargs[subjectKey], "content": kwargs[contentKey], "event": kwargs["event"]}
+	return append(earlierAnswers, latest)
+}
+
+// describeContent returns the record of what a question shows.
+func describeContent(question Question) object {
+	return object{"digest": computeDigest(question), "options": question.Options}
+}
+
+// computeDigest returns the same digest as the other SDKs.
+func computeDigest(question Question) string {
+	hash := sha256.New()
+	for _, part := range append([]string{question.Subject, question.Body}, question.Options...) {
+		fmt.Fprintf(hash, "%d:%s", len(part), part)
+	}
+	return fmt.Sprintf("v1:%x", hash.Sum(nil))
+}
+
+// getContent returns nil for an answer that an earlier release recorded.
+func getContent(answer any) object {
+	recorded, _ := answer.(object)
+	content, _ := recorded["content"].(object)
+	return content
+}
+
+// checkQuestion returns an error if the recorded answer must not apply to the question.
+func (c *Context) checkQuestion(recorded object, question Question, allowsRewording bool) error {
+	if recorded["subject"] != question.Subject && !allowsRewording {
+		return fmt.Errorf("question %d changed from %q to %q: a task must ask the same questions in the same order "+
+			"each time it runs. %s", c.replayedCount, recorded["subject"], question.Subject, changeRemedy)
+	}
+	digest := computeDigest(question)
+	if content := getContent(recorded); content == nil || content["digest"] == digest {
+		return nil
+	}
+	heading := fmt.Sprintf("Question %d (%q) changed after it was asked", c.replayedCount, recorded["subject"])
+	for index, other := range c.answers {
+		if getContent(other)["digest"] == digest {
+			c.shiftError = Fail(fmt.Sprintf("%s: it now equals question %d, which would get the wrong answer. %s",
+				heading, index+1, changeRemedy))
+			return c.shiftError
+		}
+	}
+	change := describeChange(recorded, question)
+	if question.Strict {
+		return Fail(fmt.Sprintf("%s: %s. %s", heading, change, changeRemedy))
+	}
+	if !question.AllowChanges && recorded["reported"] != true {
+		recorded["reported"] = true
+		Logger(sdkLogger).Warn(fmt.Sprintf("%s: %s. Its answer still applies. %s Set Strict to fail instead, or "+
+			"AllowChanges if the change is harmless.", heading, change, changeRemedy))
+	}
+	return nil
+}
+
+func describeChange(recorded object, question Question) string {
+	if recorded["subject"] != question.Subject {
+		return "its subject differs"
+	}
+	options, _ := getContent(recorded)["options"].([]any)
+	if !slices.EqualFunc(options, question.Options, func(before any, now string) bool { return before == now }) {
+		return "its options differ"
+	}
+	return "its body differs"
+}
+
+// copyValue returns a deep copy of a decoded value, so that a function cannot change a recorded answer.
+func copyValue(value any) any {
+	switch value := value.(type) {
+	case object:
+		entries := make(object, len(value))
+		for key, item := range value {
+			entries[key] = copyValue(item)
+		}
+		return entries
+	case []any:
+		items := make([]any, len(value))
+		for index, item := range value {
+			items[index] = copyValue(item)
+		}
+		return items
+	}
+	return value
+}

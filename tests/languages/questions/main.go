@@ -1,0 +1,49 @@
+// Asks the questions in the XCom of "script", and pushes the bodies for which it gets an answer.
+package main
+
+import (
+	"errors"
+	"os"
+
+	handoff "airflowhandoff"
+)
+
+type Script struct {
+	Strict    *bool
+	Catches   bool
+	Questions []struct {
+		Subject, Body string
+		Options       []string
+		Value         int
+	}
+}
+
+func askQuestions(ctx *handoff.Context) (any, error) {
+	script, _, err := handoff.Pull[Script](ctx, "script", handoff.XComQuery{})
+	if err != nil {
+		return nil, err
+	}
+	for _, item := range script.Questions {
+		question := handoff.Question{Subject: item.Subject, Body: item.Body, Options: item.Options,
+			Params: map[string]any{"value": item.Value}}
+		if script.Strict != nil {
+			question.Strict = *script.Strict
+			question.AllowChanges = !*script.Strict
+		}
+		_, err := ctx.AskHuman(question)
+		if script.Catches && errors.Is(err, handoff.ErrFail) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := ctx.Push("used", item.Body); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+func main() {
+	os.Exit(handoff.New().Task("questions", "ask", askQuestions).Run())
+}

@@ -1,0 +1,39 @@
+//! Asks the questions in the XCom of `script`, and pushes the bodies for which it gets an answer.
+
+use airflow_handoff_sdk::{Context, Question, TaskError, TaskResult, Tasks};
+use serde::Deserialize;
+
+#[derive(Deserialize)]
+struct Script {
+    strict: Option<bool>,
+    catches: bool,
+    questions: Vec<Item>,
+}
+
+#[derive(Deserialize)]
+struct Item {
+    subject: String,
+    body: String,
+    options: Vec<String>,
+    value: i64,
+}
+
+fn ask_questions(ctx: &Context) -> TaskResult<()> {
+    let script: Script = ctx.xcom("script").get()?.expect("the test provides a script");
+    for item in script.questions {
+        let mut question = Question::new(item.subject).body(&item.body).options(item.options);
+        if let Some(strict) = script.strict {
+            question = question.strict(strict);
+        }
+        match ctx.ask_human(question.field("value", &item.value)) {
+            Err(TaskError::Fail(_)) if script.catches => continue,
+            result => result?,
+        };
+        ctx.push("used", &item.body)?;
+    }
+    Ok(())
+}
+
+fn main() -> std::process::ExitCode {
+    Tasks::new().task("questions", "ask", ask_questions).run()
+}

@@ -1,0 +1,108 @@
+"""``ask()`` and the three SDKs treat changed questions as ``sdks/questions.yaml`` says."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+import yaml
+from dev.harness import build_event, mock_supervisor
+from tests.unit.operators.conversations import AskingRun, convert_to_first_format
+from tests.unit.sdks.programs import build
+
+from airflow_handoff.conformance.case import Holdings
+from airflow_handoff.conformance.runner import Target
+from airflow_handoff.conformance.trial import run_single_task
+from airflow_handoff.decorators import QuestionsChanged, ask
+
+EXAMPLES = yaml.safe_load((Path(__file__).resolve().parents[3] / "sdks" / "questions.yaml").read_bytes())
+DEFAULTS = {"strict": None, "catches": False, "upgraded": False, "error": None, "reports": 0}
+REPORT = "Its answer still applies"
+
+
+def complete_questions(questions):
+    defaults = {"subject": "Pay?", "options": ["Approve", "Reject"], "value": 0}
+    return [defaults | ({"body": item} if isinstance(item, str) else item) for item in questions]
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_ask(name, caplog):
+    example = DEFAULTS | EXAMPLES[name] | EXAMPLES[name].get("ask", {})
+    remaining_runs = list(example["runs"])
+    used = []
+
+    def ask_questions():
+        used.clear()
+        for item in complete_questions(remaining_runs.pop(0)):
+            try:
+                ask(
+                    item["subject"], body=item["body"], options=item["options"], form={"value": item["value"]}
+                )
+            except QuestionsChanged:
+                if example["catches"]:
+                    continue
+                raise
+            used.append(item["body"])
+
+    with mock_supervisor() as driver:
+        run = AskingRun(driver, ask_questions, strict=example["strict"])
+        if example["upgraded"]:
+            run.resume({**convert_to_first_format(run.outcome.kwargs), "event": build_event("Approve")})
+        while remaining_runs:
+            run.answer("Approve")
+
+    assert used == example["used"]
+    assert caplog.text.count(REPORT) == len(run.notes) == example["reports"]
+    assert run.outcome.state == ("failed" if example["error"] else "success")
+    if example["error"]:
+        assert example["error"] in str(run.outcome.error)
+        assert "once(" in str(run.outcome.error)
+
+
+@pytest.fixture(scope="module", params=["go", "python", "rust"])
+def program(request, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("questions")
+    return Target(command=tuple(build(request.param, "questions", folder)), environment=dict(os.environ))
+
+
+def run_program(program, example, questions, previous_report=None):
+    script = {"strict": example["strict"], "catches": example["catches"]}
+    script["questions"] = complete_questions(questions)
+    changes = {"should_retry": True}
+    if previous_report:
+        changes["next_method"] = previous_report["next_method"]
+        changes["next_kwargs"] = {**previous_report["next_kwargs"], "event": {"chosen_options": ["Approve"]}}
+    holdings = Holdings(xcoms={"script": {"return_value": script}})
+    return run_single_task(program, "questions.ask", holdings=holdings, changes=changes).record
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_ask_human(program, name):
+    example = DEFAULTS | EXAMPLES[name]
+    first_questions, *later_runs = example["runs"]
+    record = run_program(program, example, first_questions)
+    if example["upgraded"]:
+        del record.report["next_kwargs"]["handoff_sdk_content"]
+    log = ""
+    for questions in later_runs:
+        record = run_program(program, example, questions, record.report)
+        log += "\n".join(entry["event"] for entry in record.list_log_records("logs"))
+
+    assert [request["value"] for request in record.requests if request.get("key") == "used"] == example[
+        "used"
+    ]
+    assert log.count(REPORT) == example["reports"]
+    assert record.report["state"] == ("failed" if example["error"] else "success")
+    if example["error"]:
+        assert example["error"] in log
+        assert "task state store" in log
+
+
+@pytest.mark.slow
+def test_stored_digest_never_changes(program):
+    """Pending requests have it. It is the SHA-256 of ``4:Pay?5:5 €7:Approve6:Reject``."""
+    record = run_program(program, DEFAULTS, ["5 €"])
+    digest = record.report["next_kwargs"]["handoff_sdk_content"]["digest"]
+    assert digest == "v1:7bd0a683b29294b0eb892ce07dba9db0fb3ab569d7fd156c2edd1bf41abeef51"
