@@ -43,7 +43,7 @@ class Progress(TypedDict):
 
 
 def serialize_progress(progress: Progress) -> dict[str, Any]:
-    """Return the resume kwargs, which workers of earlier releases can read too.
+    """Return the resume kwargs, which keep the keys of format version 1.
 
     They repeat the answers and the results of ``once`` as text, because databases reorder the keys of JSON
     objects and rewrite numbers. A question that shows such a value would otherwise change.

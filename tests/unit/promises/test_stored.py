@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime, timezone
 from functools import cache
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
@@ -20,14 +19,14 @@ from airflow_handoff._request import recovery
 from airflow_handoff._results import display
 from airflow_handoff._schema.envelopes import strip_envelopes
 from airflow_handoff._store.audit_log import LogEntry
-from airflow_handoff.hitl import delegation
+from airflow_handoff.hitl import delegation, replay
 from airflow_handoff.hitl.delivery.callback import Address
 from airflow_handoff.hitl.delivery.token import LinkKeys
 from airflow_handoff.hitl.presentation.result import ENGLISH, render_result
 from airflow_handoff.hitl.question import Answer, Vote
 from airflow_handoff.hitl.state import InvalidAnswer, RequestState
 from airflow_handoff.operators import callback
-from airflow_handoff.operators.conversation import AskedAnswer, Conversation
+from airflow_handoff.operators.conversation import AskedAnswer
 from airflow_handoff.server.models import AuditEntry
 from airflow_handoff.server.services.audit import reading
 from airflow_handoff.server.services.tasks.recovery import _build_answer_from_entry
@@ -102,12 +101,11 @@ def test_states_of_waiting_tasks(rows: Rows) -> None:
 def test_other_resume_kwargs(rows: Rows) -> None:
     """Covers conversation answers and editable fields."""
     found = resumed(rows)
-    # What the code leaves to the next process today has the same names, and is read by them.
-    run = SimpleNamespace(extra_kwargs={})
-    known = [recovery.parse_recovered_answer(item) for item in found["known", -1]["known"]]
-    Conversation(None, run, answered=[], recovered_answers=known)._save_progress({})
-    assert found["known", -1].keys() - {"handoff"} == run.extra_kwargs.keys()
-    assert found["asking", -1].keys() - {"handoff"} == run.extra_kwargs.keys() - {"known"}
+    for task_id in ("known", "asking"):
+        stored = {name: value for name, value in found[task_id, -1].items() if name != "handoff"}
+        migrated = replay.serialize_progress(replay.parse_progress(stored))
+        assert {name: migrated[name] for name in stored} == stored
+        assert replay.parse_progress(migrated) == {"known": [], "done": {}, **stored}
     for task_id in ("edited", "invoice"):
         assert found[task_id, -1]["edited"]
     (answered,) = found["asking", -1]["answered"]
