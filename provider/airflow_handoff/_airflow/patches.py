@@ -12,7 +12,7 @@ from typing import Literal
 
 from airflow_handoff._airflow.routes import DAG, REQUEST, RUN, TASK
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
-from airflow_handoff._airflow.supervisor.probe import SUPERVISOR_API, XCOM_BACKEND_API
+from airflow_handoff._airflow.supervisor.probe import STATE_BACKEND_API, SUPERVISOR_API, XCOM_BACKEND_API
 from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS, HAS_SDK_SERDE
 
 _SERDE_MODULE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
@@ -250,12 +250,12 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
         ),
         Patch(
             "xcom-backend",
-            ("_airflow.supervisor.xcom_process",),
+            ("_airflow.supervisor.backend_process", "_airflow.supervisor.xcom_calls"),
             "Replaces the supervisor channel and the deserializer's class lookup in a separate process.",
-            "Runs a custom XCom backend for non-Python tasks, without the classes of the Dag file.",
+            "Runs XCom and state store backends for non-Python tasks, without the classes of the Dag file.",
             versions="3.3+",
             is_applicable=lambda: HAS_COORDINATORS,
-            requires=XCOM_BACKEND_API,
+            requires=(*XCOM_BACKEND_API, *STATE_BACKEND_API),
         ),
         Patch(
             "parser-fallback",

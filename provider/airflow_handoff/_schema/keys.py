@@ -87,6 +87,7 @@ class Call:
     ONCE_RESULTS = "handoff_done_after_try_"
     UNAVAILABLE_USERS = "handoff_left_among_"
     TASK_OPTIONS = "handoff_execution_timeout"
+    TASK_DETAILS = "handoff_task_details"
     PARAMS = "handoff_params"
     REQUESTER_CONTACTS = "handoff_run_started_by"
     REASSIGNMENTS = "handoff_handed_over"

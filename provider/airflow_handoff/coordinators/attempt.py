@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import re
 from collections.abc import Mapping
 from functools import cached_property
@@ -20,13 +21,11 @@ from airflow_handoff._airflow.supervisor.task import TaskSupervisor
 from airflow_handoff._airflow.supervisor.workload import Workload
 from airflow_handoff.coordinators.launch import RunSettings
 from airflow_handoff.coordinators.running_task import RequestFailed, RunningTask
-from airflow_handoff.wire.requests import RetryTask, Terminal
+from airflow_handoff.wire.requests import RetryTask, SucceedTask, Terminal
 
 # Custom coordinators import the last two from here.
 __all__ = ["Attempt", "RequestFailed", "RunningTask"]
 
-_INFO = 20
-_WARNING = 30
 _MAPPED_STUB_MESSAGE = (
     "Airflow does not pass the arguments of expand() or partial() to a @task.stub. Use @task.runtime "
     "instead. If the program selects its input by map index, set takes_arguments to false on its coordinator."
@@ -93,8 +92,10 @@ class Attempt:
         :param failure: The error message if there is none.
         """
         self._warn_about_ignored_options(report)
+        if isinstance(report, SucceedTask):
+            self._report_expansion_problem()
         if isinstance(report, RetryTask) and report.retry_reason:
-            self.supervisor.log_message(_INFO, f"The task will be retried: {report.retry_reason}", {})
+            self.supervisor.log_message(logging.INFO, f"The task will be retried: {report.retry_reason}", {})
         return self.supervisor.finish_task(exit_code, failure)
 
     @cached_property
@@ -154,8 +155,18 @@ class Attempt:
         if names:
             self._log_warning(_IGNORED_OPTIONS_MESSAGE.format(", ".join(names)))
 
+    def _report_expansion_problem(self) -> None:
+        """Log why mapped tasks will fail without a log of their own."""
+        problem = self.supervisor.result_lengths.expansion_problem
+        if problem is None:
+            return
+        with contextlib.suppress(Exception):  # Without the plugin, the mapped tasks are unknown.
+            if names := ", ".join(self._options.mapped_dependents):
+                message = f"Airflow cannot expand {names} over the result of this task, because {problem}."
+                self.supervisor.log_message(logging.ERROR, message, {})
+
     def _log_warning(self, text: str) -> None:
-        self.supervisor.log_message(_WARNING, text, {})
+        self.supervisor.log_message(logging.WARNING, text, {})
 
 
 def _list_templated_arguments(details: Mapping[str, Any]) -> list[str]:

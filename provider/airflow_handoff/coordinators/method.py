@@ -47,7 +47,7 @@ def run_method(
                 deadline.shorten(timeout_seconds, time.monotonic() + timeout_seconds)
             report, failure = _call_method(settings.name, run_task, attempt, deadline)
     finally:
-        supervisor.close_xcom_backend()
+        supervisor.close_backends()
     exit_code = 1 if report is None else 0
     return exit_code, attempt.finish(exit_code, report, failure)
 

@@ -60,7 +60,7 @@ def run_program(
             try:
                 program_result = _serve_program(run, attempt, telemetry)
             finally:
-                supervisor.close_xcom_backend()
+                supervisor.close_backends()
             result = run.fail_if_task_missing(program_result, workload.ti.task_id)
             exit_code = _choose_exit_code(run.host.exit_code, result) if result is program_result else 1
     state = attempt.finish(exit_code, result.report, result.failure)

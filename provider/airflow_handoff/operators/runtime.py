@@ -150,7 +150,7 @@ class ExternalRuntimeOperator(ReschedulableOperator):
         from airflow_handoff._airflow.supervisor.bridge import TaskBridge
         from airflow_handoff.coordinators.run import Run
 
-        capture = _ResultCapture(TaskBridge(context.get("dag_run")), context)
+        capture = _ResultCapture(TaskBridge(context["ti"], context.get("dag_run")), context)
         try:
             with Run(final=False) as run:
                 self.__dict__["_running"] = run

@@ -50,4 +50,4 @@ def test_xcom_backend_is_resolved(
     monkeypatch.setattr(xcom, "XCom", Elsewhere)
     monkeypatch.setattr(task_runner, "SUPERVISOR_COMMS", Supervisor(message), raising=False)
     request = comms.GetXCom(key="k", dag_id="d", run_id="r", task_id="t")
-    assert TaskBridge().answer_request(request, 1, None).body[field] == value
+    assert TaskBridge(ti=None, dag_run=None).answer_request(request, 1, None).body[field] == value

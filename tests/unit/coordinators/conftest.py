@@ -45,6 +45,10 @@ class FakeApi:
     conf: dict[str, Any] = field(default_factory=dict)
     #: The plugin's response for ``execution_timeout``, or None if it is not installed.
     limit: list[float | None] | None = field(default_factory=lambda: [None])
+    #: The tasks that expand over the result, or None for a plugin before 0.7.
+    mapped_dependents: list[str] | None = None
+    #: The values of all state stores, by key.
+    state: dict[str, Any] = field(default_factory=dict)
     refuse: dict[str, tuple[int, Any]] = field(default_factory=dict)
     on_call: Callable[[str, str], None] = lambda method, path: None
 
@@ -79,7 +83,26 @@ class FakeApi:
             and body.get("task_outlets") is None
         ):
             return httpx.Response(422, json={"detail": "task_outlets: a list was expected"})
+        if path.startswith("/store/"):
+            return self._access_state(request, body)
+        if path.endswith("/handoff_task_details") and self.mapped_dependents is not None:
+            details = {"timeout_seconds": None, "ignored": [], "mapped_dependents": self.mapped_dependents}
+            return httpx.Response(200, json={"key": "handoff_task_details", "value": details})
         return self._resource(request, path, body)
+
+    def _access_state(self, request: httpx.Request, body: Any) -> httpx.Response:
+        key = request.url.params.get("key", "")
+        if request.url.path.startswith("/store/ti/"):
+            key = "".join(request.url.path.split("/")[4:])
+        if request.method == "GET":
+            return self._found(self.state, key, lambda key, value: {"value": value})
+        if request.method == "PUT":
+            self.state[key] = body["value"]
+        elif key:
+            self.state.pop(key, None)
+        else:
+            self.state.clear()
+        return httpx.Response(204)
 
     def _resource(self, request: httpx.Request, path: str, body: Any) -> httpx.Response:
         if path.startswith("/variables/"):

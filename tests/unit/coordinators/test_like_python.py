@@ -96,6 +96,25 @@ def test_result_gets_its_length(stage: Any, source: str, map_index: int, lengths
     assert "return_value" in result.api.xcoms
 
 
+@pytest.mark.parametrize(
+    ("source", "dependents", "reason"),
+    [
+        ("set_xcom([1, 2, 3])", ["load"], "3 items exceed [core] max_map_length"),
+        ("set_xcom('ab')", ["load"], "not a list"),
+        ("pass", ["load"], "there is none"),
+        ("set_xcom([1, 2])", ["load"], None),
+        ("set_xcom([1, 2, 3])", [], None),
+    ],
+)
+def test_log_explains_a_result_that_cannot_be_expanded(stage, source, dependents, reason):
+    """It says nothing unless a task expands over the result."""
+    stage.api.max_map_length = 2
+    stage.api.mapped_dependents = dependents
+    errors = stage.script(f"{source}; succeed()").lines("error")
+    assert len(errors) == bool(reason)
+    assert all(reason in error and "load" in error for error in errors)
+
+
 def test_startup_details_that_cannot_be_encoded(stage: Any) -> None:
     """PostgreSQL returns a conf of 1e20 as an integer."""
     stage.api.conf = {"limit": 10**20}

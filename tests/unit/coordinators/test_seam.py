@@ -190,7 +190,9 @@ def test_get_xcom_matches_airflow_handler(stage: Any, key: str) -> None:
     flags = {name: True for name, field in GetXCom.model_fields.items() if field.annotation is bool}
     request = GetXCom(key=key, dag_id="d", run_id="r", task_id="t", map_index=2, **flags)
     assert request.model_fields_set == set(GetXCom.model_fields) - {"type"}
-    supervisor = TaskSupervisor(Workload(SimpleNamespace(id=uuid4()), "dag.py", None, client), pid=1)
+    supervisor = TaskSupervisor(
+        Workload(SimpleNamespace(id=uuid4(), map_index=-1), "dag.py", None, client), pid=1
+    )
     expected, options = handle_get_xcom(client, request)
     assert supervisor.answer_request(request, 1, None).body == expected.model_dump(**options)
     assert urls[0] == urls[1]

@@ -24,12 +24,13 @@ from airflow.sdk.execution_time import task_runner as _runner
 from airflow.sdk.log import mask_secret
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
-from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend
+from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, get_state_store_backend
 from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
 from airflow_handoff._airflow.supervisor.masking import mask_secrets
 from airflow_handoff._airflow.supervisor.replies import (
     LogWriter,
     Reply,
+    RequestForwarder,
     build_error_reply,
     convert_validation_error,
     sanitize_request_body,
@@ -57,16 +58,23 @@ class TaskBridge:
     """
     Handles a program's requests through the supervisor of its Python task.
 
+    :param ti: The running task instance.
     :param dag_run: The task's Dag run, whose team selects the secrets.
     """
 
-    def __init__(self, dag_run: Any = None) -> None:
+    def __init__(self, ti: Any, dag_run: Any) -> None:
         self.log_message: LogWriter = _build_log_writer()
         #: The most recent HITL request.
         self.last_hitl_request: dict[str, Any] = {}
         self._lookups = Lookups(self.log_message)
         self._lookups.team_name = get_secrets_team(dag_run)
         self._has_pushed = False
+        self._forward: RequestForwarder = self._forward_request
+        if backend_name := get_state_store_backend():
+            from airflow_handoff._airflow.supervisor.state_stores import StateBackend  # Needs Airflow 3.3.
+
+            backend = StateBackend(backend_name, ti, self.log_message)
+            self._forward = functools.partial(backend.answer_request, forward=self._forward_request)
 
     def parse_request(self, body: dict[str, Any]) -> Any:
         """
@@ -89,7 +97,7 @@ class TaskBridge:
             self._has_pushed = True
             if backend := get_custom_xcom_backend():
                 self.log_message(logging.WARNING, _BACKEND_BYPASS_WARNING.format(backend), {})
-        return self._lookups.answer_request(model, self._forward_request)
+        return self._lookups.answer_request(model, self._forward)
 
     def _forward_request(self, model: Any) -> Reply:
         from airflow.sdk.exceptions import AirflowRuntimeError

@@ -11,7 +11,12 @@ import os
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from airflow_handoff.compat.versions import HAS_COORDINATORS, get_airflow_version, require_airflow
+from airflow_handoff.compat.versions import (
+    HAS_COORDINATORS,
+    HAS_TASK_STATE_STORE,
+    get_airflow_version,
+    require_airflow,
+)
 from airflow_handoff.exceptions import EnvironmentUnfit
 
 require_airflow("Running non-Python tasks")
@@ -151,6 +156,18 @@ def get_custom_xcom_backend() -> str | None:
     if not path or is_default:
         return None
     return path
+
+
+def get_state_store_backend() -> str | None:
+    """Return the class path of the workers' state store backend, if there is one."""
+    if not HAS_TASK_STATE_STORE:
+        return None
+    return _import_conf().get("workers", "state_store_backend", fallback="") or None
+
+
+def is_state_cleared_on_success() -> bool:
+    """Return whether the state of a task is removed when it succeeds."""
+    return bool(_import_conf().getboolean("state_store", "clear_on_success"))
 
 
 def get_default_impersonation() -> str | None:

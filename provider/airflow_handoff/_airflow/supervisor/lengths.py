@@ -7,10 +7,9 @@ and map gets one.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.replies import Reply
+from airflow_handoff._airflow.supervisor.replies import Reply, RequestForwarder
 
 _BAD_REQUEST = 400
 
@@ -25,32 +24,48 @@ class ResultLengths:
     def __init__(self, ti: Any) -> None:
         self._ti = ti
         self._program_sends_lengths = False
+        #: Why no task can expand over the result, or None if one can.
+        self.expansion_problem: str | None = "there is none. Return a list or a map"
+        if ti.map_index not in (None, -1):  # Airflow counts the instances of a mapped task.
+            self.expansion_problem = None
 
-    def measure_result(self, request: Any) -> int | None:
-        """Return the length to add to a request, or None if it needs none."""
-        if type(request).__name__ != "SetXCom" or not self._is_unmapped_result(request):
-            return None
-        if request.mapped_length is not None:
-            # Such a program omits the length only after Airflow has refused it.
-            self._program_sends_lengths = True
-        if self._program_sends_lengths:
-            return None
-        value = request.value
-        is_plain_map = isinstance(value, dict) and "__classname__" not in value
-        return len(value) if is_plain_map or isinstance(value, list) else None
-
-    def _is_unmapped_result(self, request: Any) -> bool:
+    def is_unmapped_result(self, request: Any) -> bool:
+        """Return whether a request stores the return value of this task, and the task is not mapped."""
+        if type(request).__name__ != "SetXCom":
+            return False
         ti = self._ti
         is_own_xcom = (request.dag_id, request.run_id, request.task_id) == (ti.dag_id, ti.run_id, ti.task_id)
         is_unmapped = ti.map_index in (None, -1) and request.map_index in (None, -1)
         return request.key == "return_value" and is_own_xcom and is_unmapped
 
+    def store_result(self, request: Any, *, value: object, forward: RequestForwarder) -> Reply:
+        """
+        Store a result with its length, or without it if Airflow refuses, as above ``max_map_length``.
 
-def forward_with_length(request: Any, *, length: int, forward: Callable[[Any], Reply]) -> Reply:
-    """Store a result with its length, or without it if Airflow refuses, as above ``max_map_length``."""
-    if type(request).__name__ != "SetXCom":  # An XCom backend can read secrets while it stores the result.
+        :param value: The program's value, which an XCom backend may have replaced in the request.
+        """
+        if type(request).__name__ != "SetXCom":  # An XCom backend can read secrets while it stores it.
+            return forward(request)
+        self.expansion_problem = None
+        if request.mapped_length is not None:
+            # Such a program omits the length only after Airflow has refused it.
+            self._program_sends_lengths = True
+            return forward(request)
+        length = _measure_value(value)
+        if length is None:
+            self.expansion_problem = "it is not a list or a map of up to [core] max_map_length items"
+            return forward(request)
+        if not self._program_sends_lengths:
+            reply = forward(request.model_copy(update={"mapped_length": length}))
+            if not reply.error or reply.error["detail"].get("status_code") != _BAD_REQUEST:
+                return reply
+        self.expansion_problem = (
+            f"its {length:,} items exceed [core] max_map_length. Return batches of items, or raise that limit"
+        )
         return forward(request)
-    reply = forward(request.model_copy(update={"mapped_length": length}))
-    if reply.error and reply.error["detail"].get("status_code") == _BAD_REQUEST:
-        return forward(request)
-    return reply
+
+
+def _measure_value(value: object) -> int | None:
+    if isinstance(value, list) or (isinstance(value, dict) and "__classname__" not in value):
+        return len(value)
+    return None

@@ -47,6 +47,8 @@ class TaskOptions(NamedTuple):
 
     timeout_seconds: float | None
     ignored: list[str]
+    #: The tasks and task groups that expand over its result.
+    mapped_dependents: Sequence[str] = ()
 
 
 def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
@@ -57,6 +59,10 @@ def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
     :param ti: The task instance.
     :raises LimitUnknown: If Handoff is not installed on the API server. Client errors also propagate.
     """
+    details = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_DETAILS).value
+    if isinstance(details, dict):
+        return TaskOptions(details["timeout_seconds"], details["ignored"], details["mapped_dependents"])
+    # API servers before 0.7 know only this call.
     options = client.xcoms.get(ti.dag_id, ti.run_id, ti.task_id, Call.TASK_OPTIONS).value
     if not isinstance(options, list):
         raise LimitUnknown("Handoff is not installed on the API server")
@@ -65,8 +71,14 @@ def fetch_task_options(client: Any, ti: Any) -> TaskOptions:
 
 
 def read_timeout_and_ignored_options(ti_id: str) -> list[Any]:
+    """Return the timeout followed by the ignored options, for workers before 0.7."""
+    options = read_task_options(ti_id)
+    return [options.timeout_seconds, *options.ignored]
+
+
+def read_task_options(ti_id: str) -> TaskOptions:
     """
-    Return the timeout followed by the ignored options. This runs on the API server.
+    Read a task's options from its serialized Dag. This runs on the API server.
 
     :param ti_id: The task instance ID.
     """
@@ -76,7 +88,8 @@ def read_timeout_and_ignored_options(ti_id: str) -> list[Any]:
     timeout_seconds = None
     if task.execution_timeout is not None:
         timeout_seconds = float(task.execution_timeout.total_seconds())
-    return [timeout_seconds, *list_ignored_options(task)]
+    dependents = sorted(node.node_id for node in task.iter_mapped_dependants())
+    return TaskOptions(timeout_seconds, list_ignored_options(task), dependents)
 
 
 def list_ignored_options(task: Any) -> list[str]:

@@ -80,6 +80,11 @@ XCOM_BACKEND_API = (
     *(f"airflow.sdk.serde:{name}" for name in ("_match", "_extra_allowed", "import_string")),
     *(f"airflow.sdk.bases.xcom:{name}" for name in _XCOM_SINCE_3_4 if HAS_XCOM_COORDINATES),
 )
+#: The members with which a program's state passes through the state store backend.
+STATE_BACKEND_API = tuple(
+    f"airflow.sdk.execution_time.context:{name}"
+    for name in ("_get_worker_state_store_backend", "_wrap_external_ref(ref)", "_unwrap_external_ref(stored)")
+)
 
 
 def find_incompatibilities(expected: Iterable[str]) -> list[str]:

@@ -22,6 +22,10 @@ class Reply(NamedTuple):
     error: dict[str, Any] | None = None
 
 
+#: Sends a request to Airflow.
+RequestForwarder = Callable[[Any], Reply]
+
+
 class BadRequest(Exception):
     """
     Raised when a request fails validation by Airflow's models.

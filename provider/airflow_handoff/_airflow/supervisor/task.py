@@ -20,10 +20,12 @@ from airflow_handoff._airflow.supervisor.config import (
     BaseCoordinator,
     NoCoordinators,
     get_custom_xcom_backend,
+    get_state_store_backend,
+    is_state_cleared_on_success,
     needs_translation,
     read_newest_schema_version,
 )
-from airflow_handoff._airflow.supervisor.lengths import ResultLengths, forward_with_length
+from airflow_handoff._airflow.supervisor.lengths import ResultLengths
 from airflow_handoff._airflow.supervisor.lookups import Lookups, get_secrets_team
 from airflow_handoff._airflow.supervisor.masking import (
     MAX_REASON_CHARS,
@@ -56,8 +58,10 @@ from opentelemetry import context as _trace_context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from pydantic import BaseModel, ValidationError
 
+from airflow_handoff._airflow.supervisor.backend_process import BackendError, BackendProcess
 from airflow_handoff._airflow.supervisor.logs import build_log_writer
-from airflow_handoff._airflow.supervisor.xcoms import BackendError, XComBackend
+from airflow_handoff._airflow.supervisor.state_stores import StateBackend
+from airflow_handoff._airflow.supervisor.xcoms import XComBackend
 
 __all__ = ["BadRequest", "BaseCoordinator", "LogWriter", "Reply", "TaskSupervisor"]
 
@@ -85,7 +89,7 @@ class TaskSupervisor(ActivitySubprocess):
     :param set_deadline: Called with the timeout that the runtime set and the deadline for terminating it,
         which includes Airflow's grace period.
     :param use_xcom_backend: Whether XComs go through a custom XCom backend, if one is configured.
-    :param keep_alive: Called regularly while that backend is busy, and returns whether to keep waiting.
+    :param keep_alive: Called regularly while a backend is busy, and returns whether to keep waiting.
         Defaults to sending heartbeats until Airflow terminates the task.
     """
 
@@ -123,12 +127,15 @@ class TaskSupervisor(ActivitySubprocess):
         self._argument_names: tuple[str, ...] = ()
         self.log_message = build_log_writer(self._get_target_loggers())
         self._lookups = Lookups(self.log_message)
-        self._result_lengths = ResultLengths(workload.ti)
+        self.result_lengths = ResultLengths(workload.ti)
+        self._backend_process = BackendProcess(keep_alive or self.keep_task_alive)
         self._xcom_backend: XComBackend | None = None
         if use_xcom_backend and (backend := get_custom_xcom_backend()):
-            self._xcom_backend = XComBackend(
-                backend, workload.ti, self.log_message, keep_alive or self.keep_task_alive
-            )
+            self._xcom_backend = XComBackend(backend, workload.ti, self.log_message, self._backend_process)
+        self._state_backend: StateBackend | None = None
+        if backend := get_state_store_backend():
+            call_backend = self._backend_process.call_function
+            self._state_backend = StateBackend(backend, workload.ti, self.log_message, call_backend)
 
     # -- start
 
@@ -179,8 +186,7 @@ class TaskSupervisor(ActivitySubprocess):
         self._argument_names = tuple(str(binding.name) for binding in bindings)
         self._lookups.argument_tasks = {getattr(binding, "task_id", "") for binding in bindings}
         self._lookups.team_name = get_secrets_team(ti_context.dag_run)
-        if self._xcom_backend is not None:
-            self._xcom_backend.team_name = self._lookups.team_name
+        self._backend_process.team_name = self._lookups.team_name
         return ti_context
 
     @property
@@ -211,11 +217,12 @@ class TaskSupervisor(ActivitySubprocess):
     def answer_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
         """Handle a request. Errors are returned as replies."""
         forward = functools.partial(self._forward_request, request_id=request_id, carrier=carrier)
-        length = self._result_lengths.measure_result(model)
-        if length is not None:
-            forward = functools.partial(forward_with_length, length=length, forward=forward)
+        if self.result_lengths.is_unmapped_result(model):
+            forward = functools.partial(self.result_lengths.store_result, value=model.value, forward=forward)
         if self._xcom_backend is not None:
             forward = functools.partial(self._xcom_backend.answer_request, forward=forward)
+        if self._state_backend is not None:
+            forward = functools.partial(self._state_backend.answer_request, forward=forward)
         return self._lookups.answer_request(model, forward)
 
     def _forward_request(self, model: Any, request_id: int, carrier: Mapping[str, str] | None) -> Reply:
@@ -289,10 +296,15 @@ class TaskSupervisor(ActivitySubprocess):
 
     # -- end
 
-    def close_xcom_backend(self) -> None:
-        """Terminate the process of the XCom backend, if there is one."""
-        if self._xcom_backend is not None:
-            self._xcom_backend.close()
+    def close_backends(self) -> None:
+        """Apply ``[state_store] clear_on_success``, and terminate the process of the backends."""
+        has_succeeded = self._reported_state == "success" and self._pending_terminal_state_msg is None
+        if has_succeeded and self._state_backend is not None and is_state_cleared_on_success():
+            deadline = time.monotonic() + self.overtime_seconds
+            self._backend_process.keep_alive = lambda: time.monotonic() < deadline
+            forward = functools.partial(self._forward_request, request_id=0, carrier=None)
+            self._state_backend.clear_task_values(forward)
+        self._backend_process.close()
 
     def finish_task(self, exit_code: int | None, failure: str | None) -> str:
         """

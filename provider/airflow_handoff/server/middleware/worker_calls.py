@@ -59,6 +59,7 @@ _CALLS: dict[str, Callable[[RequestRecord], Any]] = {
     Call.REQUESTER: _describe_requester,
     Call.REQUESTER_CONTACTS: _list_requester_contacts,
     Call.TASK_OPTIONS: lambda record: limits.read_timeout_and_ignored_options(record.ti_id),
+    Call.TASK_DETAILS: lambda record: limits.read_task_options(record.ti_id)._asdict(),
     Call.PARAMS: lambda record: {"params": dags.read_params(record.ti_id)},
 }
 _CALLS_WITH_ARGUMENT: dict[str, Callable[[RequestRecord, str], Any]] = {
