@@ -13,7 +13,8 @@ import (
 // terminal is a message that reports the state in which the process leaves the task.
 type terminal = messages.Request[messages.Nothing]
 
-// Use errors.Is to check which outcome a task function returned, for example in a test.
+// Returning or wrapping one of these selects its outcome, as Skip, Fail and Retry do. Use errors.Is to check which
+// outcome a task function returned, for example in a test.
 var (
 	ErrSkip  = errors.New("the task is skipped")
 	ErrFail  = errors.New("the task failed without retries")
@@ -40,6 +41,9 @@ var formattedType = reflect.TypeOf(fmt.Errorf("%w%w", ErrSkip, ErrFail))
 // takes precedence, then Retry, then an ordinary failure, so that Skip or Defer never hides a failure.
 // An error that fmt.Errorf wraps with an outcome is the cause of that outcome, not another failure.
 func findOutcome(err error) (selected *outcome) {
+	if err == ErrSkip || err == ErrFail || err == ErrRetry {
+		return &outcome{kind: err, reason: err.Error()}
+	}
 	switch err := err.(type) {
 	case *outcome:
 		return err

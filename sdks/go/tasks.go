@@ -187,12 +187,26 @@ func (t *Tasks) execute(ctx *Context) terminal {
 	reason := err.Error()
 	if result == nil {
 		result = &outcome{kind: ErrRetry, unexpected: true}
-		if policy := t.policies[key]; policy != nil && errors.As(policy(err, ctx), &result) {
+		if decision := t.applyRetryPolicy(ctx, err); decision != nil {
 			Logger(sdkLogger).Error("The task function failed.", "error", err)
+			result = decision
 			reason = result.Error()
 		}
 	}
 	return result.buildMessage(ctx, reason)
+}
+
+// applyRetryPolicy returns nil if the task has no policy, or if that selects no outcome.
+func (t *Tasks) applyRetryPolicy(ctx *Context, failure error) (selected *outcome) {
+	policy := t.policies[taskKey{ctx.DagID, ctx.TaskID}]
+	if policy == nil {
+		return nil
+	}
+	decision := policy(failure, ctx)
+	if errors.As(decision, &selected) {
+		return selected
+	}
+	return findOutcome(decision)
 }
 
 func clearXComs(ctx *Context) error {

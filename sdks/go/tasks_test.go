@@ -285,3 +285,17 @@ func TestRunDates(t *testing.T) {
 	start, end, hasInterval := ctx.DataInterval()
 	expect(t, []any{date, start, end, ctx.RunAfter(), hasDate, hasInterval}, []any{day(1), day(2), day(3), day(4), true, true})
 }
+
+func TestSentinelErrorsSelectTheirOutcome(t *testing.T) {
+	for want, err := range map[string]error{"skipped": ErrSkip, "failed": fmt.Errorf("declined: %w", ErrFail)} {
+		ctx := NewTestContext(TestInputs{})
+		ctx.ShouldRetry = true
+		returning := New().Task("test", "test", returns(nil, err))
+		deciding := New().Task("test", "test", returns(nil, errors.New("the disk is full")))
+		deciding.RetryPolicy("test", "test", func(error, *Context) error { return err })
+		for _, tasks := range []*Tasks{returning, deciding} {
+			message, _ := tasks.execute(ctx).(messages.TaskState)
+			expect(t, message.State, want)
+		}
+	}
+}
