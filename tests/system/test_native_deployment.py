@@ -126,8 +126,8 @@ def generator(airflow, work):
 def rust(airflow, work):
     """A deployed Rust program, built twice with the README's commands."""
     project = Project(airflow, work, "rust", "books")
-    assert "target/release/" in project.commands
     assert project.build().returncode == 0
+    assert (project.folder / "target" / "release" / "books").is_file()
     shutil.copy(PROGRAMS / "main.rs", project.source)
     project.deploy()
     return project

@@ -98,7 +98,6 @@ def build_readme_rust() -> None:
     (crate / ".cargo" / "config.toml").write_text(config.replace("x86_64-unknown-linux-gnu", host))
     (crate / "src" / "main.rs").write_text(blocks("rust", "rust")[0].replace('"numbers"', '"readme_static"'))
     commands = blocks("rust", "shell")[0]
-    commands = commands.replace("target/x86_64-unknown-linux-gnu", str(RUST / "target" / host))
     shutil.rmtree(README_ROOT / "static", ignore_errors=True)
     commands = commands.replace("/opt/airflow/bundles", str(README_ROOT / "static"))
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"

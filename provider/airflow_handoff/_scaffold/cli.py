@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from pathlib import Path
 
 import click
@@ -78,12 +79,17 @@ def init(language: str, folder: Path, sdk: str | None, native_dag: bool, as_json
       handoff init rust sales --dag
       handoff init go numbers --sdk ../sdks/go
     """
-    from airflow_handoff._scaffold.starter import write_starter
+    from airflow_handoff._scaffold.starter import SDK_COPY_PATH, write_starter
 
     written_paths = [str(path) for path in write_starter(language, folder, sdk=sdk, native_dag=native_dag)]
     if as_json:
         click.echo(json.dumps({"written": written_paths}, indent=2))
         return
-    for path in written_paths:
+    sdk_folder = folder / SDK_COPY_PATH
+    own_paths = [path for path in written_paths if not Path(path).is_relative_to(sdk_folder)]
+    for path in own_paths:
         click.echo(f"wrote  {path}")
+    if own_paths != written_paths:
+        click.echo(f"wrote  {sdk_folder}/ (a copy of the SDK)")
+    click.echo(f"Build it with `handoff bundle build {shlex.quote(str(folder))}`.")
     click.echo(f"See {folder / 'README.md'} for the next steps.")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import textwrap
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -198,10 +199,13 @@ def render_target_guide(title: str, schema: str = DEFAULT_SCHEMA) -> str:
         heading = _TIER_HEADINGS.get(tier, f"Tasks that require supervisor schema {tier}")
         parts.append(f"\n## {heading}\n\n")
         for task, dimensions in tasks.items():
-            line = f"- [ ] `{task}`: {TASKS[task]}"
+            summary, _, table = TASKS[task].partition("\n\n")
+            line = f"- [ ] `{task}`: {summary}"
             if tier != "MUST":
                 line += "".join(f" (`{name}`)" for name in dimensions)
             parts.append(f"{line}\n")
+            if table:
+                parts.append(f"\n{textwrap.indent(table, '  ')}\n")
     parts.append(f"\n## Native Dags (`{newest.gate.name}`)\n\n{DAGS}")
     return "".join(parts)
 

@@ -18,7 +18,7 @@ from airflow_handoff.textfile import read_yaml
 _SETTINGS_BY_LANGUAGE: Mapping[str, Mapping[str, Any]] = read_yaml(TEMPLATES_DIR / "languages.yaml")
 LANGUAGES = tuple(_SETTINGS_BY_LANGUAGE)
 #: The location of the project's copy of the SDK, which is not published to a registry.
-_SDK_COPY_PATH = "./sdk"
+SDK_COPY_PATH = "./sdk"
 
 
 def write_starter(
@@ -54,7 +54,7 @@ def write_starter(
         "project": project,
         "language": language,
         "title": language.capitalize(),
-        "sdk": sdk or _SDK_COPY_PATH,
+        "sdk": sdk or SDK_COPY_PATH,
         "coordinators": _render_coordinators_option(language, folder.resolve()),
     }
     values |= {
@@ -74,7 +74,7 @@ def write_starter(
     if language == "go":
         written_paths += write_go_module(folder, project, values["sdk"])
     if sdk is None and _SETTINGS_BY_LANGUAGE[language]["copy_sdk"]:
-        written_paths += _copy_sdk(sdk_sources(language), folder / _SDK_COPY_PATH)
+        written_paths += _copy_sdk(sdk_sources(language), folder / SDK_COPY_PATH)
     return written_paths
 
 
@@ -119,5 +119,5 @@ def _render_coordinators_option(language: str, folder: Path) -> str:
     """Return the value of ``[sdk] coordinators`` that runs the project from its folder."""
     coordinator = _SETTINGS_BY_LANGUAGE[language]["coordinator"]
     classpath = f"airflow_handoff.coordinators.{coordinator['name']}"
-    kwargs = {coordinator["argument"]: str(folder / coordinator["path"]), "strict_options": True}
+    kwargs = {coordinator["argument"]: str(folder / "bundles")}
     return json.dumps({language: {"classpath": classpath, "kwargs": kwargs}})

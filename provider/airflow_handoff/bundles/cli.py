@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import asdict
 from pathlib import Path
 
@@ -17,14 +18,68 @@ _PATH = click.Path(path_type=Path)
 
 @click.group("bundle")
 def bundle() -> None:
-    """Pack and inspect bundles, the files that contain non-Python tasks.
+    """Build, pack and inspect bundles, the files that contain non-Python tasks.
 
     \b
     Examples:
+      handoff bundle build sales
       handoff bundle pack target/release/sales --metadata sales.yaml -o bundles/sales
       handoff bundle verify bundles/sales
       handoff bundle list bundles
     """
+
+
+@bundle.command(short_help="Build a Go, Rust or Python project into a bundle.")
+@click.argument("directory", type=click.Path(path_type=Path, exists=True, file_okay=False), default=".")
+@click.option(
+    "--platform",
+    metavar="OS/ARCH",
+    help="The workers' platform, such as linux/arm64. Defaults to this machine's.",
+)
+@click.option("-o", "--output", metavar="PATH", help="The bundle file to write, or its directory.")
+@json_option
+def build(directory: Path, platform: str | None, output: str | None, as_json: bool) -> None:
+    """Build the project in DIRECTORY with go or cargo, run it to read its manifest, and pack it.
+
+    A Python project is only imported and packed. The bundle goes into the project's directory `bundles`, or
+    `dags` for a native Dag, and replaces the earlier one atomically. If a step fails, that one is unchanged,
+    and the exit code is 2.
+
+    \b
+    Examples:
+      handoff bundle build
+      handoff bundle build sales --platform linux/arm64 -o /opt/airflow/bundles/
+    """
+    from airflow_handoff._platforms import normalize_platform, read_program_platform
+    from airflow_handoff.bundles.build import build_bundle
+
+    if platform is not None:
+        platform = normalize_platform(platform)
+        if not re.fullmatch(r"\w+/\w+", platform):
+            raise click.UsageError(f"--platform expects OS/ARCH, such as linux/arm64, got {platform!r}.")
+    if output and output.endswith("/"):
+        Path(output).mkdir(parents=True, exist_ok=True)
+    output_path = Path(output) if output else None
+    built = build_bundle(directory, platform, output_path, lambda step: click.echo(step, err=True))
+    if built.metadata.defines_dags:
+        _warn_about_extension(built.path)
+    built_platform = read_program_platform(built.path)
+    dag_ids = list(built.metadata.dags)
+    if as_json:
+        document = {"path": str(built.path), "platform": built_platform, "dags": dag_ids}
+        click.echo(json.dumps({**document, "digests": dict(built.digests)}))
+    else:
+        click.echo(
+            f"{built.path}: for {built_platform or 'any platform'}, with the Dags {', '.join(dag_ids)}"
+        )
+
+
+def _warn_about_extension(output: Path) -> None:
+    if output.suffix:
+        text = (
+            f"Airflow ignores native Dag files with an extension; remove {output.suffix!r} before deploying"
+        )
+        click.echo(f"Warning: {output}: {text}", err=True)
 
 
 @bundle.command(short_help="Pack a program into a bundle.")
@@ -58,11 +113,8 @@ def pack(binary: Path, manifest: Path, source: Path | None, output: Path, force:
         raise rejected(output, "is also an input file and would be overwritten; specify a different output")
     if output.exists() and not force:
         raise rejected(output, "already exists; use --force to overwrite it")
-    if metadata.defines_dags and output.suffix:
-        text = (
-            f"Airflow ignores native Dag files with an extension; remove {output.suffix!r} before deploying"
-        )
-        click.echo(f"Warning: {output}: {text}", err=True)
+    if metadata.defines_dags:
+        _warn_about_extension(output)
     content = b""
     if source is not None:
         content = source.read_bytes()
@@ -172,6 +224,8 @@ def list_(roots: tuple[Path, ...], as_json: bool) -> None:
             click.echo(f"any Dag  jar  {program}")
         for message in contents.rejected:
             click.echo(f"invalid: {message}")
+        for message in contents.unpacked:
+            click.echo(f"ignored: {message}")
         if not (contents.dags or contents.programs or contents.rejected):
             click.echo("No bundles found.")
     if contents.rejected or any(len(row.paths) > 1 for row in contents.dags):

@@ -20,7 +20,7 @@ from typing import Any
 
 from airflow_handoff import __version__
 from airflow_handoff.bundles.metadata import Bundle, BundleMetadata, VerifiedBundle
-from airflow_handoff.bundles.readers import Reader, identity
+from airflow_handoff.bundles.readers import Reader, identity, is_program
 from airflow_handoff.bundles.sealed import read_checksummed_json, write_checksummed_json
 from airflow_handoff.bundles.shipped import PrebuiltIndex, write_prebuilt_index
 from airflow_handoff.exceptions import BundleError
@@ -30,6 +30,10 @@ _CACHE_FORMAT_VERSION = 1
 _MIN_CACHEABLE_AGE_SECONDS = 0.1
 #: The maximum number of invalid bundles to list in an error.
 _MAX_LISTED_BUNDLES = 20
+NOT_PACKED_REASON = "a program that is not packed"
+NOT_PACKED_ADVICE = (
+    "create a bundle with `handoff bundle build` in its project, or with `handoff bundle pack`"
+)
 
 
 class BundleNotFound(BundleError):
@@ -72,6 +76,7 @@ class Catalogue:
     :param rejected: The invalid bundles.
     :param others: The number of files that are not bundles.
     :param unreadable: The directories that could not be read.
+    :param other_paths: The files that are not bundles.
     """
 
     roots: tuple[Path, ...]
@@ -80,6 +85,15 @@ class Catalogue:
     rejected: tuple[Rejected, ...] = ()
     others: int = 0
     unreadable: tuple[Rejected, ...] = field(default=())
+    other_paths: tuple[str, ...] = field(default=(), repr=False)
+
+    def list_unpacked_programs(self) -> list[Rejected]:
+        """Return the programs that were probably deployed instead of their bundles. This reads each file."""
+        if self.kind != "executable":
+            return []
+        paths = [path for path in map(Path, self.other_paths) if ".git" not in path.parts]
+        reason = f"{NOT_PACKED_REASON}; {NOT_PACKED_ADVICE}"
+        return [Rejected(path, reason) for path in paths if is_program(path)]
 
     def bundles(self) -> Iterator[Bundle]:
         """Yield every bundle that can be used."""
@@ -111,7 +125,8 @@ class Catalogue:
 
     def _describe_missing_dag(self, dag_id: str) -> str:
         message = f"the Dag {dag_id!r} was not found in {len(self.entries)} {self.kind} bundles"
-        problems = [str(skipped) for skipped in (*self.rejected, *self.unreadable)]
+        skipped_files = (*self.rejected, *self.unreadable, *self.list_unpacked_programs())
+        problems = [str(skipped) for skipped in skipped_files]
         if problems:
             message += "; these could not be used: " + "; ".join(problems[:_MAX_LISTED_BUNDLES])
             if len(problems) > _MAX_LISTED_BUNDLES:
@@ -205,16 +220,22 @@ class BundleIndex:
     def _build_catalogue(self, entries: Mapping[str, Any], unreadable: Sequence[Rejected]) -> Catalogue:
         valid_entries = {}
         invalid_bundles = []
-        other_file_count = 0
+        other_paths = []
         for path, entry in entries.items():
             if "metadata" in entry:
                 valid_entries[path] = entry
             elif "reason" in entry:
                 invalid_bundles.append(Rejected(Path(path), entry["reason"]))
             else:
-                other_file_count += 1
+                other_paths.append(path)
         return Catalogue(
-            self.roots, self.kind, valid_entries, tuple(invalid_bundles), other_file_count, tuple(unreadable)
+            self.roots,
+            self.kind,
+            valid_entries,
+            tuple(invalid_bundles),
+            len(other_paths),
+            tuple(unreadable),
+            tuple(other_paths),
         )
 
     def find(self, dag_id: str) -> Bundle:

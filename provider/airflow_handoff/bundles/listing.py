@@ -33,11 +33,13 @@ class Listing:
 
     :param programs: The Java programs, which do not declare their Dags.
     :param rejected: An error message for each invalid file.
+    :param unpacked: A message for each program that is not a bundle.
     """
 
     dags: tuple[DagRow, ...]
     programs: tuple[str, ...]
     rejected: tuple[str, ...]
+    unpacked: tuple[str, ...]
 
 
 def list_bundles(roots: Sequence[Path]) -> Listing:
@@ -52,6 +54,7 @@ def list_bundles(roots: Sequence[Path]) -> Listing:
     rows: list[DagRow] = []
     errors: list[str] = []
     programs: list[str] = []
+    unpacked: list[str] = []
     for kind, reader in READERS.items():
         catalogue = BundleIndex(roots, reader, kind).scan()
         paths_by_dag: dict[str, list[str]] = {}
@@ -65,6 +68,7 @@ def list_bundles(roots: Sequence[Path]) -> Listing:
             for dag_id, paths in sorted(paths_by_dag.items())
         ]
         errors += [str(skipped) for skipped in (*catalogue.rejected, *catalogue.unreadable)]
+        unpacked += map(str, catalogue.list_unpacked_programs())
         if kind == "jar" and catalogue.entries:
             try:
                 program = assemble_java_program(catalogue.bundles(), "", catalogue.roots)
@@ -72,4 +76,4 @@ def list_bundles(roots: Sequence[Path]) -> Listing:
             except BundleError as error:
                 errors.append(str(error))
     unique_errors = tuple(dict.fromkeys(errors))
-    return Listing(tuple(rows), tuple(programs), unique_errors)
+    return Listing(tuple(rows), tuple(programs), unique_errors, tuple(unpacked))

@@ -30,6 +30,7 @@ from airflow_handoff.bundles.metadata import (
     rejected,
 )
 from airflow_handoff.bundles.script import read_node_manifest, read_python_manifest
+from airflow_handoff.exceptions import BundleError
 
 Reader = Callable[[Path], "Bundle | None"]
 #: The name of the manifest file in a Python archive.
@@ -197,6 +198,16 @@ def program_kind(path: Path) -> str:
     if head.startswith(b"#!"):
         return "script"
     raise rejected(path, "not a program: expected a native binary or a script that starts with #!")
+
+
+def is_program(path: Path) -> bool:
+    """Return whether a file looks like something to pack, as opposed to a library or a Dag file."""
+    if path.suffix in (".py", ".pyz", ".mjs", ".class", ".dylib", ".o") or ".so" in path.suffixes:
+        return False
+    try:
+        return program_kind(path) == "native" or os.access(path, os.X_OK)
+    except BundleError:
+        return False
 
 
 def last_line(path: Path) -> bytes | None:

@@ -20,6 +20,7 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 
 @click.command("run", context_settings={"ignore_unknown_options": True})
 @click.option("--task", metavar="DAG.TASK", help="The task to run.")
+@click.option("--arg", multiple=True, metavar="NAME=JSON", help="Pass an argument to the task. Repeatable.")
 @click.option(
     "--xcom", multiple=True, metavar="TASK[.KEY]=JSON", help="Provide an XCom from another task. Repeatable."
 )
@@ -60,6 +61,7 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 def run(
     command: tuple[str, ...],
     task: str | None,
+    arg: tuple[str, ...],
     xcom: tuple[str, ...],
     variable: tuple[str, ...],
     connection: tuple[str, ...],
@@ -81,6 +83,7 @@ def run(
     \b
     Examples:
       handoff run --task sales.load --xcom 'extract=[1, 2]' --variable region=eu -- ./load
+      handoff run --task sales.total --arg rows='[1, 2]' -- ./load
       handoff run --task sales.load --start try_number=2 --start should_retry=true -- ./load
       handoff run --task sales.load --trace load.jsonl -- ./load
       handoff run --replay load.jsonl -- ./load
@@ -112,6 +115,11 @@ def run(
         for key in overrides:
             if typo := trial.describe_field_typo(key):
                 raise click.UsageError(f"--start: {typo}")
+        if arg:
+            overrides["arg_bindings"] = [
+                {"name": name, "kind": "literal", "value": _parse_json_or_text(value, "--arg")}
+                for name, value in parse_assignments(arg, "--arg").items()
+            ]
         if conf is not None:
             overrides["conf"] = _parse_json_object(conf, "--conf")
         result = trial.run_single_task(

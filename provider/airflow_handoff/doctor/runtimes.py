@@ -11,9 +11,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from airflow_handoff._airflow.supervisor.config import get_custom_xcom_backend, list_candidate_schemas
+from airflow_handoff._airflow.supervisor.config import (
+    get_custom_xcom_backend,
+    get_state_store_backend,
+    list_candidate_schemas,
+)
 from airflow_handoff._text import format_count_with_noun
-from airflow_handoff.bundles.index import Catalogue
+from airflow_handoff.bundles.index import NOT_PACKED_ADVICE, NOT_PACKED_REASON, Catalogue
 from airflow_handoff.coordinators.languages import Language
 from airflow_handoff.coordinators.launch import UnsupportedSchema, apply_schema_policy
 from airflow_handoff.doctor import deployment
@@ -141,13 +145,7 @@ def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str
         for queue, coordinator in coordinators.items()
         if coordinator and not hasattr(coordinator, "use_xcom_backend")
     ]
-    if bypassing_queues and (backend := get_custom_xcom_backend()):
-        message = (
-            f"the coordinators of the queues {', '.join(bypassing_queues)} bypass the XCom backend "
-            f"{backend}, so their tasks can read references instead of values"
-        )
-        advice = "use the coordinators in airflow_handoff.coordinators"
-        yield Finding("xcom-backend", "warning", "[core] xcom_backend", message, advice)
+    yield from _check_bypassed_backends(bypassing_queues)
     for queue, tasks in sorted(stubs_by_queue.items()):
         subject = f"queue {queue!r}"
         if queue in routes:
@@ -166,6 +164,21 @@ def check_stub_queues(routes: Mapping[str, Any], valid_coordinators: Mapping[str
             message,
             "correct the name, or add it to [sdk] queue_to_coordinator",
         )
+
+
+def _check_bypassed_backends(queues: Sequence[str]) -> Iterator[Finding]:
+    backends = (
+        ("xcom-backend", "[core] xcom_backend", "XCom", get_custom_xcom_backend()),
+        ("state-backend", "[workers] state_store_backend", "state store", get_state_store_backend()),
+    )
+    for check, setting, kind, backend in backends:
+        if queues and backend:
+            message = (
+                f"the coordinators of the queues {', '.join(queues)} bypass the {kind} backend "
+                f"{backend}, so their tasks can read references instead of values"
+            )
+            advice = "use the coordinators in airflow_handoff.coordinators"
+            yield Finding(check, "warning", setting, message, advice)
 
 
 def _check_ignored_options(tasks: Sequence[deployment.Stub]) -> Iterator[Finding]:
@@ -265,6 +278,8 @@ def check_bundles(name: str, coordinator: object) -> Iterator[Finding]:
         is_edited = "changed after packing" in entry.reason
         check = "bundle-edited" if is_edited else "bundle-rejected"
         yield Finding(check, "error", str(entry.path), entry.reason, "pack it again, or remove it")
+    for entry in catalogue.list_unpacked_programs():
+        yield Finding("not-packed", "warning", str(entry.path), NOT_PACKED_REASON, NOT_PACKED_ADVICE)
     # Missing directories were reported above.
     unreadable_entries = [entry for entry in catalogue.unreadable if entry.path not in missing_roots]
     for entry in unreadable_entries:

@@ -14,8 +14,10 @@ import subprocess
 import time
 from collections import deque
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, Protocol
 
+from airflow_handoff._platforms import describe_platform_mismatch
 from airflow_handoff.exceptions import LaunchError
 from airflow_handoff.process import leftovers, watchdog
 from airflow_handoff.process.boot import WatchdogBoot
@@ -316,7 +318,8 @@ class Host:
                 self._watch_runtime_exit(pid)
             case watchdog.REFUSED, _errno, error_text:
                 reason = f"{self._command[0]!r} cannot be run: {error_text}"
-                self._record_launch_failure(reason, fix="check the command and its permissions")
+                mismatch = describe_platform_mismatch(Path(self._command[0]))
+                self._record_launch_failure(reason, fix=mismatch or "check the command and its permissions")
                 self._stops_requested = self._stops_completed = 1
                 self._start_draining(exit_code=None)
             case watchdog.EXITED, exit_code:

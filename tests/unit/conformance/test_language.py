@@ -142,9 +142,8 @@ def test_starter_configuration_is_valid(tmp_path, language):
     coordinators, queues = (json.loads(line.split(" = ", 1)[1]) for line in block.splitlines())
     (entry,) = coordinators.values()
     assert f'queue="{next(iter(queues))}"' in (folder / "dag.py").read_text()
-    place, strict = entry["kwargs"].values()
-    assert strict is True
-    assert Path(place).exists() or f"-o {Path(place).relative_to(folder)}/" in shown
+    assert list(entry["kwargs"].values()) == [str(folder / "bundles")]
+    assert "handoff bundle build" in shown
     module, name = entry["classpath"].rsplit(".", 1)
     getattr(importlib.import_module(module), name)(**entry["kwargs"])
 
@@ -161,12 +160,13 @@ def test_a_starter_in_a_compiled_language_runs(tmp_path, language, tool, name):
     build, tried = shown.strip().splitlines()
     # What the SDK's own tests have built is not built again.
     built = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "sdks" / "rust" / "target"))
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(built)}
+    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(built), "PATH": path}
     done = subprocess.run(
         build, shell=True, cwd=folder, env=environment, capture_output=True, text=True, check=False
     )
     assert done.returncode == 0, done.stderr
-    program = tried.split(" -- ")[1].replace("target", str(built), 1) if language == "rust" else f"./{name}"
+    program = tried.split(" -- ")[1]
     assert doubled([folder / program], name) == [2, 4, 6]
 
 
