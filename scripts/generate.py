@@ -22,6 +22,7 @@ from msgspec import inspect
 from airflow_handoff.capabilities.dimensions import load_known_dimensions
 from airflow_handoff.capabilities.manifest import SCHEMA_FILE, build_json_schema
 from airflow_handoff.compat.settings import BOUNDS
+from airflow_handoff.conformance import probe
 from airflow_handoff.get_provider_info import get_provider_info
 from airflow_handoff.hitl import export
 from airflow_handoff.hitl.intake import Intake, TaskPhase, decide_intake
@@ -785,6 +786,7 @@ def render_outputs() -> dict[Path, str]:
             "operations": render_operations_table(),
             "dimensions": render_dimensions_table(),
         },
+        "language-sdks/conformance.md": {"probe": f"{probe.DESCRIPTION}\n"},
         "reference/native-dags.md": {"options": render_options_table()},
         "operations/airflow-changes.md": {
             "shared": render_patches_table("shared"),

@@ -39,6 +39,7 @@ TEXT = " ".join(STRINGS)
 LOOKALIKES = [
     "1e5", "0x1F", "-0", "+1", "NaN", "Infinity", "true", "yes", "None", "nil", "~", "2026-11-30", "12:30",
     "PT5S", "00000000-0000-0000-0000-00000000001A", "{}", '{"a": 1}', "[1, 2]", '"text"',
+    "2027-01-01T10:00:00.123456Z", "2027-01-01T10:00:00.123456789+05:45",
 ]  # fmt: skip
 #: Control characters, Unicode's line breaks, and the characters at the limits of UTF-8's and UTF-16's ranges.
 CHARACTERS = [

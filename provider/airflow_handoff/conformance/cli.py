@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
+import textwrap
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -222,7 +223,7 @@ def tasks(as_json: bool) -> None:
         tier = tiers[name]
         if tier not in TIERS:
             tier = f"schema {tier}"
-        click.echo(f"{name}  ({tier})\n    {' '.join(text.split())}")
+        click.echo(f"{name}  ({tier})\n{textwrap.indent(text, '    ')}")
 
 
 def parse_assignments(assignments: tuple[str, ...], option: str) -> dict[str, str]:

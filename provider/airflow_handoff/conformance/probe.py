@@ -14,33 +14,47 @@ INSTRUCTION_TASK = "instruction"
 #: What the task returns for an instruction that it does not implement.
 UNKNOWN_RESULT = "unknown"
 #: The fields and the behavior of each instruction. Targets rely on them, so a new option needs a new name.
-INSTRUCTIONS: Mapping[str, str] = {
-    "run_dates": "returns the run's [logical date, data interval start, data interval end, run after]",
-    "conf": "returns the run's conf",
-    "pull": "(task_id, key, map_index) returns the XCom of one instance of a task",
-    "pull_all": "(task_id, key) returns the list of the XComs of all instances",
-    "connection_extra": "(conn_id) returns the connection's extra, parsed as JSON",
-    "log": "(message, who, rows) logs the message at info, with the string `who` and the integer `rows` as "
-    "fields",
-    "task_store_set": "(key, value, expires_at) stores the value until that time",
-    "task_store_get": "(key) returns the stored value",
-    "asset_store_set": "(name, key, value) stores the value for the asset with that name",
-    "asset_store_get": "(name, key) returns that value",
-    "emit": "(name, extra) emits an event of the asset",
-    "events": "(name, after, before, limit, ascending) returns the [timestamp, extra] of each event that "
-    "Airflow selects with these options",
-    "ask": "(subject, body, options, defaults, assigned_users, params, timeout) requests human input, and "
-    "returns [chosen options, form values]; `params` has the initial value of each field, and `timeout` is "
-    "in seconds",
-    "ask_multiple": "is like `ask`, but lets the user choose several options",
+INSTRUCTIONS: Mapping[str, tuple[str, str]] = {
+    "run_dates": ("", "Returns the run's [logical date, data interval start, data interval end, run after]."),
+    "conf": ("", "Returns the run's conf."),
+    "pull": ("task_id key map_index", "Returns the XCom of one instance of a task."),
+    "pull_all": ("task_id key", "Returns the list of the XComs of all instances."),
+    "connection_extra": ("conn_id", "Returns the connection's extra, parsed as JSON."),
+    "log": (
+        "message who rows",
+        "Logs the message at info, with the string `who` and the integer `rows` as fields.",
+    ),
+    "task_store_set": ("key value expires_at", "Stores the value until that time."),
+    "task_store_get": ("key", "Returns the stored value."),
+    "asset_store_set": ("name key value", "Stores the value for the asset with that name."),
+    "asset_store_get": ("name key", "Returns that value."),
+    "emit": ("name extra", "Emits an event of the asset."),
+    "events": (
+        "name after before limit ascending",
+        "Returns the [timestamp, extra] of each event that Airflow selects with these options.",
+    ),
+    "ask": (
+        "subject body options defaults assigned_users params timeout",
+        "Requests human input, and returns [chosen options, form values]. `params` has the initial value of "
+        "each field, and `timeout` is in seconds.",
+    ),
+    "ask_multiple": ("", "Has the keys of `ask`, and lets the user choose several options."),
 }
+
+
+def _render_instructions() -> str:
+    lines = ["| `do` | Other keys | Behavior |", "|---|---|---|"]
+    for name, (keys, behavior) in INSTRUCTIONS.items():
+        key_list = ", ".join(f"`{key}`" for key in keys.split())
+        lines.append(f"| `{name}` | {key_list} | {behavior} |")
+    return "\n".join(lines)
+
+
 DESCRIPTION = (
     f"Optional. Reads a map from the XCom of the task `{INSTRUCTION_TASK}`, and calls the SDK's public API "
     "as its key `do` says. It returns {result: VALUE}, where VALUE can be null, or the string "
     f"`{UNKNOWN_RESULT}` for an instruction that it does not implement. Times are milliseconds since 1970, "
-    "or null if the run has none. The instructions and their other keys are: "
-    + ". ".join(f"`{name}` {behavior}" for name, behavior in INSTRUCTIONS.items())
-    + "."
+    f"or null if the run has none.\n\n{_render_instructions()}"
 )
 
 

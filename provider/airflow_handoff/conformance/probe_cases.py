@@ -16,6 +16,12 @@ _NAME = " größe " + "x" * 255 + " "
 #: It has milliseconds, and is not on the same day in all time zones.
 _TIME = datetime.fromisoformat("2026-11-29T23:30:15.250+00:00")
 _HOUR = timedelta(hours=1)
+#: Times that MessagePack encodes in each size. The first two rows include some whose highest bit is set.
+_TIMES_BY_BITS = {
+    32: ["2027-01-01T00:00:00", "1970-01-01T00:00:01", "2038-01-19T03:14:08", "2106-02-07T06:28:15"],
+    64: ["2027-01-01T00:00:00.750", "1970-01-01T00:00:00.125", "2106-02-07T06:28:16", "2250-01-01T00:00:00"],
+    96: ["1969-12-31T23:59:59", "1900-01-01T00:00:00", "1960-06-01T12:00:00.250", "1969-07-20T20:17:40"],
+}
 
 
 def build_probe_cases() -> Cases:
@@ -63,6 +69,17 @@ def _build_run_cases() -> Cases:
             "expect": _expect_result([_to_milliseconds(date) for date in dates]),
         }
         yield name, case
+    for bits, texts in _TIMES_BY_BITS.items():
+        dates = [datetime.fromisoformat(f"{text}+00:00") for text in texts]
+        case = {
+            "why": "MessagePack has three sizes of timestamp: 32 bits for a whole second, as in most "
+            "scheduled runs, 64 bits with a fraction or after 2106, and 96 bits before 1970.",
+            **common_fields,
+            "instruction": {"do": "run_dates"},
+            "start": dict(zip(names, dates, strict=True)),
+            "expect": _expect_result([_to_milliseconds(date) for date in dates]),
+        }
+        yield f"dates-{bits}-bit", case
     case = {
         "why": "The run's conf reaches the task unchanged.",
         **common_fields,
@@ -91,7 +108,7 @@ def _fill_instances(results: list[Any]) -> Definition:
 
 def _build_xcom_cases() -> Cases:
     for name, index in {"first": 0, "last": values.LAST_INSTANCE["map_index"]}.items():
-        case = {
+        case: Definition = {
             "why": "Reading one instance of a mapped task sends its map index, even if that is 0. Without "
             "it, Airflow returns the results of all instances.",
             "spec": "reference/messages.md#getxcom",
@@ -121,6 +138,19 @@ def _build_xcom_cases() -> Cases:
             },
         }
         yield f"pull-all-{name}", case
+    case = {
+        "why": "An error while reading the results of a mapped task is not treated as an empty list.",
+        "spec": "reference/messages.md#errorresponse",
+        "proves": "xcom-read-write",
+        "negative": True,
+        "instruction": {"do": "pull_all", "task_id": "wähle", "key": _NAME},
+        "has": _fill_instances([1, 2]),
+        "misbehave": [
+            {"on": name, "do": "error"} for name in ("GetXComSequenceSlice", "GetXComSequenceItem")
+        ],
+        "expect": {"end": {"type": "TaskState", "state": "failed"}},
+    }
+    yield "pull-all-refused", case
 
 
 def _build_log_cases() -> Cases:

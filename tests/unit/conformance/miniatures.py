@@ -297,6 +297,28 @@ MINIATURES = (
         "text that looks like JSON is parsed", "xcom/boundary-json-as-text", '    value = pull("upstream")\n',
         '    value = pull("upstream")\n    value = json.loads(value) if str(value).startswith(\'{"\') else value\n',
     ),
+    Miniature(
+        "text that looks like a time is cut to milliseconds", "xcom/boundary-table", '    value = pull("upstream")\n',
+        '    value = json.loads(re.sub(r"(:\\d\\d\\.\\d{3})\\d+Z", r"\\1Z", json.dumps(pull("upstream"))))\n',
+    ),
+    # timestamps
+    Miniature(
+        "a 32-bit timestamp is missing", "probe/dates-32-bit", "to_milliseconds(date) for date in dates",
+        "to_milliseconds(date) if date and date.microsecond else None for date in dates",
+    ),
+    Miniature(
+        "a 96-bit timestamp is missing", "probe/dates-96-bit", "to_milliseconds(date) for date in dates",
+        "to_milliseconds(date) if date and date.year >= 1970 else None for date in dates",
+    ),
+    # state stores
+    Miniature(
+        "an error is a missing task value", "stores/task-read-refused",
+        '"TASK_STORE_NOT_FOUND", "none"', '"API_SERVER_ERROR", "none"',
+    ),
+    Miniature(
+        "an error is a missing asset value", "stores/asset-read-refused",
+        '"ASSET_STORE_NOT_FOUND", "none"', '"API_SERVER_ERROR", "none"',
+    ),
     # self-contained-bundle
     Miniature("the manifest names too much", "bundle/names-nothing-else", '["succeed", ', '["no_such_task", "succeed", '),
     Miniature("the manifest names too little", "bundle/names-its-tasks", '"fail", ', ""),
