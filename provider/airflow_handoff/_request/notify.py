@@ -200,6 +200,8 @@ class Notifications:
             should_retry |= error is not None and not is_permanent
         if event in _NOTIFIER_FIELD_BY_EVENT:
             return state
+        if event == "reminded" and None in delivery_errors.values():
+            state = transitions.record_reminder(state, utcnow())
         state = transitions.record_messages(state, threads, members)
         return self._record_deliveries(state, delivery_errors, should_retry=should_retry)
 

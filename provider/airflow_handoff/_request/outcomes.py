@@ -170,6 +170,8 @@ def build_record(
         fields["subject"] = state.question.subject
     if state.earlier:
         fields.update(earlier=serialize_votes(state.earlier), rounds=state.round)
+    if state.reminded_at:
+        fields["reminded_at"] = [sent_at.isoformat() for sent_at in state.reminded_at]
     return fields
 
 

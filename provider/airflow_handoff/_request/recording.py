@@ -64,6 +64,7 @@ def record_outcome(
             "result",
             "attachments",
             "explanation",
+            "reminded_at",
         )
         summary = {name: record[name] for name in names if name in record}
         comms.push_to_database(ti, keys.XCom.OUTCOME_SUMMARY, summary)

@@ -255,6 +255,7 @@ class RequestState(_FrozenModel):
     :param refused: The invalid answers received in this attempt.
     :param level: The last announced escalation level, starting at 0.
     :param asked_at: When this round started. Timers are relative to it.
+    :param reminded_at: When each reminder was sent. Only the timeline reads it.
     :param wakes_at: The latest time at which a timer resumes the task.
     :param round: The revision round, starting at 1.
     :param earlier: Votes on earlier versions of the question.
@@ -296,6 +297,7 @@ class RequestState(_FrozenModel):
     level: int = 0
     asked_at: datetime | None = None
     reminders: int = 0
+    reminded_at: tuple[datetime, ...] = ()
     wakes_at: datetime | None = None
     round: int = 1
     earlier: tuple[Vote, ...] = ()
@@ -348,6 +350,8 @@ class RequestState(_FrozenModel):
             omitted["result"] = {"table"}
         if self.result_round == 1:
             omitted["result_round"] = True
+        if not self.reminded_at:
+            omitted["reminded_at"] = True
         if not self.dag_params:
             omitted["dag_params"] = True
         if self.routing is None:

@@ -70,6 +70,11 @@ def record_resolver_call(state: RequestState, now: datetime) -> RequestState:
     return state.model_copy(update={"people_at": now})
 
 
+def record_reminder(state: RequestState, now: datetime) -> RequestState:
+    """Record when a reminder was sent."""
+    return state.model_copy(update={"reminded_at": (*state.reminded_at, now)})
+
+
 def clear_progress(state: RequestState) -> RequestState:
     """Drop a callback's progress updates, once they are logged."""
     return state.model_copy(update={"progress": ()})
