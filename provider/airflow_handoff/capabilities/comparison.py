@@ -19,7 +19,8 @@ _TABLE_RULE = re.compile(r"[ \t:-]*\|[ \t:|-]*")
 _CELL_BORDER = re.compile(r"(?<!\\)\|")
 _ESCAPE = re.compile(r"\\([!-/:-@\[-`{-~])|&#?\w+;")
 _STRONG = re.compile(r"^__(.+)__$")
-_AUTOLINK = re.compile(r"<(\w+://[^\s<>]+)>")
+_AUTOLINK = re.compile(r"(?<!\\)<((?:\w+://|www\.|[\w.+-]+@)[^\s<>]+)>")
+_PUNCTUATION = re.compile(r"[!-/:-@\[-`{-~]")
 #: Code, emphasis, a tag or a link, each of which is plain text if it is escaped.
 _MARKUP = re.compile(
     r"`.+`|\*\S(?:.*\S)?\*|(?<!\w)_+[^\s_](?:.*\S)?_(?!\w)|~~.+~~|</?[A-Za-z].*>|\[.*\]\(.*\)"
@@ -86,7 +87,7 @@ def _split_cells(line: str) -> list[str]:
 def _read_inline(text: str) -> tuple[str, bool]:
     """Return the text without its escapes, and whether it has markup."""
     text = _STRONG.sub(r"**\1**", " ".join(text.split()))
-    text = _AUTOLINK.sub(r"\1", text)
+    text = _AUTOLINK.sub(lambda link: _PUNCTUATION.sub(r"\\\g<0>", link[1]), text)  # Its text is literal.
     has_markup = _MARKUP.search(_ESCAPE.sub("x", text)) is not None
     return _ESCAPE.sub(lambda escape: escape[1] or html.unescape(escape[0]), text), has_markup
 

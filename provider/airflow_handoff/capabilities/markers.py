@@ -13,7 +13,7 @@ COMMENT_TEMPLATES = {"md": "<!-- {} -->", "html": "<!-- {} -->", "rst": ".. {}"}
 #: Markdown text that is indented by this many columns within its container is a code block.
 CODE_INDENT = 4
 
-_KEYWORD = r"handoff:\s*(?P<kind>begin|end)\b"
+_KEYWORD = r"handoff:\s*(?P<kind>begin|end)\b(?!-\w)"
 _HTML_MARKER = re.compile(rf"<!--+\s*{_KEYWORD}(?P<name>(?:(?!-->).)*)-->", re.IGNORECASE)
 _RST_MARKER = re.compile(rf"\.\.\s+{_KEYWORD}(?P<name>.*)", re.IGNORECASE)
 #: A marker that shares its line with other text, spans several lines, or uses another comment syntax.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from airflow_handoff.capabilities.comparison import has_same_content
+from airflow_handoff.capabilities.render.markdown import escape_markdown
 
 MARKDOWN = """\
 ## States
@@ -78,3 +79,18 @@ def test_html_and_json() -> None:
     assert has_same_content('{ "a": [1, 2] }', '{\n  "a": [\n    1,\n    2\n  ]\n}\n', "json")
     assert not has_same_content('{"a": [2, 1]}', '{"a": [1, 2]}', "json")
     assert not has_same_content('{"a": [1, 2]', '{"a": [1, 2]}', "json")
+
+
+@pytest.mark.parametrize(
+    ("note", "rendered", "earlier"),
+    [
+        ("(https://example.org/a_b#c).", "(<https://example.org/a_b#c>).", r"(https://example.org/a\_b\#c)."),
+        ("ask ada_b@example.org.", "ask <ada_b@example.org>.", r"ask ada\_b\@example.org."),
+        ("www.example.org", r"www\.example.org", "www.example.org"),
+        ("sdk@1.2.0", r"sdk\@1.2.0", r"sdk\@1.2.0"),
+    ],
+)
+def test_addresses_are_never_bare(note: str, rendered: str, earlier: str) -> None:
+    """``markdownlint --fix`` would rewrite them. A table of an earlier release is still up to date."""
+    assert escape_markdown(note) == rendered
+    assert has_same_content(earlier, rendered, "md")

@@ -6,7 +6,12 @@ import re
 
 from airflow_handoff.capabilities.render.blocks import Block, Cell, Heading, Paragraph, TableBlock
 
-_SPECIAL_CHARACTERS = re.compile(r"([\\`*_{}\[\]|~$#!^@])")
+_SPECIAL_CHARACTERS = re.compile(r"([\\`*_{}\[\]|~$#!^@]|(?<=\b[wW]{3})\.)")
+#: A URL without the punctuation that follows it, or an email address.
+_ADDRESS = re.compile(
+    r"(\bhttps?://[^\s<>|\\`]*[^\s<>|\\`.,:;!?'\")\]]|\b[\w.+-]+@[a-z\d-]+(?:\.[a-z\d-]+)*\.[a-z]+\b)",
+    re.ASCII | re.IGNORECASE,
+)
 
 
 def render_markdown(blocks: tuple[Block, ...]) -> str:
@@ -15,8 +20,13 @@ def render_markdown(blocks: tuple[Block, ...]) -> str:
 
 
 def escape_markdown(text: str) -> str:
-    """Escape plain text for Markdown."""
-    text = " ".join(text.split()).replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+    """Escape plain text for Markdown. Addresses become autolinks, because markdownlint rewrites bare ones."""
+    parts = _ADDRESS.split(" ".join(text.split()))  # Every second part is an address.
+    return "".join(f"<{part}>" if index % 2 else _escape_characters(part) for index, part in enumerate(parts))
+
+
+def _escape_characters(text: str) -> str:
+    text = text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     return _SPECIAL_CHARACTERS.sub(r"\\\1", text)
 
 

@@ -48,6 +48,7 @@ def shown_by_markdown(text: str) -> str:
     page = MarkdownIt("commonmark").enable(["table", "strikethrough"]).render(one_cell(text, "md"))
     cells = re.findall(r"<td>(.*?)</td>", page, re.DOTALL)
     assert len(cells) == 2, page
+    cells[0] = re.sub(r'<a href="(https?://[^"]+)">\1</a>', r"\1", cells[0])  # It shows its own target.
     assert "<" not in cells[0], page
     return html.unescape(cells[0])
 
