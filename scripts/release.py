@@ -26,10 +26,13 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from scripts import environment
 from scripts.airflow_releases import get_resolver_options
 from scripts.installer import ROOT, find_python, find_uv, run_uv
+from scripts.package_page import prepare_package
+from scripts.version import git
 
 from airflow_handoff._scaffold.starter import write_starter
 
 DIST = ROOT / "dist"
+PACKAGE_FOLDERS = (".", "sdks/python")
 #: The module path of the Go SDK when it is copied into a project.
 GO_NAME = "airflowhandoff"
 #: The default module path. A module built with it is tested and then discarded.
@@ -52,11 +55,24 @@ def run(*command: str | Path, folder: Path = ROOT, **more: str) -> None:
         sys.exit(f"`{' '.join(map(str, command))}` exited {done.returncode}")
 
 
-def build() -> list[Path]:
+def build_distributions(repository_url: str | None) -> None:
+    """Build the Python packages. With a URL, build the last commit, and link their pages to it."""
+    with tempfile.TemporaryDirectory(prefix="handoff-checkout-") as name:
+        checkout = ROOT
+        if repository_url:
+            checkout = Path(name)
+            run("git", "clone", "--quiet", ROOT, checkout)
+            revision = git(checkout, "rev-parse", "HEAD").strip()
+            for folder in PACKAGE_FOLDERS:
+                prepare_package(checkout, folder, repository_url.rstrip("/"), revision)
+        for folder in PACKAGE_FOLDERS:
+            run(find_uv(), "build", "--quiet", "--out-dir", DIST, checkout / folder)
+
+
+def build(repository_url: str | None) -> list[Path]:
     """Build the packages, and return the paths of the Python distributions."""
     shutil.rmtree(DIST, ignore_errors=True)
-    for folder in (ROOT, ROOT / "sdks" / "python"):
-        run(find_uv(), "build", "--quiet", "--out-dir", DIST, folder)
+    build_distributions(repository_url)
     crate = Path(tempfile.mkdtemp(prefix="handoff-crate-"))
     run("cargo", "package", "--quiet", folder=ROOT / "sdks" / "rust", CARGO_TARGET_DIR=str(crate))
     for packed in (crate / "package").glob("*.crate"):
@@ -168,9 +184,16 @@ def main() -> int:
     """Build and test the release."""
     parser = argparse.ArgumentParser(description="Build and test the release artifacts.")
     parser.add_argument("--go-module", metavar="PATH", help="the import path of the published Go module")
-    go_module = parser.parse_args().go_module
+    parser.add_argument(
+        "--repository-url",
+        metavar="URL",
+        default=os.environ.get("REPOSITORY_URL"),
+        help="where the package pages link to (default: $REPOSITORY_URL)",
+    )
+    options = parser.parse_args()
+    go_module = options.go_module
     report("building")
-    built = build()
+    built = build(options.repository_url)
     check(built)
     with tempfile.TemporaryDirectory(prefix="handoff-go-") as name:
         go_tree = DIST / "go" if go_module else Path(name)

@@ -3,12 +3,14 @@ description: Install the compilers and runtimes that the tests of the SDKs need.
 runs:
   using: composite
   steps:
+    # The versions are pinned, so that a new compiler or linter cannot fail an unrelated change.
     - uses: actions/setup-go@v6
       with:
-        go-version: stable
+        go-version: "1.26"
         cache: false
-    - uses: dtolnay/rust-toolchain@stable
+    - uses: dtolnay/rust-toolchain@master
       with:
+        toolchain: "1.95.0"
         components: clippy, rustfmt
     - uses: actions/setup-node@v5
       with:

@@ -3,6 +3,7 @@ package codec
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math"
@@ -209,6 +210,9 @@ func TestGeneratedValuesAreReadLikeJSON(t *testing.T) {
 	forEachSeed(t, func(_ generator, value reflect.Value) error {
 		got, want := reflect.New(value.Type().Elem()).Interface(), reflect.New(value.Type().Elem()).Interface()
 		text := must(json.Marshal(value.Interface()))
+		if isReferenceWrong(text) {
+			return nil
+		}
 		must(0, json.Unmarshal(text, want))
 		if err := must(Append(nil, value.Interface())).Decode(got, Floats); err != nil || !reflect.DeepEqual(got, want) {
 			return fmt.Errorf("%s: got %s, %v", text, must(json.Marshal(got)), err)
@@ -225,9 +229,12 @@ func TestDamagedDocumentsAreReadLikeJSON(t *testing.T) {
 		if err != nil { // encoding/json writes a large float as an integer that does not fit in 64 bits
 			return nil
 		}
+		if isReferenceWrong(text) {
+			return nil
+		}
 		err, wantErr := raw.Decode(got, Lenient), json.Unmarshal(text, want)
 		if (err == nil) != (wantErr == nil) {
-			if intended(fmt.Sprint(err, " ", wantErr)) {
+			if intended(fmt.Sprint(err, " ", wantErr)) || isUnquotedValue(wantErr, text) {
 				return nil
 			}
 		} else if err != nil || sameJSON(got, want) {
@@ -237,9 +244,36 @@ func TestDamagedDocumentsAreReadLikeJSON(t *testing.T) {
 	})
 }
 
+// isReferenceWrong reports whether a document has the text "null" in a field with the option "string", and the
+// installed encoding/json loses that text, as its second implementation does.
+func isReferenceWrong(text []byte) bool {
+	const quotedNull = `"\"null\""`
+	var probe struct {
+		Text string `json:",string"`
+	}
+	err := json.Unmarshal([]byte(`{"Text":`+quotedNull+`}`), &probe)
+	return (err != nil || probe.Text != "null") && strings.Contains(string(text), quotedNull)
+}
+
+// isUnquotedValue reports whether the second implementation of encoding/json refused a value that fits its type,
+// which it does only if the field has the option "string". Unlike the first, it does not say so.
+func isUnquotedValue(err error, text []byte) bool {
+	var mismatch *json.UnmarshalTypeError
+	if !errors.As(err, &mismatch) {
+		return false
+	}
+	if mismatch.Type == reflect.TypeFor[json.Number]() { // this error has no offset
+		return mismatch.Value == "number"
+	}
+	// The offset is at the start or at the end of the value.
+	start := bytes.LastIndexByte(text[:mismatch.Offset], ':') + 1
+	return json.NewDecoder(bytes.NewReader(text[start:])).Decode(reflect.New(mismatch.Type).Interface()) == nil
+}
+
 // intended reports whether an error that only one side returned is one of the differences that values.md lists.
 func intended(message string) bool {
-	return regexp.MustCompile(`expected \d+ items|expected float(32|64), got -?\d+ |unquoted value`).MatchString(message)
+	return regexp.MustCompile(`expected \d+ items|expected float(32|64), got -?\d+ |unquoted value|` +
+		`string "null" into Go value of type json.Number`).MatchString(message) // only the second implementation refuses it
 }
 
 func TestIntendedDifferences(t *testing.T) {
