@@ -17,13 +17,14 @@ def policy_four_eyes() -> None:
         allow_self_approval=False,
         distinct_from=["review"],
     )
+    review >> release
     # [END policy_four_eyes]
 
     @task
     def deploy() -> None:
         """Run after two users other than the requester have approved."""
 
-    review >> release >> deploy()
+    release >> deploy()
 
 
 policy_four_eyes()

@@ -13,7 +13,12 @@ from typing import Literal
 from airflow_handoff._airflow.routes import DAG, REQUEST, RUN, TASK
 from airflow_handoff._airflow.supervisor.native import needs_parser_fallback
 from airflow_handoff._airflow.supervisor.probe import STATE_BACKEND_API, SUPERVISOR_API, XCOM_BACKEND_API
-from airflow_handoff.compat.versions import HAS_COORDINATORS, HAS_NATIVE_DAGS, HAS_SDK_SERDE
+from airflow_handoff.compat.versions import (
+    HAS_COORDINATORS,
+    HAS_NATIVE_DAGS,
+    HAS_RESCHEDULE_FOR_ALL_TASKS,
+    HAS_SDK_SERDE,
+)
 
 _SERDE_MODULE = "airflow.sdk.serde" if HAS_SDK_SERDE else "airflow.serialization.serde"
 _XCOM_PATH = "/execution/xcoms/{dag_id}/{run_id}/{task_id}/{key}"
@@ -256,6 +261,16 @@ PATCHES: Mapping[str, tuple[Patch, ...]] = {
             versions="3.3+",
             is_applicable=lambda: HAS_COORDINATORS,
             requires=(*XCOM_BACKEND_API, *STATE_BACKEND_API),
+        ),
+        Patch(
+            "rescheduling",
+            ("compat.rescheduling",),
+            "Serializes `@task.runtime` and its operator like a sensor.",
+            "Makes the scheduler wait for the date until which a program has rescheduled itself.",
+            versions="3.1",
+            is_applicable=lambda: not HAS_RESCHEDULE_FOR_ALL_TASKS,
+            requires=("airflow.sdk.definitions.mappedoperator:OperatorPartial._expand",),
+            reach="internal",
         ),
         Patch(
             "parser-fallback",

@@ -9,6 +9,7 @@ import re
 import runpy
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -125,8 +126,9 @@ class Job:
 def service(stage: Any, connect: Any) -> Any:
     """Run a task of the page's ServiceCoordinator."""
     names: dict[str, Any] = {"__name__": "service_coordinator"}
-    exec(block("class ServiceCoordinator"), names)
-    return stage.run(names["ServiceCoordinator"](connect=connect))
+    names["acme_jobs"] = SimpleNamespace(start_job=lambda url, dag_id, task_id: connect(dag_id, task_id))
+    exec(block("class ServiceCoordinator").replace("import acme_jobs\n", ""), names)
+    return stage.run(names["ServiceCoordinator"](url="https://jobs.example.org"))
 
 
 def test_coordinator_without_a_process(stage: Any) -> None:
