@@ -1,7 +1,7 @@
 """Report Airflow version checks and private Airflow imports outside the packages that may use them.
 
-Ruff's banned names (pyproject.toml) catch the common cases. This script also finds imports that are not on
-the list of public paths, dynamic imports, and other ways of reading the version.
+It finds imports that are not on the list of public paths, also dynamic ones, and the ways of reading the
+version that Ruff's banned names (pyproject.toml) miss.
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import logging
 import math
 import os
 import threading
@@ -53,8 +54,6 @@ if TYPE_CHECKING:
 if HAS_COORDINATORS:  # Detect an incompatible Airflow at import time, before any task runs.
     import airflow_handoff._airflow.supervisor.task  # noqa: F401
 
-_INFO = 20
-_WARNING = 30
 _SCAN_ROOTS: ContextVar[tuple[Path, ...]] = ContextVar("scan_roots", default=())
 
 
@@ -300,14 +299,14 @@ class SubprocessCoordinator(Language, Coordinator):
             else:
                 bundle = resources.enter_context(open_dag_bundle(bundle_info, self.dag_bundle_name))
                 kwargs["roots"] = (bundle.path,)
-            notes.append((_INFO, f"Searching for programs in {bundle.description}"))
+            notes.append((logging.INFO, f"Searching for programs in {bundle.description}"))
         arguments = kwargs.pop("arguments", ())
         launch = self.launch(ti, **kwargs)
         check_accepts_arguments(self, arguments, launch)
-        notes += [(_WARNING, note) for note in launch.notes]
+        notes += [(logging.WARNING, note) for note in launch.notes]
         schema = launch.effective_schema(read_newest_schema_version())
         version, policy_note = apply_schema_policy(self.schema_policy, schema, list_candidate_schemas(schema))
-        notes.append((_INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
+        notes.append((logging.INFO, f"Starting {launch.what or launch.command[0]}: {policy_note}"))
         environment = build_allowed_environment(
             get_host_environment(),
             pass_env=self.pass_env,
@@ -317,7 +316,7 @@ class SubprocessCoordinator(Language, Coordinator):
             self._logged_withheld.set()
             names = ", ".join(environment.withheld_names)
             text = f"Withheld from the program's environment (use pass_env to include them): {names}"
-            notes.append((_INFO, text))
+            notes.append((logging.INFO, text))
         return PreparedLaunch(launch, version, environment.values, notes)
 
     @property

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import subprocess
 import traceback
 from collections.abc import Callable, Mapping, Sequence
@@ -17,7 +18,6 @@ from airflow_handoff.wire.limits import Limits
 
 SchemaPolicy = Literal["strict", "newest-known", "unmigrated"]
 SCHEMA_POLICIES: tuple[str, ...] = get_args(SchemaPolicy)
-_ERROR = 40
 
 
 class CoordinatorMisconfigured(HandoffError, ValueError):
@@ -183,5 +183,5 @@ def prepare_safely(prepare: Callable[[], PreparedLaunch]) -> PreparedLaunch:
         trace = "".join(traceback.format_exception(error))
         return PreparedLaunch(
             failure=f"The coordinator could not prepare the task: {type(error).__name__}: {error}",
-            notes=[(_ERROR, trace)],
+            notes=[(logging.ERROR, trace)],
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import time
 from collections.abc import Callable
@@ -15,8 +16,6 @@ from airflow_handoff.coordinators.running_task import Deadline, RunningTask
 from airflow_handoff.coordinators.signals import allow_warm_shutdown
 from airflow_handoff.wire.ending import normalize_terminal
 from airflow_handoff.wire.requests import Terminal
-
-_WARNING = 30
 
 
 @allow_warm_shutdown()
@@ -72,5 +71,5 @@ def _call_method(
         failed_at = datetime.now(tz=timezone.utc).isoformat()
         return None, f"{name} failed at {failed_at}: {type(error).__name__}: {error}"
     if note:
-        supervisor.log_message(_WARNING, note, {})
+        supervisor.log_message(logging.WARNING, note, {})
     return report, None

@@ -7,6 +7,7 @@ suite, which runs without Airflow.
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, Protocol
@@ -32,7 +33,6 @@ OVERTIME_SECONDS = 20.0
 #: The maximum time between SIGTERM and SIGKILL in a Python task, which Airflow kills after 5 seconds.
 PYTHON_TASK_GRACE_SECONDS = 3.0
 _SUSPENDING_TYPES = frozenset({"DeferTask", "AwaitInputTask", "RescheduleTask"})
-_WARNING = 30
 _TIMEOUT_ERROR = {
     "type": "ErrorResponse",
     "error": "GENERIC_ERROR",
@@ -259,7 +259,7 @@ class Run:
             exit_text = describe_exit(exit_code)
             late_failure = f"The program ended with {exit_text} after it had reported {outcome.report.state}."
         if late_failure:
-            self._handler.log_message(_WARNING, late_failure, {})
+            self._handler.log_message(logging.WARNING, late_failure, {})
         return RunResult(outcome.report, self.report_body, failure=None)
 
     def fail_if_task_missing(self, result: RunResult, task_id: str) -> RunResult:
@@ -298,7 +298,7 @@ class Run:
     def _stop_lingering_program(self) -> None:
         last_action = "had reported" if self.report_body is not None else "had closed its channel"
         self._handler.log_message(
-            _WARNING, f"The program was still running after it {last_action}, and was stopped.", {}
+            logging.WARNING, f"The program was still running after it {last_action}, and was stopped.", {}
         )
         self.stop(reason=None)
 
@@ -354,7 +354,7 @@ class Run:
 
     def _answer_request(self, request: RequestReceived) -> None:
         if request.note:
-            self._handler.log_message(_WARNING, request.note, {})
+            self._handler.log_message(logging.WARNING, request.note, {})
         if request.terminal and self._has_timed_out:
             if self._report_is_final:
                 self._session.reply(request, error=_TIMEOUT_ERROR)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import math
 import time
 from collections.abc import Mapping
@@ -10,8 +11,6 @@ from typing import Any
 from airflow_handoff._airflow.supervisor.task import BadRequest, TaskSupervisor
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.wire.ending import TERMINAL_TYPE_NAMES
-
-_INFO = 20
 
 
 class RequestFailed(HandoffError):
@@ -79,7 +78,7 @@ class RunningTask:
             raise RequestFailed(error)
         return body
 
-    def log(self, text: str, level: int = _INFO, **fields: Any) -> None:
+    def log(self, text: str, level: int = logging.INFO, **fields: Any) -> None:
         """Write a line to the task log."""
         self._supervisor.log_message(level, text, fields)
 

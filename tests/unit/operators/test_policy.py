@@ -624,14 +624,10 @@ def test_a_policy_object_and_templates(driver: Driver) -> None:
         ({"policy": "two"}, "must be an ApprovalPolicy"),
         ({"allow_self_approval": "no"}, '"allow_self_approval" must be True or False'),
         ({"reminder_notifiers": ["x"]}, '"reminder_notifiers"'),
-        ({"resolver": "no.such.thing", "assigned_users": "group:x"}, None),
     ],
 )
-def test_contradictory_policies_fail_at_parse_time(arguments: dict[str, Any], words: str | None) -> None:
+def test_contradictory_policies_fail_at_parse_time(arguments: dict[str, Any], words: str) -> None:
     """The message has the expected and actual values."""
-    if words is None:
-        ask(**arguments)
-        return
     with pytest.raises(InvalidQuestion) as error:
         ask(**arguments)
     assert words in str(error.value)
@@ -641,6 +637,11 @@ def test_contradictory_policies_fail_at_parse_time(arguments: dict[str, Any], wo
     with pytest.raises(InvalidQuestion) as error, DAG("d"):
         ApprovalOperator.partial(task_id="ask", **mapped).expand(subject=["a", "b"])
     assert words in str(error.value)
+
+
+def test_resolver_is_not_imported_at_parse_time() -> None:
+    """Its module may exist only on the workers."""
+    assert ask(resolver="no.such.thing", assigned_users="group:x").resolver == "no.such.thing"
 
 
 def test_a_reject_needs_a_task_to_run() -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import json
+import logging
 import os
 from collections.abc import Callable, Collection
 from typing import Any
@@ -18,7 +19,6 @@ from airflow_handoff.compat.versions import HAS_TEAM_SECRETS
 
 _ENVIRONMENT_BACKEND = "airflow.secrets.environment_variables.EnvironmentVariablesBackend"
 _CONNECTION_FIELDS = ("host", "schema", "login", "password", "port", "extra")
-_WARNING = 30
 
 
 class Lookups:
@@ -119,7 +119,7 @@ class Lookups:
                 problem = f"The secrets backend {type(backend).__name__} raised {type(error).__name__}"
                 if any(cls.__name__ == "AirflowSecretsBackendAccessDenied" for cls in type(error).__mro__):
                     return build_error_reply(problem, 403)
-                self._log_message(_WARNING, f"{problem}. Trying the next source.", {})
+                self._log_message(logging.WARNING, f"{problem}. Trying the next source.", {})
                 continue
             if secret is not None:
                 mask_secrets(secret)

@@ -15,10 +15,12 @@ from airflow_handoff.hitl.delegation import DelegationGrant, serialize_delegatio
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.server.errors import ApiError
 from airflow_handoff.server.services.answers.answer import AnswerService
-from airflow_handoff.server.services.answers.validation import _HTTP_STATUS_BY_CAUSE, Submission
+from airflow_handoff.server.services.answers.validation import Submission
 from airflow_handoff.server.services.users.identity import SignedUser
 
 SERVICE = AnswerService(timedelta())
+
+STATUS_BY_CAUSE = {"answer": 400, "voted": 409, "excluded": 403, "not_assigned": 403, "person": 403}
 
 
 @pytest.mark.asyncio
@@ -51,5 +53,5 @@ async def test_rule(api: Any, dag_id: str, monkeypatch: Any, case: dict[str, Any
             continue
         with pytest.raises(ApiError) as refused:
             await answering
-        assert refused.value.status == _HTTP_STATUS_BY_CAUSE[turn.decided.cause]
+        assert refused.value.status == STATUS_BY_CAUSE[turn.decided.cause]
         assert turn.step.expected["says"].lower() in refused.value.detail.lower()
