@@ -41,6 +41,9 @@ NEWEST_TESTS = (
     "tests/model/test_start_check.py",
     "tests/model/test_recovery.py",
     "tests/model/test_generated.py",
+    "tests/unit/operators/test_site_settings.py::test_default_execution_timeout_does_not_end_a_wait",
+    "tests/unit/operators/test_recorded_rules.py",
+    "tests/unit/operators/test_set_argument.py",
 )
 #: The packages that have a column in the report.
 COLUMNS = ("sqlalchemy", "apache-airflow-providers-fab", "pandas")

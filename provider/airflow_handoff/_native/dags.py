@@ -17,13 +17,16 @@ from airflow_handoff._airflow.supervisor import serialization
 from airflow_handoff._airflow.supervisor.assets import normalize_dag_assets
 from airflow_handoff.compat.errors import AirflowFailException
 
+#: A worker applies the cluster policies to the rebuilt Dag, so it needs every option that an SDK can set.
 _DAG_OPTIONS = (
     "start_date", "end_date", "catchup", "tags", "max_active_runs", "max_active_tasks", "dagrun_timeout",
-    "dag_display_name", "description", "owner_links", "fail_fast",
+    "dag_display_name", "description", "owner_links", "fail_fast", "doc_md", "is_paused_upon_creation",
+    "max_consecutive_failed_dag_runs",
 )  # fmt: skip
 _TASK_OPTIONS = (
     "task_id", "trigger_rule", "retries", "retry_delay", "max_retry_delay", "execution_timeout", "queue",
-    "pool", "pool_slots", "priority_weight", "owner",
+    "pool", "pool_slots", "priority_weight", "owner", "doc_md", "task_display_name", "depends_on_past",
+    "wait_for_downstream", "retry_exponential_backoff", "max_active_tis_per_dag", "max_active_tis_per_dagrun",
 )  # fmt: skip
 #: The serialized fields that identify an approval to the scheduler, the Airflow UI and Handoff's plugin.
 _APPROVAL_FIELDS = (
@@ -102,7 +105,9 @@ def _add_task(
 ) -> Any:
     options = {}
     for name in _TASK_OPTIONS:
-        value = getattr(source_task, name)
+        # A deserialized mapped task has no attribute for some options.
+        is_in_partial = source_task.is_mapped and not hasattr(source_task, name)
+        value = source_task.partial_kwargs.get(name) if is_in_partial else getattr(source_task, name)
         if value is not None:
             options[name] = value
     if source_task.is_mapped:

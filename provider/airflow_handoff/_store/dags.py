@@ -49,6 +49,12 @@ def read_serialized_dag(dag_id: str, dag_version_id: str | None) -> dict[str, An
     return {**data.get("dag", data), "__version": data.get("__version")}
 
 
+def list_native_dag_ids() -> list[str]:
+    """Return the IDs of the current Dags that are not defined in a Python file."""
+    query = select(DagModel.dag_id).where(~DagModel.is_stale, ~DagModel.fileloc.endswith(".py"))
+    return sorted(dag_id for (dag_id,) in fetch_rows(query))
+
+
 def read_version_hash(dag_version_id: str) -> str | None:
     """Return the hash of a Dag version. Airflow updates a version in place if it has no task instances."""
     column = SerializedDagModel.dag_version_id

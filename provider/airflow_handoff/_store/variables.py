@@ -75,6 +75,21 @@ def read_from_secrets_backends(name: str) -> str | None:
     return value
 
 
+def list_other_backends_with(name: str) -> list[str]:
+    """Return the class names of the secrets backends that have a Variable, except the metadata database."""
+    from airflow.configuration import ensure_secrets_loaded
+    from airflow.secrets.metastore import MetastoreBackend
+
+    backend_names = []
+    for backend in ensure_secrets_loaded():
+        try:
+            if not isinstance(backend, MetastoreBackend) and backend.get_variable(key=name) is not None:
+                backend_names.append(type(backend).__name__)
+        except Exception as error:
+            log.warning("Could not read Variable %s from %s: %s", name, type(backend).__name__, error)
+    return backend_names
+
+
 def update_variable(
     name: str,
     compute_value: Callable[[str | None], str],

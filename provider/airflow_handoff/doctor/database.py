@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from airflow_handoff._airflow import accounts
-from airflow_handoff._store import retention, users
+from airflow_handoff._store import dags, retention, users
+from airflow_handoff.compat.policies import has_cluster_policy
 from airflow_handoff.doctor.finding import Finding
 
 #: A run starts shortly before its first audit log entry, which may be the first of a new deployment.
@@ -14,8 +15,8 @@ _FIRST_ENTRY_DELAY = timedelta(hours=1)
 _MARK_SUCCESS_PERMISSIONS = {("can_edit", "Task Instances"), ("can_edit", "Variables")}
 #: The checks that need the database, by finding.
 _DATABASE_CHECKS = (
-    "audit-log-short, registration-role, inbox-hidden, nobody-left, nobody-told, unreadable-variable and the "
-    "queries of feature-broken"
+    "audit-log-short, registration-role, inbox-hidden, nobody-left, nobody-told, unreadable-variable, "
+    "policy-not-applied and the queries of feature-broken"
 )
 
 
@@ -64,3 +65,15 @@ def check_registration_role() -> Iterator[Finding]:
         message = "every new user gets this role, which may mark any approval as successful"
         advice = "set AUTH_USER_REGISTRATION_ROLE to a role that cannot edit Variables, such as User"
         yield Finding("registration-role", "warning", f"role {role}", message, advice)
+
+
+def check_program_approvals() -> Iterator[Finding]:
+    """List the approvals that a program asks for by itself, if there is a cluster policy."""
+    if not has_cluster_policy() or not is_readable():
+        return
+    for dag_id in dags.list_native_dag_ids():
+        for task_id, task in dags.read_serialized_tasks(dag_id).items():
+            if task.get("_handoff_approval"):
+                message = "the program asks for this approval by itself, so no cluster policy applies to it"
+                advice = "use ApprovalWith or ApproveValue in Go, and approval_with or approve_value in Rust"
+                yield Finding("policy-not-applied", "warning", f"{dag_id}.{task_id}", message, advice)

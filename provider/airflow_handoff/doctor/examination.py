@@ -13,7 +13,7 @@ from airflow_handoff._store import inbox, variables
 from airflow_handoff._store.records import RequestRecord, TaskKey
 from airflow_handoff.compat.versions import HAS_PARAM_SCHEMAS, IS_UNTESTED, LATEST_TESTED
 from airflow_handoff.coordinators.languages import Language
-from airflow_handoff.doctor import database, deployment, exercises, patches, runtimes
+from airflow_handoff.doctor import database, deployment, exercises, guards, patches, runtimes
 from airflow_handoff.doctor.finding import Finding
 from airflow_handoff.doctor.imports import check_imports
 from airflow_handoff.doctor.probe import probe_program
@@ -40,7 +40,7 @@ def check_configuration() -> tuple[list[Finding], dict[str, Any]]:
         "handoff", "runtimes", runtime_specs
     )
     findings += [*sdk_findings, *handoff_findings, *check_server(), *check_requests(), *check_variables()]
-    findings += [*database.check_audit_log(), *database.check_registration_role()]
+    findings += [*check_secrets_backends(), *database.check_audit_log(), *database.check_registration_role()]
     findings += [*exercises.exercise_features(), *exercises.check_providers()]
     return findings, {**sdk_runtimes, **handoff_runtimes}
 
@@ -51,7 +51,8 @@ def check_server() -> Iterator[Finding]:
     yield Finding("versions", "ok", "Airflow", version_list)
     yield from _check_version_limits(deployment.read_versions())
     yield from patches.check_guards()
-    yield from patches.check_guards_work()
+    yield from guards.check_guards_work()
+    yield from guards.check_policies_reach_subclasses()
     if not deployment.is_plugin_registered():
         advice = "install Handoff from its repository on the API server"
         yield Finding(
@@ -123,6 +124,15 @@ def check_variables() -> Iterator[Finding]:
             return  # Workers have no database access.
 
 
+def check_secrets_backends() -> Iterator[Finding]:
+    """Report copies of Handoff's Variables outside the metadata database, where it cannot update them."""
+    for name in (keys.Variable.DELEGATIONS, keys.Variable.FIRST_LOGINS, keys.Variable.REVOKED_LINKS):
+        for backend in variables.list_other_backends_with(name):
+            message = f"{backend} has this Variable, but Handoff updates it only in the metadata database"
+            advice = "remove it from that backend, after copying it to the database if that lacks it"
+            yield Finding("variable-in-backend", "warning", f"Variable {name}", message, advice)
+
+
 def _check_version_limits(versions: dict[str, str]) -> Iterator[Finding]:
     airflow_version = versions.get("apache-airflow-core", "")
     fastapi_version = versions.get("fastapi", "")
@@ -158,6 +168,7 @@ def run_all_checks(
     routes, _ = runtimes.load_json_option("sdk", "queue_to_coordinator")
     findings += database.check_access()
     progress("reading task queues")
+    findings += database.check_program_approvals()
     findings += runtimes.check_stub_queues(routes, valid_runtimes)
     findings += [*check_imports(), *patches.check_patches(), *patches.check_routes()]
     findings += [*patches.check_dag_parsers(), *runtimes.check_orphaned_processes()]

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 Level = Literal["ok", "warning", "error"]
+UPGRADE_ADVICE = "upgrade Handoff, or use a supported Airflow version"
 START_CHECK_REMEDY = (
     "install this version of Handoff on that server, start it as `airflow api-server --apps all`, and leave "
     "[handoff] start_check on. On a managed service, check that the installation succeeded, and ask the "

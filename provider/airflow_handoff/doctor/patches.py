@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import importlib
 import json
-import pkgutil
 import ssl
 import urllib.error
 import urllib.request
@@ -12,20 +10,14 @@ from collections.abc import Iterator, Mapping
 from http.client import HTTPException
 from itertools import chain
 
-from airflow.sdk import DAG, BaseOperator
-
 from airflow_handoff._airflow import routes
 from airflow_handoff._airflow.patches import PATCHES, Patch
 from airflow_handoff._airflow.supervisor.native import find_unmapped_bundles
 from airflow_handoff._airflow.supervisor.probe import find_incompatibilities
 from airflow_handoff.compat.settings import get_boolean
 from airflow_handoff.doctor import deployment
-from airflow_handoff.doctor.finding import START_CHECK_REMEDY, Finding
-from airflow_handoff.hitl.guards import graph
-from airflow_handoff.hitl.guards.evidence import Evidence, InstanceDecision
-from airflow_handoff.hitl.guards.start_check import StartCheck
+from airflow_handoff.doctor.finding import START_CHECK_REMEDY, UPGRADE_ADVICE, Finding
 
-_UPGRADE_ADVICE = "upgrade Handoff, or use a supported Airflow version"
 #: What is possible while each setting is off.
 _RISKS_BY_SETTING = {
     "guards": "a user who can edit XComs or the task state store can change a decision or its result",
@@ -45,7 +37,7 @@ def check_patches() -> Iterator[Finding]:
         if patch.setting and not get_boolean(patch.setting):
             yield Finding("airflow-change", "ok", patch.name, f"disabled by [handoff] {patch.setting}")
         elif problems := _find_patch_problems(patch):
-            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), _UPGRADE_ADVICE)
+            yield Finding("airflow-incompatible", "error", patch.name, "; ".join(problems), UPGRADE_ADVICE)
         else:
             yield Finding("airflow-change", "ok", patch.name, patch.change)
 
@@ -68,7 +60,7 @@ def check_routes() -> Iterator[Finding]:
         return
     for route in unknown_routes:
         message = "Handoff does not know this route, so users might get past an approval with it"
-        yield Finding("unreviewed-route", "warning", route, message, _UPGRADE_ADVICE)
+        yield Finding("unreviewed-route", "warning", route, message, UPGRADE_ADVICE)
 
 
 def check_guards() -> Iterator[Finding]:
@@ -78,27 +70,6 @@ def check_guards() -> Iterator[Finding]:
             cause = patch.setting if get_boolean("guards") else "guards"
             message = f"disabled by [handoff] {cause}, so {_RISKS_BY_SETTING[patch.setting]}"
             yield Finding("guard-off", "warning", patch.name, message, f"set [handoff] {cause} = True")
-
-
-def check_guards_work() -> Iterator[Finding]:
-    """Load the guards, and check that a small Dag that this Airflow serializes would be guarded."""
-    try:
-        for name in ("middleware.marks", "middleware.records", "services.tasks.starts"):
-            importlib.import_module(f"airflow_handoff.server.{name}")
-        from airflow_handoff._airflow.supervisor.serialization import dump_dag
-
-        operator_class = pkgutil.resolve_name("airflow_handoff.operators.hitl:ApprovalOperator")
-        with DAG("handoff_doctor", auto_register=False) as dag:
-            approval = operator_class(task_id="ask", subject="Pay?")
-            approval >> BaseOperator(task_id="prepare") >> BaseOperator(task_id="pay")
-        dag_graph = graph.read_graph(dump_dag(dag))
-        pending_evidence = {"ask": Evidence({-1: InstanceDecision("deferred")})}
-        is_denied = dag_graph and StartCheck(dag_graph, "pay").evaluate(pending_evidence, -1)
-        problem = None if is_denied else "a task after a pending approval would start"
-    except Exception as error:
-        problem = f"Dags with approvals cannot run, but other Dags can: {type(error).__name__}: {error}"
-    if problem:
-        yield Finding("airflow-incompatible", "error", "guards", problem, _UPGRADE_ADVICE)
 
 
 def check_execution_api() -> Iterator[Finding]:

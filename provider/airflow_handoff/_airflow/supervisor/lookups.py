@@ -129,7 +129,10 @@ class Lookups:
 
 def get_secrets_team(dag_run: Any) -> str | None:
     """Return the team that a Python task of this Dag run would pass to the secrets backends."""
-    return getattr(dag_run, "team_name", None) if HAS_TEAM_SECRETS else None
+    if dag_run is None or not HAS_TEAM_SECRETS:
+        return None
+    team_name: str | None = dag_run.team_name
+    return team_name
 
 
 def _is_missing_xcom(reply: Reply) -> bool:

@@ -65,6 +65,7 @@ class HandoffMiddleware:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle an ASGI connection."""
         if scope["type"] == "lifespan":
+            _warn_if_untested()
             _start_gauges()
             _watch_new_accounts()
         path = _get_relative_path(scope) if scope["type"] == "http" else ""
@@ -229,6 +230,17 @@ def _try_import(name: str) -> Any:
     except (ImportError, AttributeError):
         log.exception("Could not load %s of the Handoff plugin. Run `handoff doctor` for details", name)
         return None
+
+
+def _warn_if_untested() -> None:
+    from airflow_handoff.compat import versions
+
+    if versions.IS_UNTESTED:
+        log.warning(
+            "Handoff was tested up to Airflow %d.%d, so its guards may be incomplete on this version. Run "
+            "`handoff doctor`, and upgrade Handoff.",
+            *versions.LATEST_TESTED,
+        )
 
 
 def _start_gauges() -> None:

@@ -34,6 +34,7 @@ from airflow_handoff.server.services.users.permissions import may_answer, requir
 from airflow_handoff.server.services.users.respondents import (
     drop_delegations_of_deleted_accounts,
     find_unknown_users,
+    read_delegations_variable,
 )
 
 if TYPE_CHECKING:
@@ -44,7 +45,7 @@ log = logging.getLogger(__name__)
 
 def list_delegations() -> list[DelegationGrant]:
     """Return the current and scheduled delegations."""
-    return _parse_unexpired(variables.read_from_database(delegation.VARIABLE))
+    return _parse_unexpired(read_delegations_variable())
 
 
 def _parse_unexpired(variable_value: str | None) -> list[DelegationGrant]:
@@ -235,9 +236,10 @@ def _update_delegations(
 ) -> list[RequestRecord]:
     """Change the delegations, and return the pending requests that were updated."""
     affected: set[DelegationGrant] = set()
+    listed_value = read_delegations_variable()  # It may be in a secrets backend, and not in the database yet.
 
     def compute_value(variable_value: str | None) -> str:
-        before = _parse_unexpired(variable_value)
+        before = _parse_unexpired(variable_value or listed_value)
         after = apply_change(before)
         affected.update(set(before) ^ set(after))
         return delegation.serialize_delegations(after)

@@ -130,12 +130,16 @@ def refresh_delegations_and_requester(
     return replace(request, state=extend_exclusions_to_account(user, state))
 
 
+def read_delegations_variable() -> str | None:
+    """Read the Variable from the database, or else from a secrets backend."""
+    name = delegation.VARIABLE
+    return variables.read_from_database(name) or variables.read_from_secrets_backends(name)
+
+
 def read_delegations() -> Delegations:
-    """Read all delegations from the database or a secrets backend."""
+    """Read all delegations, or none if they are unreadable."""
     try:
-        name = delegation.VARIABLE
-        variable_value = variables.read_from_database(name) or variables.read_from_secrets_backends(name)
-        return drop_delegations_of_deleted_accounts(delegation.parse_delegations(variable_value))
+        return drop_delegations_of_deleted_accounts(delegation.parse_delegations(read_delegations_variable()))
     except HandoffError as error:
         log.error("Ignoring all delegations: %s", error)
         return ()

@@ -1,0 +1,34 @@
+"""Delegations after a site has moved its Variables to a secrets backend, here the environment."""
+
+from __future__ import annotations
+
+from tests.model.run import Run
+from tests.model.scenarios import APPROVAL
+from tests.model.test_out_of_office import day, delegations, submit
+
+
+def test_listed_delegations_are_those_that_apply(airflow, monkeypatch):
+    from airflow.models.variable import Variable
+    from airflow.utils.session import create_session
+    from sqlalchemy import delete
+
+    from airflow_handoff._store import variables
+    from airflow_handoff.doctor.examination import check_secrets_backends
+
+    submit(airflow, to="dan", first=day(0), last=day(3))
+    assert list(check_secrets_backends()) == []
+    monkeypatch.setenv("AIRFLOW_VAR_HANDOFF_DELEGATIONS", variables.read_from_database("handoff_delegations"))
+    with create_session() as session:
+        session.execute(delete(Variable).where(Variable.key == "handoff_delegations"))
+    assert [finding.check for finding in check_secrets_backends()] == ["variable-in-backend"]
+
+    run = Run(airflow, APPROVAL)
+    run.advance()
+    assert len(delegations(run)) == 1
+    run.ok("ada", "DELETE", "/handoff/v1/delegations?to=dan")
+    assert delegations(run) == []
+    later_run = Run(airflow, APPROVAL)  # Its task reads the outdated copy.
+    later_run.advance()
+    for channel in ("rest", "airflow"):
+        assert run.answer("dan", channel=channel).status_code == 403
+        assert later_run.answer("dan", channel=channel).status_code == 403
