@@ -25,7 +25,7 @@ def test_listed_delegations_are_those_that_apply(airflow, monkeypatch):
     run = Run(airflow, APPROVAL)
     run.advance()
     assert len(delegations(run)) == 1
-    run.ok("ada", "DELETE", "/handoff/v1/delegations?to=dan")
+    run.ok("ada", "POST", "/handoff/v1/delegations/end", to="dan")
     assert delegations(run) == []
     later_run = Run(airflow, APPROVAL)  # Its task reads the outdated copy.
     later_run.advance()

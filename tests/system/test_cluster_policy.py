@@ -11,7 +11,15 @@ from tests.system.conftest import Run
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("postgresql")]
 DAGS = ROOT / "tests" / "system" / "dags" / "site"
-APPROVALS = {"plain": -1, "mapped": 0, "decorated": -1, "mapped_decorated": 0}
+APPROVALS = {
+    "plain": -1,
+    "mapped": 0,
+    "decorated": -1,
+    "mapped_decorated": 0,
+    "subclass": -1,
+    "mapped_subclass": 0,
+    "computed": -1,
+}
 
 
 def test_every_approval_needs_two_users_other_than_the_requester(airflow_version, tmp_path):

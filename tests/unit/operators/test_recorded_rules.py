@@ -8,7 +8,7 @@ import json
 
 import pytest
 from tests.unit.operators.site_settings import HOUR, SUBJECTS, build_task, list_ways
-from tests.unit.operators.test_site_settings import start
+from tests.unit.operators.test_site_settings import ROOT, start
 
 from airflow_handoff._airflow.supervisor.serialization import dump_dag
 from airflow_handoff.hitl.guards import forecast, protection
@@ -104,3 +104,17 @@ def test_record_of_a_later_release_is_not_guessed():
     text = json.dumps(dump_dag(build_task(APPROVAL, "argument", {}, {}).dag))
     with pytest.raises(UnreadableDag, match="format version 2"):
         read_graph(json.loads(text.replace(r"{\"version\": 1", r"{\"version\": 2")))
+
+
+@pytest.mark.parametrize("version", ["3.1", "3.4"])
+def test_dag_without_records_keeps_its_guards(version):
+    path = ROOT / "tests" / "upgrade_fixtures" / "commit_9585d11d" / f"rules-{version}.json"
+    graph = read_graph(json.loads(path.read_text()))
+    nodes = graph.nodes
+    assert [name for name in nodes if not protection.is_xcom_protected(graph, name, "return_value")] == [
+        "subjects"
+    ]
+    assert nodes["summary"].kind == "summary"
+    assert nodes["reminded"].rules.may_have_quorum
+    assert (nodes["strict"].rules.is_routing_known, nodes["strict"].rules.fail_on_reject) == (True, True)
+    assert (nodes["each"].rules.approval_key, nodes["each"].rules.reject_policy) == ("invoice", "all")
