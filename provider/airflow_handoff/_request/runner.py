@@ -547,6 +547,7 @@ class RequestRunner:
 
         :param explanation: Why a timeout did not apply the default.
         """
+        self.task.hitl_summary_extra["voters"] = outcomes.list_voters(state, answer)
         recording.record_outcome(
             self.arguments,
             self.context,

@@ -703,13 +703,16 @@ class HITLOperator(attributes.BaseHITLOperator):
     @property
     def hitl_summary(self) -> dict[str, Any]:
         """A snapshot of the request for notifiers and listeners; add to it with ``hitl_summary_extra``."""
-        return {
+        question = {
             "subject": self.subject,
             "body": self.body,
             "options": self.options,
             "defaults": self.defaults,
             "multiple": self.multiple,
             "assigned_users": self.assigned_users,
+        }
+        return {
+            **{name: rendering.convert_to_json(value) for name, value in question.items()},
             "serialized_params": self.serialized_params or None,
             **self.hitl_summary_extra,
         }

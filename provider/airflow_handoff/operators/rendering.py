@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import jinja2
+from pydantic_core import to_jsonable_python
 
 from airflow_handoff._request import arguments
 from airflow_handoff.hitl.policy import FIELDS, RESTRICTIONS
@@ -107,6 +109,15 @@ def render_argument(task: BaseHITLOperator, name: str, value: object, context: C
     if name in _ARGUMENTS or name in ("response_timeout", "reject_policy"):
         value = task.render_template(value, context)
         setattr(task, name, value)
+    return value
+
+
+def convert_to_json(value: object) -> object:
+    """Return an argument in JSON types, with ``None`` for what the task has yet to compute."""
+    try:
+        json.dumps(value)
+    except TypeError:
+        return to_jsonable_python(value, fallback=lambda _: None)
     return value
 
 
