@@ -15,6 +15,7 @@ def test_listed_delegations_are_those_that_apply(airflow, monkeypatch):
     from airflow_handoff._store import variables
     from airflow_handoff.doctor.examination import check_secrets_backends
 
+    run = Run(airflow, APPROVAL)
     submit(airflow, to="dan", first=day(0), last=day(3))
     assert list(check_secrets_backends()) == []
     monkeypatch.setenv("AIRFLOW_VAR_HANDOFF_DELEGATIONS", variables.read_from_database("handoff_delegations"))
@@ -22,13 +23,12 @@ def test_listed_delegations_are_those_that_apply(airflow, monkeypatch):
         session.execute(delete(Variable).where(Variable.key == "handoff_delegations"))
     assert [finding.check for finding in check_secrets_backends()] == ["variable-in-backend"]
 
-    run = Run(airflow, APPROVAL)
     run.advance()
     assert len(delegations(run)) == 1
     run.ok("ada", "POST", "/handoff/v1/delegations/end", to="dan")
     assert delegations(run) == []
-    later_run = Run(airflow, APPROVAL)  # Its task reads the outdated copy.
-    later_run.advance()
+    assert run.answer("dan").status_code == 403
+    run.clear()
+    run.advance()  # The task reads the outdated copy.
     for channel in ("rest", "airflow"):
         assert run.answer("dan", channel=channel).status_code == 403
-        assert later_run.answer("dan", channel=channel).status_code == 403
