@@ -415,8 +415,8 @@ class AskingFunctionOperator(DecoratedOperator, HITLOperator):
             raise InvalidQuestion(
                 '@task.asking does not support "approve_if" or on_timeout="default". Give ask() defaults.'
             )
-        super().__init__(python_callable=python_callable, options=Computed(), **kwargs)
         self.strict = strict
+        super().__init__(python_callable=python_callable, options=Computed(), **kwargs)
 
     def execute(self, context: Context) -> Any:
         """Run the function until it returns or reaches an unanswered question."""

@@ -110,6 +110,16 @@ def _list_counted_tasks(supervisor):
         yield from getattr(message, "task_ids", None) or ()
 
 
+def is_known_difference(subject, name, way):
+    if name == "params":
+        # Airflow 3.1 cannot tell these from the Dag's params, which are not form fields.
+        is_dag_param = way.endswith("Dag default_args") and not hasattr(Param(), "source")
+        # Airflow keeps the params of every mapped task in an attribute.
+        return is_dag_param or way == "mapped partial_kwargs"
+    # Unlike the constructor, set_argument replaces the subject that ask() passes.
+    return name == "subject" and subject is SUBJECTS["asking"] and way.endswith("set_argument")
+
+
 def find_differences(subject):
     """Count the pairs of an argument and a way, and find those whose effect is not the constructor's."""
     count = 0
@@ -122,10 +132,8 @@ def find_differences(subject):
         without = observe_effect(subject, "argument", {}, others)
         assert expected != without, f"the example of {name} has no visible effect"
         for way in list_ways(subject):
-            if (name, way) == ("params", "mapped partial_kwargs"):
-                continue  # Airflow keeps the params of every mapped task in an attribute.
-            if name == "params" and way.endswith("Dag default_args") and not hasattr(Param(), "source"):
-                continue  # Airflow 3.1 cannot tell these from the Dag's params, which are not form fields.
+            if is_known_difference(subject, name, way):
+                continue
             count += 1
             actual = observe_effect(subject, way, {name: value}, others)
             if isinstance(actual, Exception):
