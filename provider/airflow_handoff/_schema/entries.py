@@ -292,6 +292,14 @@ class MarkedSkipped(Details):
     event = Event.MARKED_SKIPPED
 
 
+class BranchMarked(Details):
+    """A user has marked a branch that can skip an approval as successful or skipped."""
+
+    event = Event.BRANCH_MARKED
+
+    state: str | None = None
+
+
 class Callback(Receipt):
     """A progress update or an early callback has arrived."""
 

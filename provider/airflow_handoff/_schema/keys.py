@@ -25,6 +25,7 @@ class Event:
     WITHDRAWN = "handoff_withdrawn"
     MARKED = "handoff_marked_success"
     MARKED_SKIPPED = "handoff_marked_skipped"
+    BRANCH_MARKED = "handoff_branch_marked"
     DELEGATION = "handoff_delegation"
     LINKS_REVOKED = "handoff_links_ended"
     INVALID_ANSWER = "handoff_refused"

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 _OUTCOME_KEYS = (XCom.OUTCOME, XCom.OUTCOME_SUMMARY)
 _EXCLUSION_KEYS = (XCom.ROUTING, XCom.SKIPPED, XCom.RUN_NOTE)
-_CLOSING_EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED)
+_CLOSING_EVENTS = (Event.OUTCOME, Event.MARKED, Event.MARKED_SKIPPED, Event.BRANCH_MARKED)
 
 
 class InstanceSelector(NamedTuple):
@@ -113,9 +113,12 @@ class InstanceReader:
         """
         key = XComModel.key
         value = cast(XComModel.value, Text)
+        # Before Airflow 3.4, a cleared task keeps the outcome of its previous attempt until it starts.
+        is_own_outcome = func.replace(value, "-", "").contains(func.replace(cast(TI.id, Text), "-", ""))
+        is_superseded = and_(TI.state == "skipped", value.contains("superseded"), is_own_outcome)
         value_if_excluding = case(
             (key.in_(_EXCLUSION_KEYS), value),
-            (key.in_(_OUTCOME_KEYS), case((value.contains("rejected"), value))),
+            (key.in_(_OUTCOME_KEYS), case((value.contains("rejected") | is_superseded, value))),
         )
         query = self._join_xcoms(self._select_columns(key, value_if_excluding))
         rows = fetch_rows(query.where(key.in_((*_EXCLUSION_KEYS, *_OUTCOME_KEYS, "return_value"))))

@@ -517,6 +517,59 @@ def clear_in_steps(history):
     _clear(history, ti.run_id, ["source", *(one.task_id for one in plan.descendants(node.name))])
 
 
+def _instances_named(history, run_id, name):
+    return _instances_of(history, run_id, [history.plan.nodes[name]])
+
+
+def _clear_named(history, run_id, names):
+    _clear(history, run_id, [history.plan.nodes[name].task_id for name in names])
+
+
+@action(0, interferes=True)
+def mark_around_approval(history):
+    """Mark the join after a branch, or its parents, while the approval is pending or rejected."""
+    ti = _pending(history) or _pending(history)  # The first item may need no approval.
+    run_id = ti.run_id if ti else _run(history)
+    if history.random.random() < 0.4:
+        history.finish(approve=0.2)
+    for name in history.plan.nodes["pay"].parents:
+        for parent in _instances_named(history, run_id, name):
+            _mark(history, parent, "success")
+    _clear_named(history, run_id, ["pay", "book"])
+    history.advance()
+    for join in _instances_named(history, run_id, "pay"):
+        _mark(history, join, "success")
+    _clear_named(history, run_id, ["book"])
+
+
+@action(0, interferes=True)
+def replace_choice(history):
+    """Mark a branch before it chooses, or take back its choice, and run the tasks after it again."""
+    run_id = _run(history)
+    later = [node.name for node in history.plan.descendants("choose")]
+    how = history.random.choice(("success", "success", "skipped", "forge"))
+    _clear_named(history, run_id, [*later, "choose"] if how == "success" else later)
+    for ti in _instances_named(history, run_id, "choose"):
+        if how != "forge":
+            _mark(history, ti, how)
+            continue
+        body = {"value": {"followed": ["auto", "pay"]}} | _select(ti)
+        response = history.api(
+            _user(history), "update_xcom_entry", body, xcom_key="skipmixin_key", **_address(ti)
+        )
+        require(not response.is_success, "record of a decision changed", ti.task_id)
+    history.finish(approve=0.3)
+
+
+@action(0, interferes=True)
+def change_input_of_branch(history):
+    """Compute a new item after a branch has chosen, and pay it."""
+    run_id = _run(history)
+    _clear_run(history, run_id)
+    history.finish()
+    _clear_named(history, run_id, ["source", "pay", *history.random.choice(((), ("choose",)))])
+
+
 def _clear_descendants(history, ti):
     if later := history.plan.descendants(history.nodes[ti.task_id].name):
         _clear(history, ti.run_id, [node.task_id for node in later])

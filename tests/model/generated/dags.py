@@ -8,8 +8,8 @@ from datetime import datetime, timedelta, timezone
 
 from airflow.providers.standard.operators.empty import EmptyOperator
 from airflow.sdk import DAG, Asset, BaseNotifier, Param, TaskGroup, task, task_group
-from tests.model.generated import rules
-from tests.model.generated.plans import APPROVALS, BRANCHES, CALLBACK, NOTIFIERS
+from tests.model.generated import conditions, rules
+from tests.model.generated.plans import APPROVALS, BRANCHES, CALLBACK, CHOOSERS, NOTIFIERS
 
 from airflow_handoff.decorators import Question, ask, once
 from airflow_handoff.notifications.slack import RequestSlackMessage
@@ -133,6 +133,8 @@ class _Builder:
     def add(self, node, item):
         if node.asks:
             output = self.request(node, self.outputs.get(node.quotes, item))
+        elif node.kind in CHOOSERS:
+            output = conditions.add_chooser(self.plan, node, item, self.journal)
         elif node.kind == "empty":
             output = EmptyOperator(task_id=node.name)
         elif node.kind == "summary":

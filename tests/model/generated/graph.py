@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+from tests.model.generated.conditions import ConditionModel
 from tests.model.generated.plans import APPROVALS, BRANCHES, NEEDS_ONE, UNMATCHED
 from tests.model.generated.rules import require
 
@@ -56,6 +57,7 @@ class RunModel:
         self.has_gap = False
         #: Whether a user changed states in a way that can legitimately keep approved tasks from running.
         self.disturbed = False
+        self.conditions = ConditionModel(self)
 
     def indexes(self, node):
         """Return the indexes that a HITL task or a summary must have."""
@@ -72,6 +74,7 @@ class RunModel:
 
     def set_state(self, node, index, state, *, by_op):
         """Discard the decision of an instance that was cleared, marked or deleted."""
+        self.conditions.set_state(node, index, state)
         before = self.outcomes(node.name, index)
         request = self.requests.pop((node.name, index), None)
         is_dismissed = request is not None and before == {None} and state == "skipped"
@@ -295,7 +298,7 @@ class RunModel:
                 if one == index or not parent.mapping == node.mapping == "group"
             }
             deciders = [self.plan.nodes[name] for name in self.plan.ancestors(node.name)]
-            if any(
+            if self.conditions.is_skipped(node, index) or any(
                 self._is_vetoed(one, node, index if one.mapping and node.mapping else None)
                 for one in deciders
                 if one.asks or one.kind == "summary"
@@ -303,7 +306,7 @@ class RunModel:
                 found[index] = "skipped"
             elif not _RUNS[node.rule](states):
                 found[index] = "failed" if "failed" in states else "skipped"
-            elif node.mapping and node.rule in NEEDS_ONE:
+            elif node.mapping not in (None, "group") and node.rule in NEEDS_ONE:
                 # With one_success, it starts as soon as its items are listed, and the start check fails it.
                 is_due = expected[node.parents[0]][index] == "success" and node.rule != "one_success"
                 found[index] = "success" if is_due else "absent" if node.mapping == "result" else "skipped"

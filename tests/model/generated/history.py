@@ -22,7 +22,7 @@ from tests.model.generated import channels, dags, endpoints, rules
 from tests.model.generated.channels import Answer, Mailbox
 from tests.model.generated.concurrency import Call
 from tests.model.generated.graph import RunModel
-from tests.model.generated.plans import APPROVALS, CALLBACK
+from tests.model.generated.plans import APPROVALS, CALLBACK, CHOOSERS
 from tests.model.generated.rules import Context, Request, require
 
 _NUMBERS = itertools.count()
@@ -241,13 +241,19 @@ class History:
         elif node.kind == "summary":
             counts = self.read_xcoms(after).get("return_value")
             model.summarize(node, self.states(ti.run_id), counts)
+        self._check_calls(model, node, ti)
+        return True
+
+    def _check_calls(self, model, node, ti):
         for call in self.journal.calls:
             if node.kind == "source":
                 model.items = call
+            elif node.kind in CHOOSERS:
+                model.conditions.record_choice(ti.map_index, call)
             else:
                 model.check_start(node, ti.map_index, *call)
+                model.conditions.check_start(node, ti.map_index, call[0])
                 model.executed[node.name][ti.map_index] = call[0]
-        return True
 
     def question(self, ti):
         """Return the item, the round and the quantity that a request shows, and whether it has an answer."""
@@ -270,6 +276,11 @@ class History:
             request = model.requests[key] = Request.open(node, item, now())
             request.may_forget = self.audit_log_deleted
         is_superseded = self._is_superseded(model, key)
+        if state == "skipped":
+            outcome = self.read_xcoms(ti).get("handoff_outcome") or {}
+            model.conditions.record_skip(
+                node, ti.map_index, is_superseded=outcome.get("outcome") == "superseded"
+            )
         if request is None:
             if is_superseded and state == "skipped":
                 model.verdicts[key] = {"skipped"}

@@ -5,10 +5,11 @@ from __future__ import annotations
 import itertools
 from collections.abc import Iterator
 
-from tests.model.generated import blocks, shapes
-from tests.model.generated.plans import APPROVALS, AUTH_MANAGERS, Generator, Node, Plan
+from tests.model.generated import blocks, conditions, shapes
+from tests.model.generated.plans import APPROVALS, AUTH_MANAGERS, CHOOSERS, Generator, Node, Plan
 
-SHAPES = blocks.COMPOSED | shapes.SHAPES
+_UNCONDITIONAL = blocks.COMPOSED | shapes.SHAPES
+SHAPES = _UNCONDITIONAL | conditions.SHAPES
 #: These have more variants than the others.
 _REPEATED = ("chain",) * 5 + ("summary",) * 2 + ("branch", "trigger_rules", "unmatched")
 #: With the simple auth manager, a User can neither change their name nor use assets.
@@ -34,6 +35,7 @@ def _fitting(nodes):
         "edit_task_state_store": any(node.kind == "task.asking" for node in nodes),
         "delete_task": any(node.kind == "summary" for node in nodes),
         "clear_and_mark": any(node.kind == "summary" for node in nodes),
+        **dict.fromkeys(conditions.ACTIONS, any(node.kind in CHOOSERS for node in nodes)),
     }
     return [name for name, is_fit in fits.items() if is_fit]
 
@@ -45,17 +47,23 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
     :param short: whether each history has about three actions, so that CI can run one of each shape.
     :param loops: whether Airflow supports loops.
     """
-    make = Generator(seed, max_lanes=2 if short else 3)
-    shape_names = [name for name in (*SHAPES, *_REPEATED) if loops or name != "loop"]
+    unconditional = [name for name in (*_UNCONDITIONAL, *_REPEATED) if loops or name != "loop"]
+    # Each family has its own generator, so that a change to one keeps the plans of the other.
+    families = [(Generator(seed, max_lanes=2 if short else 3), unconditional)] * (
+        ROUND - len(conditions.SHAPES)
+    )
+    families += [(Generator(seed), list(conditions.SHAPES))] * len(conditions.SHAPES)
     decks = {
         kind: [name for name, one in actions.items() if one.interferes == kind for _ in range(one.weight)]
         for kind in (False, True)
     }
-    for number in itertools.count():
+    for number, (make, shape_names) in enumerate(itertools.cycle(families)):
         shape, auth_manager = make.draw(shape_names), make.draw(AUTH_MANAGERS)
         nodes = {node.name: node for node in (Node("source", "source"), *SHAPES[shape](make))}
         # Interference comes second, so that each history first checks that the approved tasks run.
-        if short:
+        if short and shape in conditions.SHAPES:
+            names = [make.draw(conditions.ACTIONS)]
+        elif short:
             names = [make.draw(dict.fromkeys(decks[kind])) for kind in (False, True)]
             names.insert(1, make.draw(("mark_task", "clear_tasks")))
             if _NEED_FAB.intersection(names):

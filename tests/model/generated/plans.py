@@ -10,6 +10,8 @@ AUTH_MANAGERS = ("fab", "simple")
 APPROVALS = ("ApprovalOperator", "task.approval")
 BRANCHES = ("HITLBranchOperator", "task.hitl_branch")
 FORMS = ("HITLOperator", "HITLEntryOperator", "task.hitl", "task.hitl_entry", "task.asking")
+#: Tasks of the standard provider that choose whether an approval is needed.
+CHOOSERS = ("task.branch", "BranchSubclass", "task.short_circuit", "ShortCircuitSubclass")
 CALLBACK = "ExternalCallbackOperator"
 OPERATORS = (*APPROVALS, *BRANCHES, *FORMS, CALLBACK)
 
@@ -42,6 +44,7 @@ APPROVAL_POLICY = {
 #: A callback has no assignees who could be excluded, resolved or asked for a comment.
 CALLBACK_POLICY = ("remind_after", "remind_every", "business_hours", "on_timeout", *NOTIFIERS)
 NEEDS_ONE = ("one_success", "none_failed_min_one_success", "all_done_min_one_success")
+ACCEPTS_SKIPS = {"none_failed", "none_failed_min_one_success"}
 TRIGGER_RULES = (
     "all_success",
     *NEEDS_ONE,
@@ -73,8 +76,8 @@ def policy_of(operator):
 class Node:
     """A task. Its ID is *name*, prefixed with its task group.
 
-    :param kind: an operator, or ``source``, ``work``, ``empty``, ``summary``, ``setup``, ``teardown`` or
-        ``loop_gate``.
+    :param kind: an operator, one of ``CHOOSERS``, or ``source``, ``work``, ``empty``, ``summary``, ``setup``,
+        ``teardown`` or ``loop_gate``.
     :param mapping: one of ``ALIGNED`` or ``UNMATCHED``, ``group`` in a mapped task group, or ``result`` to
         expand over the results of the first parent.
     :param reads: whether it takes the item from ``source``.

@@ -100,6 +100,10 @@ class _Builder:
         if node.kind == "empty":
             EmptyOperator(task_id=node.name, trigger_rule=node.rule)
             return
+        if node.kind in ("choice", "gate"):
+            decorator = task.branch if node.kind == "choice" else task.short_circuit
+            decorator(task_id=node.name)(lambda: node.arguments["result"])()
+            return
         self.outputs[node.name] = output = self.request(node, item) if node.asks else self.work(node, item)
         if node.kind in ("setup", "teardown"):
             getattr(output, f"as_{node.kind}")()

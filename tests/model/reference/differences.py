@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import airflow
 import yaml
-from tests.model.generated.plans import NEEDS_ONE
+from tests.model.generated.plans import ACCEPTS_SKIPS, NEEDS_ONE
 from tests.model.reference.plans import Node
 
 if TYPE_CHECKING:
@@ -184,9 +184,20 @@ def _lacks_approval(task, node, bypassed):
     parents = [comparison.nodes[name] for name in node.parents]
     if any(one.asks and one.name in bypassed for one in parents):
         return True
+    choice = comparison.nodes.get("choose")
+    if choice and choice.arguments.get("result") == "ask" and node.rule in ACCEPTS_SKIPS | {"one_success"}:
+        parents = [parent for parent in parents if parent.name != "auto"]  # The branch has skipped it.
+        if node.rule in ACCEPTS_SKIPS and any(_is_stopped_by(request, node) for request in task.upstream()):
+            return any(map(is_missing, parents))
     if node.rule in NEEDS_ONE:
         return all(map(is_missing, parents))
     return node.rule == "all_success" and any(map(is_missing, parents))
+
+
+def _is_stopped_by(request, node):
+    """Return whether a rejection would keep a task from running, although it accepts skipped parents."""
+    reaches_all = request.arguments.keys() & {"fail_on_reject", "ignore_downstream_trigger_rules"}
+    return request.asks and (request.name in node.parents or reaches_all)
 
 
 _CHECKS = {

@@ -22,8 +22,8 @@ _WAITING_RULES = ("all_success", "none_failed", "none_failed_min_one_success")
 class Node:
     """A task.
 
-    :param kind: one of ``REQUESTS``, or ``list``, ``work``, ``skip``, ``sensor``, ``empty``, ``setup`` or
-        ``teardown``.
+    :param kind: one of ``REQUESTS``, or ``list``, ``work``, ``skip``, ``sensor``, ``empty``, ``setup``,
+        ``teardown``, ``choice`` (a plain branch) or ``gate`` (a short circuit).
     :param expand: the input of each mapped argument: a task's name, optionally after ``literal:``, ``map:``,
         ``zip:``, ``kwargs:`` or ``large:``.
     :param group: the input of the mapped task group that contains it.
@@ -155,6 +155,26 @@ def _branch(make):
     yield Node("wait", "sensor", ("join",))
 
 
+def _threshold(make):
+    yield _work(make, "total")
+    kind, result = make.draw(
+        (
+            *[("choice", chosen) for chosen in ("ask", "ask", "auto", ["ask", "auto"], None)],
+            ("gate", True),
+            ("gate", False),
+        )
+    )
+    yield Node("choose", kind, ("total",), arguments={"result": result})
+    yield _ask(make, "ask", "choose")
+    yield _work(make, "auto", "choose")
+    last = make.draw(("ask", "prepare", "cfo"))
+    if last != "ask":
+        yield _work(make, last, "ask") if last == "prepare" else _ask(make, last, "ask")
+    others = make.draw((("auto",), ("auto",), ("choose",), ("auto", "total")))
+    yield _work(make, "pay", last, *others, rule=make.draw((*NEEDS_ONE, *_WAITING_RULES[1:], "all_done")))
+    yield _work(make, "book", "pay")
+
+
 def _optional(make):
     yield Node("needed", "skip")
     yield _work(make, "load")
@@ -280,11 +300,11 @@ SHAPES = {
     function.__name__.removeprefix("_"): function
     for function in (
         *(_random, _pipeline, _cleanup, _deputy, _branch, _optional, _recording, _teardown, _fan_out),
-        *(_mapped, _output, _product, _subjects, _chain, _some_items, _group, _group_after),
+        *(_mapped, _output, _product, _subjects, _chain, _some_items, _group, _group_after, _threshold),
     )
 }
 #: How often each shape occurs in one round of a long search, if not once.
-_WEIGHTS = {"random": 8, "product": 3, "pipeline": 2, "deputy": 2, "teardown": 2, "mapped": 2}
+_WEIGHTS = {"random": 8, "threshold": 4, "product": 3, "pipeline": 2, "deputy": 2, "teardown": 2, "mapped": 2}
 
 
 def plans(seed, actions, *, short=False) -> Iterator[Plan]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Iterator
 from datetime import datetime
 from typing import NamedTuple
 
+from airflow_handoff.hitl.guards.branches import can_skip_tasks, find_branches
 from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS
 
 #: A task in one of these states has not read its inputs, or cannot release anything until it is cleared.
 _INACTIVE_STATES = (None, "failed", "skipped", "upstream_failed", "removed", "restarting")
@@ -57,7 +60,7 @@ def find_tasks_to_clear(
             between_ids = downstream_ids & graph.find_relatives(decider.task_id, upstream=True)
             between = [graph.nodes[task_id] for task_id in between_ids]
             for rerun in reruns_by_scope.values():
-                for task_id, affected in _find_outdated_instances(source, rerun, decider, between, by_task):
+                for task_id, affected in _find_outdated_instances(graph, rerun, decider, between, by_task):
                     if not _will_run_again(source, graph.nodes[task_id], affected, cleared_set):
                         task_ids_to_clear.add(task_id)
     return task_ids_to_clear
@@ -69,6 +72,7 @@ def find_undeletable_tasks(
     """Return the deciding tasks that would seem to have fewer instances than they had.
 
     The remaining instances would count as all of them, and a summary counts a missing approval only once.
+    Without any instance of a mapped parent, a join sees no failure.
     """
     summaries = [
         node for node in graph.nodes.values() if node.kind == "summary" and node.task_id in remaining_task_ids
@@ -78,7 +82,10 @@ def find_undeletable_tasks(
         if task_id not in graph.nodes or not graph.nodes[task_id].kind:
             continue
         is_summarized = any(task_id in graph.upstream_deciders[summary.task_id] for summary in summaries)
-        if task_id in remaining_task_ids or (is_summarized and count > 1):
+        node = graph.nodes[task_id]
+        child_rules = {graph.nodes[name].trigger_rule for name in node.children if name in remaining_task_ids}
+        is_joined = node.kind == "decision" and node.is_mapped and not child_rules.isdisjoint(ACCEPT_SKIPS)
+        if task_id in remaining_task_ids or is_joined or (is_summarized and count > 1):
             task_ids.add(task_id)
     return task_ids
 
@@ -90,9 +97,10 @@ def _is_exempt(source: Node) -> bool:
 
 
 def _find_outdated_instances(
-    source: Node, rerun: Instance, decider: Node, between: list[Node], by_task: dict[str, list[Instance]]
+    graph: Graph, rerun: Instance, decider: Node, between: list[Node], by_task: dict[str, list[Instance]]
 ) -> Iterator[tuple[str, list[Instance]]]:
     """Yield the ID of each task up to *decider*, with the instances that have the old result of *rerun*."""
+    source = graph.nodes[rerun.task_id]
     requests = [*_find_affected_instances(source, rerun, decider, by_task)]
     readers = [(node, [*_find_affected_instances(source, rerun, node, by_task)]) for node in between]
     reader_instances = [instance for _, instances in readers for instance in instances]
@@ -104,13 +112,49 @@ def _find_outdated_instances(
     never_asked = bool(requests) and all(
         instance.state == "skipped" and not instance.option_count for instance in requests
     )
+    if never_asked and _needs_new_choice(graph, rerun, decider, between, by_task):
+        # The request could not open after a new choice if it, or a task before it, stayed skipped.
+        yield decider.task_id, requests
+        yield from ((node.task_id, instances) for node, instances in readers)
+        return
     for node, instances in readers:
         # The branch that skipped a request keeps skipping it until the branch runs again.
-        if never_asked and node.arguments.get("_can_skip_downstream") and not node.kind:
+        if never_asked and can_skip_tasks(node):
             continue
         # A request that opens later, or again, would quote the old results of these tasks.
         started = [instance for instance in instances if is_open or instance.started_at is not None]
         yield node.task_id, [instance for instance in started if instance.state not in _STATES_WITHOUT_RESULT]
+
+
+def _needs_new_choice(
+    graph: Graph, rerun: Instance, decider: Node, between: list[Node], by_task: dict[str, list[Instance]]
+) -> bool:
+    """Return whether a task after a skipped request would take the new input of the branch before it."""
+    source = graph.nodes[rerun.task_id]
+    between_ids = {node.task_id for node in between}
+    input_ids: set[str] = set()
+    for name, branch in find_branches(graph).items():
+        if name in between_ids and decider.task_id in branch.approvals:
+            input_ids |= {source.task_id} | (between_ids & graph.find_relatives(name, upstream=True))
+    if not input_ids:
+        return False
+    carrier_ids = set(input_ids)
+    for name, node in graph.nodes.items():
+        reads_input = _reads_xcom_of(node, carrier_ids)
+        if decider.task_id in graph.upstream_deciders[name] and (reads_input or node.parents & input_ids):
+            instances = _find_affected_instances(source, rerun, node, by_task)
+            if any(instance.state != "skipped" or not _has_never_run(instance) for instance in instances):
+                return True
+        elif reads_input and name not in (*between_ids, decider.task_id):
+            carrier_ids.add(name)
+    return False
+
+
+def _reads_xcom_of(node: Node, task_ids: set[str]) -> bool:
+    """Return whether an argument refers to one of these tasks. Airflow serializes most references as text."""
+    arguments = (str(node.arguments.get(name)) for name in node.arguments.get("template_fields") or ())
+    references = " ".join(argument for argument in arguments if "xcom" in argument.lower())
+    return not task_ids.isdisjoint({*node.producers, *re.findall(r"[\w.-]+", references)})
 
 
 def _get_rerun_scope(source: Node, rerun: Instance) -> tuple[int, int | None]:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from airflow_handoff._schema.keys import Event
-from airflow_handoff.hitl.guards import earlier_formats
+from airflow_handoff.hitl.guards import earlier_formats, trigger_rules
 from airflow_handoff.hitl.guards.graph import Graph, Node, find_tasks_mapped_over, withholds_result
 from airflow_handoff.hitl.guards.routing import ItemMatches, Routing
 from airflow_handoff.hitl.guards.task_records import TaskRecords
@@ -20,7 +21,18 @@ MARKED = "marked"
 UNRECORDED = "unrecorded"
 #: A request that the Dag skipped before it opened.
 NOT_ASKED = "not asked"
-FINISHED_STATES = ("success", "skipped", "failed", "upstream_failed", MARKED, UNRECORDED, NOT_ASKED)
+#: A request that was skipped because a newer run was approved.
+SUPERSEDED = "superseded"
+FINISHED_STATES = (
+    "success",
+    "skipped",
+    "failed",
+    "upstream_failed",
+    MARKED,
+    UNRECORDED,
+    NOT_ASKED,
+    SUPERSEDED,
+)
 
 
 class InstanceDecision(NamedTuple):
@@ -48,6 +60,16 @@ class Evidence(NamedTuple):
     decisions: Mapping[int, InstanceDecision]
     items: ItemMatches = ItemMatches()
 
+    @property
+    def is_superseded(self) -> bool:
+        """Whether a newer run has superseded any instance."""
+        return any(decision.state == SUPERSEDED for decision in self.decisions.values())
+
+
+def has_same_indexes(node: Node, decider: Node, items: ItemMatches) -> bool:
+    """Return whether each map index of a task refers to the same item as in a deciding task."""
+    return (node is decider and node.is_mapped) or node.has_same_groups(decider) or node.task_id in items.same
+
 
 def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceDecision:
     """Interpret the records of an instance. Marking it as failed does not undo its decision."""
@@ -60,12 +82,14 @@ def derive_decision(graph: Graph, node: Node, records: TaskRecords) -> InstanceD
         if can_exclude:
             return InstanceDecision(state, infer_rejection_routing(graph, node))
         return InstanceDecision(state)
+    outcomes = [outcome for outcome in records.outcomes if isinstance(outcome, Mapping)]
+    if state == "skipped" and any(outcome.get("outcome") == SUPERSEDED for outcome in outcomes):
+        return InstanceDecision(SUPERSEDED, _build_superseded_routing(graph, node))
     if stored_routing is not None:
         absent = earlier_formats.derive_absent_tasks(graph, node, records)
         return InstanceDecision(state, Routing.parse({"absent": absent, **stored_routing}))
     if records.outcomes:
         # A rejection with a code fails the task, which is then successful only if an Op has overridden it.
-        outcomes = [outcome for outcome in records.outcomes if isinstance(outcome, Mapping)]
         is_rejected = any(
             outcome.get("outcome") == "rejected" and not outcome.get("code") for outcome in outcomes
         )
@@ -115,4 +139,43 @@ def infer_rejection_routing(graph: Graph, approval: Node, rules: TaskRules | Non
         all_levels=rules.ignore_downstream_trigger_rules and not is_branch,
         reject_policy=rules.reject_policy or "any",
         absent=find_tasks_mapped_over(graph, approval, without_result),
+    )
+
+
+@functools.lru_cache(maxsize=4096)
+def find_tasks_stopped_by_rejection(graph: Graph, approval_id: str) -> frozenset[str]:
+    """Return the tasks that do not run after a rejection, although their trigger rules accept skips."""
+    approval = graph.nodes[approval_id]
+    on_reject = approval.get_policy_field("on_reject")
+    if on_reject == CONTINUE:
+        return frozenset()
+    rejection = InstanceDecision("success", infer_rejection_routing(graph, approval))
+    downstream = [graph.nodes[name] for name in graph.find_relatives(approval_id, upstream=False)]
+    if on_reject == "fail" or approval.arguments.get("fail_on_reject"):
+        failure = {approval_id: trigger_rules.FAILED}
+        stopped_ids = trigger_rules.find_stopped_tasks(graph, failure, others=trigger_rules.SUCCESS)
+    else:
+        excluded_ids = [node.task_id for node in downstream if rejection.excludes(graph, approval, node)]
+        stopped_ids = trigger_rules.find_stopped_tasks(
+            graph, dict.fromkeys(excluded_ids, trigger_rules.SKIPPED)
+        )
+    if approval.is_mapped:  # Tasks further downstream also get the other items.
+        stopped_ids &= approval.children | {
+            node.task_id for node in downstream if node.has_same_groups(approval)
+        }
+    return frozenset(
+        node.task_id
+        for node in downstream
+        if node.task_id in stopped_ids
+        and node.trigger_rule in trigger_rules.ACCEPT_SKIPS
+        and node.kind != "summary"
+    )
+
+
+def _build_superseded_routing(graph: Graph, approval: Node) -> Routing:
+    """Exclude the tasks that would take the skipped request for one that a branch went around."""
+    return Routing(
+        skipped=find_tasks_stopped_by_rejection(graph, approval.task_id),
+        reject_policy=infer_rejection_routing(graph, approval).reject_policy,
+        absent=find_tasks_mapped_over(graph, approval, {approval.task_id}),
     )

@@ -6,6 +6,7 @@ import re
 import unicodedata
 
 from airflow_handoff._schema import keys
+from airflow_handoff.hitl.guards.branches import find_branches
 from airflow_handoff.hitl.guards.graph import Graph, Node
 
 _NAME = re.compile(r"[\w.-]+")
@@ -19,6 +20,8 @@ def is_xcom_protected(graph: Graph, task_id: str, key: str) -> bool:
     if node.kind:
         return True
     key = _normalize_key(key)
+    if key in ("", keys.XCom.SKIPPED) and task_id in find_branches(graph):
+        return True
     if any(_takes_rules_from(request, task_id, key) for request in graph.nodes.values() if request.kind):
         return True
     downstream = [graph.nodes[name] for name in graph.find_relatives(task_id, upstream=False)]

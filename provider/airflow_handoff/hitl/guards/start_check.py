@@ -14,20 +14,23 @@ from airflow_handoff.hitl.guards.evidence import (
     FINISHED_STATES,
     MARKED,
     NOT_ASKED,
+    SUPERSEDED,
     UNRECORDED,
     Evidence,
     InstanceDecision,
+    has_same_indexes,
 )
 from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.joins import Choices, Join, JoinCheck, find_join
 from airflow_handoff.hitl.guards.routing import NEED_ONE_SUCCESS, ItemMatches, count_votes_needed
+from airflow_handoff.hitl.guards.trigger_rules import ACCEPT_SKIPS, START_EARLY
 
-#: With these trigger rules, a task may have run before a parent decided.
-_EARLY_TRIGGER_RULES = ("always", "one_success", "one_done", "one_failed")
 _REASON_BY_STATE = {
     "failed": "has not succeeded",
     "upstream_failed": "has not succeeded",
     "skipped": "was skipped",
     NOT_ASKED: "was skipped",
+    SUPERSEDED: "was superseded by a newer run",
     MARKED: "was marked as successful and has not run",
     UNRECORDED: "has no record of its decision",
 }
@@ -60,9 +63,12 @@ class StartCheck:
         self.task = graph.nodes[task_id]
         #: The parents that each task on the way needs.
         self._needs: dict[str, _NeededParents] = {}
+        self._joins: dict[str, Join] = {}
         relevant_ids = {task_id}
         for node in reversed(graph.nodes.values()):
             if node.task_id in relevant_ids and graph.upstream_deciders[node.task_id]:
+                if join := find_join(graph, node):
+                    self._joins[node.task_id] = join
                 needs = self._find_needed_parents(node)
                 self._needs[node.task_id] = needs
                 relevant_ids |= {parent.task_id for parent in (*needs.required, *needs.alternatives)}
@@ -70,45 +76,64 @@ class StartCheck:
         self.nodes = [node for node in graph.nodes.values() if node.task_id in self._needs]
         #: The tasks for which :meth:`evaluate` needs evidence.
         self.deciders = [graph.nodes[name] for name in sorted(graph.upstream_deciders[task_id])]
+        branch_ids = {branch.node.task_id for join in self._joins.values() for branch in join.branches}
+        #: The plain branches whose choices it needs.
+        self.branches = [graph.nodes[name] for name in sorted(branch_ids)]
+
+    def needs_only_own_choice(self, branch: Node) -> bool:
+        """Return whether a branch has the same map indexes as all tasks to evaluate."""
+        return all(node.has_same_groups(branch) for node in self.nodes)
 
     def needs_only_own_index(self, decider: Node, items: ItemMatches) -> bool:
         """Return whether every task from *decider* to the starting one has the same map indexes."""
         downstream_nodes = (
             node for node in self.nodes if decider.task_id in self.graph.upstream_deciders[node.task_id]
         )
-        return all(_has_same_indexes(node, decider, items) for node in downstream_nodes)
+        return all(has_same_indexes(node, decider, items) for node in downstream_nodes)
 
-    def evaluate(self, evidence: Mapping[str, Evidence], map_index: int) -> Denial | None:
-        """Return why the task must not start, given the evidence for each of :attr:`deciders`."""
+    def evaluate(
+        self, evidence: Mapping[str, Evidence], map_index: int, choices: Choices | None = None
+    ) -> Denial | None:
+        """Return why the task must not start, given the records of :attr:`deciders` and :attr:`branches`."""
+        join_check = JoinCheck(self.graph, evidence, choices or {})
         denials_by_task: dict[str, Denials] = {}
         for node in self.nodes:
-            denials_by_task[node.task_id] = self._evaluate_node(node, denials_by_task, evidence)
+            denials_by_task[node.task_id] = self._evaluate_node(node, denials_by_task, evidence, join_check)
         return _get_denial(denials_by_task.get(self.task.task_id, {None: None}), map_index)
 
     def _evaluate_node(
-        self, node: Node, denials_by_task: Mapping[str, Denials], evidence: Mapping[str, Evidence]
+        self,
+        node: Node,
+        denials_by_task: Mapping[str, Denials],
+        evidence: Mapping[str, Evidence],
+        join_check: JoinCheck,
     ) -> Denials:
         """Return the denials of one task, given those of its upstream tasks."""
-        may_have_run = node is not self.task and node.trigger_rule in _EARLY_TRIGGER_RULES
+        may_have_run = node is not self.task and node.trigger_rule in START_EARLY
         exclusions = []
         if not may_have_run:
             exclusions = [
                 self._find_exclusions(decider, node, evidence)
-                for decider in self._list_relevant_deciders(node)
+                for decider in (*self._list_relevant_deciders(node), *self._list_superseded(node, evidence))
             ]
         needs = self._needs[node.task_id]
         required = [
             self._find_parent_denials(parent, node, denials_by_task, evidence) for parent in needs.required
         ]
-        alternatives = [
-            self._find_parent_denials(parent, node, denials_by_task, evidence)
+        alternatives = {
+            parent.task_id: self._find_parent_denials(parent, node, denials_by_task, evidence)
             for parent in needs.alternatives
-        ]
+        }
+        join = self._joins.get(node.task_id)
+        items = join_check.list_items(join) if join else ()
         node_denials: Denials = {}
-        for index in {None}.union(*exclusions, *required, *alternatives):
+        for index in {None}.union(*exclusions, *required, *alternatives.values(), items):
             denial = _find_first_denial(_get_denial(denials, index) for denials in (*exclusions, *required))
-            if denial is None:
-                denial = _deny_if_all_denied([_get_denial(denials, index) for denials in alternatives])
+            by_parent = {name: _get_denial(denials, index) for name, denials in alternatives.items()}
+            if denial is None and join:
+                denial = _deny_join(join, join_check.find_counting_parents(join, index), by_parent)
+            elif denial is None:
+                denial = _deny_if_all_denied(list(by_parent.values()))
             node_denials[index] = denial
         return node_denials
 
@@ -122,7 +147,7 @@ class StartCheck:
         setups = [] if node.trigger_rule == "always" else self.graph.find_indirect_setups(node)
         if node.trigger_rule == "all_success":
             return _NeededParents(required=parents + setups, alternatives=[])
-        if node.trigger_rule not in NEED_ONE_SUCCESS:
+        if node.trigger_rule not in NEED_ONE_SUCCESS and node.task_id not in self._joins:
             return _NeededParents(required=setups, alternatives=[])
         per_item_parent_ids = {
             parent.task_id
@@ -139,6 +164,16 @@ class StartCheck:
         """Return the deciders that may exclude *node*: all for the starting task, and else its parents."""
         return [decider for decider in self.deciders if node is self.task or decider.task_id in node.parents]
 
+    def _list_superseded(self, node: Node, evidence: Mapping[str, Evidence]) -> list[Node]:
+        """Return the superseded requests upstream of *node*, which can exclude it without being parents."""
+        if node.trigger_rule not in ACCEPT_SKIPS:
+            return []
+        return [
+            self.graph.nodes[name]
+            for name in sorted(self.graph.upstream_deciders[node.task_id])
+            if evidence[name].is_superseded
+        ]
+
     def _find_exclusions(self, decider: Node, node: Node, evidence: Mapping[str, Evidence]) -> Denials:
         """Return the instances of *node* that the decisions of *decider* exclude."""
         decider_evidence = evidence[decider.task_id]
@@ -149,7 +184,9 @@ class StartCheck:
         }
         name = decider.task_id
         denial = Denial("skipped", name, f"the decision in {name} excludes {node.task_id}")
-        if _has_same_indexes(node, decider, decider_evidence.items):
+        if policies and all(decider_evidence.decisions[index].state == SUPERSEDED for index in policies):
+            denial = Denial("skipped", name, f"{name} {_REASON_BY_STATE[SUPERSEDED]}")
+        if has_same_indexes(node, decider, decider_evidence.items):
             return {
                 index: denial if index in policies else None for index in (None, *decider_evidence.decisions)
             }
@@ -204,7 +241,7 @@ class StartCheck:
             index: _deny_unless_successful(name, decision) for index, decision in decisions.items()
         }
         exclusion = self._find_exclusions(decider, node, evidence)
-        if node.trigger_rule in _EARLY_TRIGGER_RULES:
+        if node.trigger_rule in START_EARLY:
             for index, decision in decisions.items():
                 if _get_denial(exclusion, index) and decision.excludes(self.graph, decider, node):
                     denials[index] = _get_denial(exclusion, index)
@@ -232,7 +269,7 @@ class StartCheck:
             return True
         for decider in self.deciders:
             items = evidence[decider.task_id].items
-            if _has_same_indexes(node, decider, items) and _has_same_indexes(other, decider, items):
+            if has_same_indexes(node, decider, items) and has_same_indexes(other, decider, items):
                 return True
         return False
 
@@ -244,10 +281,6 @@ class StartCheck:
             return node.task_id not in evidence[parent.task_id].items.results
         related = (node.task_id in decider_evidence.items.related for decider_evidence in evidence.values())
         return parent.task_id not in node.producers and any(related)
-
-
-def _has_same_indexes(node: Node, decider: Node, items: ItemMatches) -> bool:
-    return (node is decider and node.is_mapped) or node.has_same_groups(decider) or node.task_id in items.same
 
 
 def _get_denial(denials: Denials, index: int | None) -> Denial | None:
@@ -265,10 +298,22 @@ def _deny_if_all_denied(denials: list[Denial | None]) -> Denial | None:
     return min(filter(None, denials), default=None)  # "failed" sorts before "skipped".
 
 
+def _deny_join(
+    join: Join, counting_ids: frozenset[str] | None, denials_by_parent: Mapping[str, Denial | None]
+) -> Denial | None:
+    """Return ``None`` if a join needs no parent, or if one of those that count is allowed."""
+    if counting_ids is None:
+        return None
+    denials = [denial for name, denial in denials_by_parent.items() if name in counting_ids]
+    if not denials:
+        return Denial("skipped", min(join.approvals), f"no branch chose a path to {join.node.task_id}")
+    return _deny_if_all_denied(denials)
+
+
 def _deny_unless_successful(name: str, decision: InstanceDecision) -> Denial | None:
     if decision.state == "success":
         return None
     reason = _REASON_BY_STATE.get(decision.state or "", "is still pending")
-    if decision.state in ("skipped", NOT_ASKED):
+    if decision.state in ("skipped", NOT_ASKED, SUPERSEDED):
         return Denial("skipped", name, f"{name} {reason}")
     return Denial("failed", name, f"{name} {reason}")

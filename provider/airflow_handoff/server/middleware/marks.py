@@ -21,7 +21,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from airflow_handoff._airflow import apiserver
 from airflow_handoff._schema import entries
 from airflow_handoff._store import audit_log, dags, records, task_changes
-from airflow_handoff.hitl.guards import clearing
+from airflow_handoff.hitl.guards import branches, clearing
 from airflow_handoff.hitl.guards.graph import Graph
 from airflow_handoff.server.exchanges import BufferedResponse, buffer_response, replay_body
 from airflow_handoff.server.known_dags import KNOWN_DAGS
@@ -126,20 +126,26 @@ class _Guard(GuardedCall):
         )
 
     def build_mark_entry(self, ti: Any) -> Any:
-        """Return the audit log entry for marking a deciding task, or ``None`` for any other task."""
+        """Return the audit log entry for marking a deciding task or a branch before one, or ``None``."""
         if self.scope["method"] != "PATCH":
             return None
+        graph = self.read_run_graph(ti.dag_id, ti.run_id, ti.dag_version_id)
+        if graph and ti.task_id in branches.find_branches(graph):
+            return self._build_entry(ti, entries.BranchMarked(state=ti.state))
         if ti.state == "skipped":
-            record = records.read_attempt(str(ti.id)) if self._get_task_kind(ti) else None
-            if record is None:
-                return None
-            username = str(self.user.get_name()) if self.user else ""
-            return audit_log.build_entry(entries.MarkedSkipped(), record, username)
+            return self._build_entry(ti, entries.MarkedSkipped()) if self._get_task_kind(ti) else None
         if not approval_keys.is_handoff_task(ti):
             return None
         from airflow_handoff.server.services.audit import recording
 
         return recording.build_mark_entry(str(ti.id), self.user)
+
+    def _build_entry(self, ti: Any, details: entries.Details) -> Any:
+        record = records.read_attempt(str(ti.id))
+        if record is None:
+            return None
+        username = str(self.user.get_name()) if self.user else ""
+        return audit_log.build_entry(details, record, username)
 
     def find_run_denial(self, dag_id: str, run_id: str) -> str | None:
         """Return why the user may not mark a run. Airflow itself reports a missing permission."""

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from airflow_handoff._store import records, starts
 from airflow_handoff._store.records import RequestRecord
-from airflow_handoff.hitl.guards import earlier_formats, evidence
+from airflow_handoff.hitl.guards import branches, earlier_formats, evidence
 from airflow_handoff.hitl.guards.evidence import Evidence
 from airflow_handoff.hitl.guards.graph import Graph, Node
+from airflow_handoff.hitl.guards.joins import Choices
 from airflow_handoff.hitl.guards.routing import ItemMatches
 from airflow_handoff.hitl.guards.start_check import StartCheck
 from airflow_handoff.hitl.guards.task_records import TaskRecords
@@ -29,7 +30,8 @@ def enforce_approvals(ti_id: str) -> tuple[str, str] | None:
     if (record := records.read_attempt(ti_id)) is None:
         raise LookupError(f"Task instance {ti_id} no longer exists.")
     check = _get_start_check(graph, task_id)
-    if (denial := check.evaluate(_read_evidence(check, record), record.map_index)) is None:
+    denial = check.evaluate(_read_evidence(check, record), record.map_index, _read_choices(check, record))
+    if denial is None:
         return None
     reason = f"Handoff did not start this task, because {denial.reason}."
     if denial.state == "failed":
@@ -48,7 +50,8 @@ def _read_evidence(check: StartCheck, record: RequestRecord) -> dict[str, Eviden
         if check.needs_only_own_index(decider, items.get(decider.task_id, ItemMatches()))
     ]
     records_by_task = _read_records(
-        _select_instances(graph, record, [decider.task_id for decider in check.deciders], own_index_tasks)
+        _select_instances(graph, record, [decider.task_id for decider in check.deciders], own_index_tasks),
+        _may_be_marked,
     )
     legacy_items = {
         decider.task_id: earlier_formats.derive_item_matches(
@@ -68,12 +71,35 @@ def _read_evidence(check: StartCheck, record: RequestRecord) -> dict[str, Eviden
     return evidence_by_task
 
 
+def _read_choices(check: StartCheck, record: RequestRecord) -> Choices:
+    if not check.branches:
+        return {}
+    graph = check.graph
+    own_index_tasks = [branch.task_id for branch in check.branches if check.needs_only_own_choice(branch)]
+    instances = _select_instances(
+        graph, record, [branch.task_id for branch in check.branches], own_index_tasks
+    )
+    return {
+        task_id: {
+            index: branches.derive_choice(graph, graph.nodes[task_id], instance_records)
+            for index, instance_records in records_by_index.items()
+        }
+        for task_id, records_by_index in _read_records(instances, _may_be_marked_branch).items()
+    }
+
+
+def _may_be_marked_branch(instance: TaskRecords) -> bool:
+    return instance.state == "skipped" or (instance.state == "success" and instance.routing is None)
+
+
 def _may_be_marked(instance: TaskRecords) -> bool:
     """Return whether a user may have set the state of an instance."""
     return instance.state == "skipped" or (instance.state in ("success", "failed") and not instance.outcomes)
 
 
-def _read_records(instances: starts.InstanceReader) -> dict[str, dict[int, TaskRecords]]:
+def _read_records(
+    instances: starts.InstanceReader, may_be_marked: Callable[[TaskRecords], bool]
+) -> dict[str, dict[int, TaskRecords]]:
     """Read the records of each instance, by task and map index."""
     records_by_instance = {
         (task_id, index): TaskRecords(**fields) for task_id, index, fields in instances.read_attempts()
@@ -82,7 +108,7 @@ def _read_records(instances: starts.InstanceReader) -> dict[str, dict[int, TaskR
         if (task_id, index) in records_by_instance:
             records_by_instance[task_id, index].xcoms[key] = value
     # The audit log is large, and adds nothing to the outcome XCom unless a user has marked the instance.
-    if any(map(_may_be_marked, records_by_instance.values())):
+    if any(map(may_be_marked, records_by_instance.values())):
         for task_id, index, event, details in instances.read_closing_entries():
             if (task_id, index) in records_by_instance:
                 records_by_instance[task_id, index].entries[event] = details
