@@ -14,6 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
+from airflow_handoff._airflow import dagfiles
 from airflow_handoff.compat.versions import HAS_AWAITING_INPUT
 from airflow_handoff.exceptions import HandoffError
 
@@ -34,6 +35,7 @@ def use_private_database(folder: Path) -> None:
     """
     from airflow import settings
 
+    dagfiles.remember_dags_folders()
     dags_folder = folder / "dags"
     dags_folder.mkdir(parents=True)
     bundle_classpath = "airflow.dag_processing.bundles.local.LocalDagBundle"
@@ -98,20 +100,15 @@ def load_dags(path: Path) -> dict[str, DAG]:
 
     :raises DagFileUnreadable: If the import fails or defines no Dag.
     """
-    try:
-        from airflow.dag_processing.dagbag import DagBag
-    except ImportError:  # Airflow 3.1
-        from airflow.models.dagbag import DagBag  # type: ignore[no-redef]
     if not path.is_file():
         raise DagFileUnreadable(f"{path} is not a file. Pass the path of a Dag file.")
-    bag = DagBag(dag_folder=path, collect_dags=False)
-    bag.process_file(str(path.resolve()), only_if_updated=False, safe_mode=False)  # type: ignore[no-untyped-call]
-    for reason in bag.import_errors.values():
-        raise DagFileUnreadable(f"{path} cannot be imported: {str(reason).strip().splitlines()[-1]}")
-    dags: Any = bag.dags
+    dags, failures = dagfiles.import_dags([path])
+    for failure in failures:
+        line = f"line {failure.line}: " if failure.line else ""
+        raise DagFileUnreadable(f"{path} cannot be imported: {line}{failure.cause}")
     if not dags:
         raise DagFileUnreadable(f"{path} defines no Dag.")
-    return dict(dags)
+    return {dag.dag_id: dag for dag in dags}
 
 
 def write_dag(dag: DAG) -> None:

@@ -1,0 +1,134 @@
+"""Import Dag files as the Dag processor does, with cluster policies but without a database."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import inspect
+import os
+import pkgutil
+import re
+import sys
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from airflow.sdk import DAG
+
+_FRAME = re.compile(r'^  File "(?P<file>.+)", line (?P<line>\d+).*\n(?:    .*\n)*', re.MULTILINE)
+#: By default, Airflow keeps only two frames, which may both be in a library.
+_TRACEBACK_SETTINGS = {
+    "AIRFLOW__CORE__DAGBAG_IMPORT_ERROR_TRACEBACKS": "True",
+    "AIRFLOW__CORE__DAGBAG_IMPORT_ERROR_TRACEBACK_DEPTH": "100",
+}
+_configured_folders: set[Path] = set()
+#: The entries that this module has added to ``sys.path``.
+_added_paths: list[str] = []
+
+
+class ImportFailure(NamedTuple):
+    """Why a Dag file cannot be imported. An error from a check of the complete Dag has no *line*."""
+
+    file: Path
+    line: int | None
+    cause: str
+
+
+def remember_dags_folders() -> None:
+    """Note the Dags folder and the local Dag bundles of the configuration, which a test later replaces."""
+    from airflow.configuration import conf
+
+    bundles: Any = conf.getjson("dag_processor", "dag_bundle_config_list", fallback=None) or []
+    folders = [conf.get("core", "dags_folder"), *(bundle.get("kwargs", {}).get("path") for bundle in bundles)]
+    _configured_folders.update(Path(folder).expanduser().resolve() for folder in folders if folder)
+
+
+def import_dags(paths: Iterable[Path]) -> tuple[list[DAG], list[ImportFailure]]:
+    """Import files, and the files of folders that ``.airflowignore`` and Airflow's safe mode leave."""
+    try:
+        from airflow.dag_processing.dagbag import DagBag
+    except ImportError:  # Airflow 3.1
+        from airflow.models.dagbag import DagBag  # type: ignore[no-redef]
+    has_examples = "include_examples" in inspect.signature(DagBag.collect_dags).parameters
+    remember_dags_folders()
+    bags: dict[Path, Any] = {}
+    with _keep_tracebacks():
+        for path in map(Path.resolve, paths):
+            folders = _list_import_folders(path)
+            _add_to_import_path(folders)
+            if folders[0] not in bags:
+                bags[folders[0]] = DagBag(dag_folder=folders[0], collect_dags=False)
+            bag = bags[folders[0]]
+            if path.is_dir():
+                bag.collect_dags(path, **{"include_examples": False} if has_examples else {})
+            else:
+                bag.process_file(str(path), safe_mode=False)
+    dags = {(dag.fileloc, dag.dag_id): dag for bag in bags.values() for dag in bag.dags.values()}
+    failures = [
+        _parse_import_error(folder, folder / name, str(error))
+        for folder, bag in bags.items()
+        for name, error in sorted(bag.import_errors.items())
+    ]
+    return [dags[key] for key in sorted(dags)], failures
+
+
+def _list_import_folders(path: Path) -> list[Path]:
+    """Return the Dags folder that contains a path or, if none is configured, the likely ones."""
+    own_folder = path if path.is_dir() else path.parent
+    ancestors = [own_folder, *own_folder.parents]
+    if configured := [folder for folder in ancestors if folder in _configured_folders]:
+        return configured[:1]
+    conventional = [folder for folder in ancestors if folder.name == "dags"]
+    return list(dict.fromkeys([*conventional[:1], own_folder]))
+
+
+def _add_to_import_path(folders: list[Path]) -> None:
+    """Append to ``sys.path``, as Airflow does. The entries stay, because tasks can import modules too."""
+    paths = [path for path in map(str, folders) if path in _added_paths or path not in sys.path]
+    importlib.invalidate_caches()
+    if paths == _added_paths[: len(paths)]:
+        return
+    earlier_paths = [path for path in _added_paths if path not in paths]
+    for module in pkgutil.iter_modules(paths):
+        _forget_module(module.name, earlier_paths)
+    _added_paths[:] = [*paths, *earlier_paths]
+    sys.path[:] = [*(path for path in sys.path if path not in _added_paths), *_added_paths]
+
+
+def _forget_module(name: str, folders: list[str]) -> None:
+    """Unload a module if it came from another Dags folder, because it would hide this folder's."""
+    file = Path(getattr(sys.modules.get(name), "__file__", None) or "")
+    folder = file.parent.parent if file.stem == "__init__" else file.parent
+    if str(folder) in folders:
+        for loaded_name in [loaded for loaded in sys.modules if loaded.partition(".")[0] == name]:
+            del sys.modules[loaded_name]
+
+
+@contextlib.contextmanager
+def _keep_tracebacks() -> Iterator[None]:
+    previous = {name: os.environ[name] for name in _TRACEBACK_SETTINGS if name in os.environ}
+    os.environ.update(_TRACEBACK_SETTINGS)
+    try:
+        yield
+    finally:
+        for name in _TRACEBACK_SETTINGS:
+            os.environ.pop(name, None)
+        os.environ.update(previous)
+
+
+def _parse_import_error(dags_folder: Path, file: Path, text: str) -> ImportFailure:
+    """Reduce a traceback, which Airflow keeps only as text, to the whole exception and its origin."""
+    frames = list(_FRAME.finditer(text))
+    if not frames:
+        return ImportFailure(file, None, text.strip())
+    cause = text[frames[-1].end() :].strip()
+    own_frames = [
+        frame
+        for frame in frames
+        if Path(frame["file"]).is_relative_to(dags_folder) and "site-packages" not in frame["file"]
+    ]
+    if own_frames and Path(own_frames[-1]["file"]) != file:
+        cause += f"\nRaised in {own_frames[-1]['file']}:{own_frames[-1]['line']}"
+    lines = [int(frame["line"]) for frame in frames if Path(frame["file"]) == file]
+    return ImportFailure(file, lines[-1] if lines else None, cause)
