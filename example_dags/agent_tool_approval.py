@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from airflow.sdk import dag, task
+from airflow.sdk import dag
 from pydantic import BaseModel, Field
 
-from airflow_handoff.decorators import ask, once
+from airflow_handoff.decorators import ask, once, task
 
 
 class Refund(BaseModel):

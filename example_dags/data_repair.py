@@ -8,9 +8,9 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Any
 
-from airflow.sdk import dag, task
+from airflow.sdk import dag
 
-from airflow_handoff.decorators import Question
+from airflow_handoff.decorators import Question, task
 
 Rows = list[dict[str, Any]]
 QUERY = "select meter, day, kwh, source\nfrom readings\nwhere day >= date '2027-01-01'\n"

@@ -10,9 +10,9 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Any
 
-from airflow.sdk import Param, dag, task
+from airflow.sdk import Param, dag
 
-from airflow_handoff.decorators import Question
+from airflow_handoff.decorators import Question, task
 from airflow_handoff.operators.runtime import ExternalRuntimeOperator
 
 ITEMS: list[dict[str, Any]] = [

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from airflow.sdk import dag, task
+from airflow.sdk import dag
 from pydantic import BaseModel, Field
 
-from airflow_handoff.decorators import Question, ask
+from airflow_handoff.decorators import Question, ask, task
 
 
 # [START expenses_taskflow]

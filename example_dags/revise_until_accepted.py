@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from airflow.sdk import dag, task, task_group
+from airflow.sdk import dag, task_group
 
-from airflow_handoff.decorators import Question
+from airflow_handoff.decorators import Question, task
 
 
 # [START revise_until_accepted]

@@ -10,11 +10,11 @@ from __future__ import annotations
 from contextlib import AbstractContextManager
 from typing import Any
 
-from airflow.sdk import BaseHook, dag, task
+from airflow.sdk import BaseHook, dag
 from sqlalchemy import create_engine, text
 from sqlalchemy.engine import URL
 
-from airflow_handoff.decorators import Question
+from airflow_handoff.decorators import Question, task
 
 Rows = list[dict[str, Any]]
 #: Stands in for your own job. Some prices were loaded in cents, and some products have none.

@@ -145,6 +145,18 @@ def render_table_release_rows(results: Any) -> Iterator[str]:
     yield render_row(f"{name}: memory", "3.4", "MB", limit["memory"])
 
 
+def render_check_rows(results: Any) -> Iterator[str]:
+    """Yield the rows for ``handoff check``."""
+    names = {
+        "files": "100 Dag files",
+        "parallel": "1,000 tasks with 100 parallel approvals",
+        "sequence": "1,000 tasks with 100 approvals in sequence",
+    }
+    for key, name in names.items():
+        peer = ("DagBag", results[key]["dagbag"])
+        yield render_row(f"Checking {name}: CPU time", "3.4", "s", results[key]["check"], peer, "<= 1.5")
+
+
 def render_export_rows(results: Any) -> Iterator[str]:
     """Yield the rows for the XLSX export and the history search."""
     airflow = results["airflow"]
@@ -287,6 +299,7 @@ def render_table() -> str:
         "tables": render_tables_rows,
         "table_page": render_table_page_rows,
         "table_release": render_table_release_rows,
+        "check": render_check_rows,
         "export": render_export_rows,
         "scale": render_scale_rows,
         "language": render_language_rows,

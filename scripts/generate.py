@@ -13,6 +13,7 @@ import runpy
 import sys
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
+from inspect import signature
 from pathlib import Path
 from typing import Any
 
@@ -562,6 +563,18 @@ def render_patches_table(reach: str) -> str:
     return "\n".join(lines) + "\n"
 
 
+def render_findings() -> str:
+    """Return a section for each finding of ``handoff check``."""
+    from airflow_handoff.operators.lint.table import CHECKS
+
+    sections = []
+    for check in sorted(CHECKS, key=lambda check: check.name):
+        description = str((check.check_request or check.check_dag).__doc__).replace("``", "`")
+        logged = " The task's log reports it too." if check.check_request else ""
+        sections.append(f"## {check.name}\n\n{description}{logged}\n\n**Remedy:** {check.remedy}\n")
+    return "\n".join(sections)
+
+
 def render_intake_table() -> str:
     """Return what happens to an answer in each phase of its task."""
     labels = {
@@ -688,7 +701,13 @@ def render_operators_table() -> str:
     rows = ["| Argument | Description | Only for |", "|---|---|---|"]
     for cls in (hitl.HITLOperator, hitl.ApprovalOperator, hitl.HITLBranchOperator):
         only = "" if cls is hitl.HITLOperator else f"`{cls.__name__}`"
-        rows += [f"| `{name}` | {text} | {only} |" for name, text in iter_documented_arguments(cls)]
+        # For editors, a subclass also documents the most common inherited arguments.
+        own_names = signature(cls.__init__).parameters
+        rows += [
+            f"| `{name}` | {text} | {only} |"
+            for name, text in iter_documented_arguments(cls)
+            if name in own_names
+        ]
     return "\n".join(rows) + "\n"
 
 
@@ -780,6 +799,7 @@ def render_outputs() -> dict[Path, str]:
                 column for name, column in export.CHANGE_COLUMNS.items() if name not in export.COLUMNS
             ),
         },
+        "reference/findings.md": {"findings": render_findings()},
         "reference/answers.md": {"intake": render_intake_table()},
         "reference/operators.md": {"operators": render_operators_table()},
         "language-sdks/compatibility-matrix.md": {

@@ -36,6 +36,7 @@ COMMANDS: Mapping[str, tuple[str, str, str]] = {
         "slack_relay",
         "Forward Slack approvals over Socket Mode.",
     ),
+    "check": ("airflow_handoff.testing.check", "check", "Explain a Dag's approvals, and find mistakes."),
     "test": ("airflow_handoff.testing.cli", "test", "Run a Dag locally and answer its requests."),
     "to-standard": (
         "airflow_handoff.server.services.removal",
@@ -60,7 +61,7 @@ ALIASES: Mapping[str, str] = {"hand-over": "reassign"}
 #: Help sections, keyed by their first command.
 HEADINGS: Mapping[str, str] = {
     "login": "Human-in-the-loop requests",
-    "test": "Dags and deployments",
+    "check": "Dags and deployments",
     "bundle": "Non-Python tasks",
 }
 

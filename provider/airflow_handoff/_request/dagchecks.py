@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from airflow.sdk import XComArg
 
 from airflow_handoff._request.arguments import is_literal
-from airflow_handoff._request.expansion import find_unmatched_tasks, find_unprotected_tasks
 from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
 from airflow_handoff.exceptions import InvalidQuestion
 from airflow_handoff.hitl.policy import BRANCH
@@ -32,44 +30,6 @@ def check_keys_are_unique(task: Operator, keys: Iterable[object], keys_by_task: 
                 )
 
 
-def warn_about_rejections(task: Operator, operator_args: Mapping[str, Any]) -> None:
-    """Warn about effects of an approval or a branch that its author may not expect.
-
-    :param operator_args: Its effective arguments.
-    """
-    on_reject = operator_args.get("on_reject")
-    if operator_args.get("fail_on_reject") or on_reject in ("fail", "continue"):
-        return
-    if names := find_unmatched_tasks(task):
-        _warn_in_dag_file(
-            task,
-            f"The items of {', '.join(names)} cannot be matched with those of {task.task_id!r}, so a "
-            "decision against one item skips all of them. Expand over the same lists in the same order of "
-            "arguments, or over the output of @task.approval.",
-        )
-    skips_next_tasks = not on_reject or on_reject == "skip"
-    skips_all_levels = operator_args.get("ignore_downstream_trigger_rules")
-    if skips_next_tasks and not skips_all_levels and (message := build_rejected_items_warning(task)):
-        _warn_in_dag_file(task, message)
-    if task.outlets and _is_approval(task):
-        _warn_in_dag_file(
-            task,
-            f"The approval {task.task_id!r} has outlets, and emits their asset events after a rejection too. "
-            "Move them to a downstream task.",
-        )
-
-
-def warn_about_superseding(task: Operator, supersede: object) -> None:
-    """Warn if a newer run cannot start while this request waits, and so can never supersede it."""
-    dag = task.get_dag()
-    if supersede is True and dag is not None and dag.max_active_runs == 1:
-        _warn_in_dag_file(
-            task,
-            f"{task.task_id!r} has supersede=True, but with max_active_runs=1 no newer run can start "
-            "while it waits. Raise max_active_runs.",
-        )
-
-
 def list_result_readers(task: Operator) -> list[str]:
     """Return the tasks that take the return value of *task* as an argument."""
     return sorted(
@@ -88,28 +48,6 @@ def _list_xcom_inputs(task: Operator) -> list[tuple[Operator, str]]:
     else:
         values = [getattr(task, name, None) for name in task.template_fields]
     return list(XComArg.iter_xcom_references(values))
-
-
-def build_rejected_items_warning(task: Operator) -> str | None:
-    """Return a warning if later steps run for the items that a mapped approval rejects."""
-    if not _is_approval(task) or not (names := find_unprotected_tasks(task)):
-        return None
-    return (
-        f"{', '.join(names)} also runs for the items that {task.task_id!r} rejects. Put the approval and all "
-        "steps in one mapped task group with the default trigger rule, or expand each step over the output "
-        "of the previous one."
-    )
-
-
-def _is_approval(task: Operator) -> bool:
-    return getattr(getattr(task, "operator_class", task), "kind", None) == "approval"
-
-
-def _warn_in_dag_file(task: Operator, message: str) -> None:
-    """Attribute a warning to the Dag's file. These checks run after its code, so no frame refers to it."""
-    dag = task.get_dag()
-    filename = dag.fileloc if dag else __file__
-    warnings.warn_explicit(f"Dag {task.dag_id!r}: {message}", UserWarning, filename, lineno=1)
 
 
 def resolve_branch_targets(task: Operator, names: Iterable[str]) -> dict[str, list[str]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -24,6 +24,7 @@ class RequestArguments:
     :param distinct_from: The IDs of those tasks, each with whether only the same map index counts.
     :param routing: The arguments that say what an answer does to the downstream tasks.
     :param empty_restrictions: The restrictions whose template has no value. No user is asked with one.
+    :param read_result: Returns the result of ``@task.approval``, for ``approve_if``.
     """
 
     task_id: str
@@ -49,6 +50,7 @@ class RequestArguments:
     routing: Mapping[str, Any]
     attachments: Any = None
     empty_restrictions: frozenset[str] = frozenset()
+    read_result: Callable[[], Any] | None = None
 
     @property
     def effective_policy(self) -> UnresolvedPolicy:

@@ -8,7 +8,15 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk.timezone import utcnow
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request import arguments, assignees, exclusions, policy, unanswerable, uploads
+from airflow_handoff._request import (
+    arguments,
+    assignees,
+    conditions,
+    exclusions,
+    policy,
+    unanswerable,
+    uploads,
+)
 from airflow_handoff._request.definition import RequestArguments
 from airflow_handoff.compat import comms
 from airflow_handoff.compat.params import list_inherited_params
@@ -39,7 +47,7 @@ def create_state(request_args: RequestArguments, context: Context, *, is_new_req
         listed_users = assignees.parse_users(users)
         normalize_user = assignees.build_account_normalizer(listed_users)
         users = tuple(dict.fromkeys(map(normalize_user, listed_users)))
-    elif is_new_request and policy.evaluate_approve_if(request_args.policy, context):
+    elif is_new_request and _is_approved_by_rule(request_args, context):
         rules = APPROVED_BY_RULE
         users = ()
     else:
@@ -103,6 +111,13 @@ def _check_restrictions(request_args: RequestArguments) -> None:
         raise InvalidQuestion(
             f'"{name}" rendered as None or is undefined. If no restriction is intended, {remedy}.'
         )
+
+
+def _is_approved_by_rule(request_args: RequestArguments, context: Context) -> bool:
+    unresolved = request_args.effective_policy
+    function = unresolved.callables.get("approve_if")
+    condition = function if callable(function) else unresolved.fields.get("approve_if")
+    return conditions.evaluate_condition(condition, context, request_args.read_result)
 
 
 def _warn_without_start_check(context: Context) -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
-from airflow_handoff._request import arguments, assignees
+from airflow_handoff._request import arguments, assignees, conditions
 from airflow_handoff._request.assignees import Resolver
 from airflow_handoff._request.unanswerable import TooManyExcluded
 from airflow_handoff.exceptions import InvalidQuestion
@@ -35,14 +35,9 @@ from airflow_handoff.hitl.policy import (
 )
 from airflow_handoff.hitl.question import APPROVE, Respondent
 
-if TYPE_CHECKING:
-    from airflow.sdk import Context
-
 #: Fields that contain callables, which Airflow must not render.
 _CALLABLE_FIELDS = tuple(name for name in FIELDS if name.endswith("_notifiers") or name == "revise")
 _EVENT_FIELDS = {"answered_notifiers", "escalated_notifiers", "timeout_notifiers", "cancelled_notifiers"}
-_TRUE_WORDS = ("true", "1", "yes", "on")
-_FALSE_WORDS = ("false", "0", "no", "off", "", "none")
 
 
 class UnresolvedPolicy(msgspec.Struct, frozen=True):
@@ -293,7 +288,7 @@ def _find_argument_errors(
         yield '"approve_if" needs "defaults", which are used as the answer if it is true.'
     rule = fields.get("approve_if")
     if rule is not None and arguments.is_literal(rule):
-        yield from arguments.collect_errors(parse_approve_if, rule)
+        yield from arguments.collect_errors(conditions.parse_condition, rule)
     for flag in ("allow_self_approval", "supersede"):
         if not isinstance(fields.get(flag, False), bool):
             yield f'"{flag}" must be True or False, got {fields[flag]!r}.'
@@ -445,14 +440,6 @@ def resolve_policy(
     return rules
 
 
-def evaluate_approve_if(policy: UnresolvedPolicy, context: Context) -> bool:
-    """Evaluate ``approve_if``."""
-    condition = policy.callables.get("approve_if")
-    if callable(condition):
-        return parse_approve_if(condition(context))
-    return parse_approve_if(policy.fields.get("approve_if"))
-
-
 def parse_integer(value: Any, name: str) -> int:
     """Parse an integer, which may be a rendered template.
 
@@ -464,20 +451,6 @@ def parse_integer(value: Any, name: str) -> int:
         return int(value)
     except (TypeError, ValueError):
         raise InvalidQuestion(f'"{name}" must be a whole number, got {value!r}.') from None
-
-
-def parse_approve_if(value: object) -> bool:
-    """Parse a rendered ``approve_if`` strictly, so that nothing is approved by accident.
-
-    :raises InvalidQuestion: If the value is not a recognized boolean.
-    """
-    if isinstance(value, str):
-        text = value.strip().lower()
-        if text in _TRUE_WORDS or text in _FALSE_WORDS:
-            return text in _TRUE_WORDS
-    elif value is None or isinstance(value, (bool, int, float)):
-        return bool(value)
-    raise InvalidQuestion(f'"approve_if" must be true or false, got {value!r}.')
 
 
 def validate_comment_mode(value: Any) -> Any:

@@ -14,7 +14,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal
 
 from airflow_handoff._airflow import plugin_calls
-from airflow_handoff._request.dagchecks import build_rejected_items_warning, list_skippable_tasks
+from airflow_handoff._request.dagchecks import list_skippable_tasks
+from airflow_handoff._request.dagwarnings import build_warning
 from airflow_handoff._request.expansion import build_index_matcher, build_task_mapping
 from airflow_handoff._request.outcomes import SkipImpossible
 from airflow_handoff._schema import keys
@@ -139,7 +140,8 @@ def exclude_tasks(
         routing = replace(routing, absent=absent_ids)
         comms.push_to_database(context["ti"], keys.XCom.ROUTING, routing.serialize())
         skips_only_direct_tasks = targets and later_tasks and not all_levels
-        if skips_only_direct_tasks and (warning := build_rejected_items_warning(task)):
+        kind = getattr(task, "kind", "")
+        if skips_only_direct_tasks and (warning := build_warning("runs-for-rejected-items", task, kind, {})):
             log.warning("%s", warning)
             note = text.escape_markdown(f"Item {context['ti'].map_index}: {warning}")
             plugin_calls.add_run_note(context["ti"], note)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from airflow.sdk.definitions._internal.abstractoperator import DEFAULT_TASK_EXECUTION_TIMEOUT
 from airflow.sdk.definitions.mappedoperator import MappedOperator, OperatorPartial
 from airflow.sdk.definitions.param import ParamsDict
+from airflow.sdk.definitions.taskgroup import MappedTaskGroup
 
 if TYPE_CHECKING:
     from airflow.sdk import BaseOperator
@@ -25,6 +26,8 @@ __all__ = [
     "can_override_partial",
     "is_being_configured",
     "is_default_execution_timeout",
+    "is_loop",
+    "is_mapped_group",
     "list_expand_inputs",
 ]
 
@@ -93,6 +96,16 @@ def is_being_configured(task: BaseOperator) -> bool:
 def is_default_execution_timeout(timeout: object) -> bool:
     """Return whether a timeout is Airflow's configured default itself, and not merely equal to it."""
     return timeout is DEFAULT_TASK_EXECUTION_TIMEOUT
+
+
+def is_mapped_group(group: object) -> bool:
+    """Return whether a task group is expanded."""
+    return isinstance(group, MappedTaskGroup)
+
+
+def is_loop(group: object) -> bool:
+    """Return whether a task group is a loop, which Airflow has since 3.4."""
+    return type(group).__name__ == "LoopTaskGroup"
 
 
 def list_expand_inputs(node: Any) -> list[Any]:

@@ -49,8 +49,24 @@ def approval(
 ) -> Any:
     """``@task.approval``: pass the function's result downstream once it is approved.
 
-    :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.ApprovalOperator`, plus *form* and
-        *edit* (see :class:`airflow_handoff.operators.taskflow.ApprovalFunctionOperator`).
+    The function runs before the question, so it must only compute the result. A rejection skips the
+    downstream tasks. Call the decorated function to add it to the Dag, as in ``pay(review(invoice))``.
+
+    :param subject: The title. Defaults to the first line of the function's docstring, or else its name.
+    :param assigned_users: The users who may answer. By default, any user with permission may.
+    :param required_approvals: The number of distinct users who must approve, or ``"all"``.
+    :param response_timeout: How long to wait for a decision. ``None`` waits indefinitely.
+    :param approve_if: A condition under which the result is released without asking, such as
+        ``lambda context, result: result["amount"] < 100``.
+    :param edit: ``True``, or the fields and columns of the result that approvers can correct.
+    :param row_key: The column or columns that identify each row. The result is then reviewed as a table.
+    :param allow_exclude: Whether approvers can exclude rows.
+    :param sum_columns: The columns whose sums approvers see.
+    :param sum_by: The column for each of whose values the sums are separate.
+    :param markdown: Whether to render a string result as Markdown.
+    :param not_secret: The fields and columns to show although their names suggest a secret.
+    :param form: Additional form fields, as a mapping or a Pydantic model.
+    :param kwargs: The other arguments of :class:`airflow_handoff.operators.hitl.ApprovalOperator`.
     """
     return create_decorator(ApprovalFunctionOperator, python_callable, kwargs)
 
@@ -70,7 +86,10 @@ def hitl(
 def hitl_entry(
     python_callable: Callable[..., Any] | None = None, **kwargs: Unpack[keywords.ChoiceTaskArguments]
 ) -> Any:
-    """``@task.hitl_entry``: the function computes a form, and the task returns the submitted values.
+    """``@task.hitl_entry``: the function computes a form, and the task returns the answer.
+
+    The answer has the form values in ``params_input``. If *form* is a Pydantic model and the only option is
+    OK, the task returns an instance of the model instead.
 
     :param kwargs: The arguments of :class:`airflow_handoff.operators.hitl.HITLEntryOperator`, plus *form*.
     """

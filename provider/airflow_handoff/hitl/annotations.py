@@ -25,7 +25,7 @@ Users: TypeAlias = "_User | Collection[_User]"
 Notifier: TypeAlias = "Callable[[Context], object]"
 Notifiers: TypeAlias = "Notifier | Sequence[Notifier]"
 UserResolver: TypeAlias = "Callable[[str, str], Users] | Mapping[str, Users] | str"
-Condition: TypeAlias = "Callable[[Context], object] | bool | Text"
+Condition: TypeAlias = "Callable[[Context], object] | Callable[[Context, Any], object] | bool | Text"
 #: Maps file names to their content, or to a path object.
 Attachments: TypeAlias = "Mapping[str, bytes | Text | os.PathLike[str] | ObjectStoragePath] | XComArg"
 #: Takes the context and the comment of the rejection, and returns a ``Question``.

@@ -22,6 +22,7 @@ from airflow.sdk import BaseOperatorLink
 from airflow_handoff._request import (
     arguments,
     dagchecks,
+    dagwarnings,
     skipping,
 )
 from airflow_handoff._request import policy as policies
@@ -63,6 +64,7 @@ from airflow_handoff.operators import (
     overrides,
     record,
     rendering,
+    spelling,
 )
 from airflow_handoff.operators.attributes import PolicyArguments
 from airflow_handoff.operators.effective import get_argument
@@ -191,14 +193,12 @@ class HITLOperator(attributes.BaseHITLOperator):
     def _handoff_rules(self) -> str:
         return record.build_record(self).serialize()
 
-    def __new__(cls, *args: Any, **kwargs: Any) -> Self:
-        """Record the task's own params, because Airflow 3.1 merges in the Dag's before ``__init__``.
-
-        Also register as a virtual subclass of the standard operators, which may have been imported by now.
-        Pyright checks the arguments of a subclass only if this returns ``Self``.
-        """
+    def __new__(cls, *args: Any, **kwargs: Any) -> Self:  # noqa: D102
+        # This has no docstring, because editors would show it instead of the class's. Pyright checks the
+        # arguments of a subclass only if this returns Self. The standard operators may be imported by now.
         standard.register_virtual_subclasses(load=False)
         self: Self = super().__new__(cls)
+        # Airflow 3.1 merges in the Dag's params before __init__.
         task_params = None if kwargs.get("_airflow_from_mapped") else kwargs.get("params")
         object.__setattr__(self, "_given_params", frozenset(task_params or ()))
         return self
@@ -249,7 +249,9 @@ class HITLOperator(attributes.BaseHITLOperator):
         policy_arguments = {
             name: value for name, value in locals().items() if name in FIELDS and value is not None
         }
-        super().__init__(**kwargs)
+        with spelling.suggest_arguments(type(self), kwargs):
+            super().__init__(**kwargs)
+        self._default_arg_names = tuple(kwargs.get("default_args") or ())
         # Until they are rendered, these can also be templates or the results of upstream tasks.
         self.subject = cast("str", subject)
         self.body = cast("str | None", body)
@@ -305,7 +307,8 @@ class HITLOperator(attributes.BaseHITLOperator):
             kwargs["params"] = arguments.mark_templates(kwargs["params"])
         # The policy is incomplete, because expand() and default_args can add to it.
         cls._check_arguments({**kwargs, "policy": UNKNOWN})
-        partial_operator = super().partial(**kwargs)
+        with spelling.suggest_arguments(cls, kwargs):
+            partial_operator = super().partial(**kwargs)
         mapping.keep_default_args(cls, partial_operator.kwargs, kwargs.get("default_args"))
         known_args = mapping.add_prerequisites(cls.kind, kwargs, partial_operator.kwargs)
 
@@ -357,9 +360,7 @@ class HITLOperator(attributes.BaseHITLOperator):
             name: None if isinstance(value, effective.Expanded) else value
             for name, value in effective.read_arguments(task).items()
         }
-        dagchecks.warn_about_superseding(task, operator_args["supersede"])
-        if cls.kind in ("approval", "branch"):
-            dagchecks.warn_about_rejections(task, operator_args)
+        dagwarnings.warn_about_task(task, cls.kind, operator_args)
 
     def _move_execution_timeout(self) -> None:
         timeout = mapping.get_passed_execution_timeout(self)
@@ -420,6 +421,10 @@ class HITLOperator(attributes.BaseHITLOperator):
     def _create_runner(self, context: Context, **extra_kwargs: Any) -> RequestRunner:
         from airflow_handoff._request.runner import RequestRunner  # Not needed for Dag parsing.
 
+        if self._execution.resumed_state is None and comms.is_task_running(context):
+            from airflow_handoff.operators.lint.table import log_findings
+
+            log_findings(self)
         request_args = self._build_request_arguments(context)
         return RequestRunner(request_args, self, context, self._execution.resumed_state, extra_kwargs)
 
@@ -767,6 +772,15 @@ class ApprovalOperator(HITLOperator, standard.SkipMixin):
     The fields of :class:`~airflow_handoff.hitl.policy.ApprovalPolicy` are also accepted as arguments, to
     configure multiple approvers, escalation and timeout behavior.
 
+    It takes the arguments of :class:`HITLOperator`, except ``options`` and ``multiple``. To pass the answer
+    to a task, write ``pay(approve.output)``.
+
+    :param subject: The title of the request. (templated)
+    :param body: Details in Markdown. (templated)
+    :param assigned_users: The users who may answer. By default, any user with permission may. (templated)
+    :param required_approvals: The number of distinct users who must approve, or ``"all"``.
+    :param response_timeout: How long to wait for a decision. ``None`` waits indefinitely. (templated)
+    :param approve_if: A condition under which the task is approved without asking.
     :param ignore_downstream_trigger_rules: If true, a rejection skips all downstream tasks regardless of
         their trigger rules. Otherwise it skips only the direct ones.
     :param fail_on_reject: If true, a rejection fails the task without retries instead of skipping.

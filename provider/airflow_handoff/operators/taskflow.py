@@ -187,6 +187,8 @@ class FunctionOperator(DecoratedOperator, HITLOperator):
             raise InvalidQuestion(
                 f"{self.task_id!r} has no options. Pass them to the decorator or return them in a Question."
             )
+        if isinstance(self, ApprovalFunctionOperator):
+            request_args = replace(request_args, read_result=lambda: question.result)
         return runner.build_state(request_args, is_new_request=is_new_request)
 
     def _convert_to_question(self, runner: RequestRunner, value: Any) -> Question:
@@ -262,7 +264,10 @@ class HITLBranchFunctionOperator(FunctionOperator, HITLBranchOperator):
 
 
 class HITLEntryFunctionOperator(FunctionOperator, HITLEntryOperator):
-    """``@task.hitl_entry``. Returns a model instance if the form is a model and the only option is OK."""
+    """``@task.hitl_entry``. Returns the answer, which has the form values in ``params_input``.
+
+    If the form is a Pydantic model and the only option is OK, it returns an instance of the model instead.
+    """
 
     custom_operator_name: str = "@task.hitl_entry"
 
@@ -374,6 +379,9 @@ class ApprovalFunctionOperator(FunctionOperator, ApprovalOperator):
             if "body" in question_fields:
                 question_fields["body"] = None
         question, stored_proposal = self._store_proposal(runner, question_fields)
+        question = replace(
+            question, result=stored_proposal.proposal.result
+        )  # A cursor can be read only once.
         return stored_proposal.attach_to_request(self._build_question_state(runner, question, is_new_request))
 
     def _store_proposal(

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TextIO
 
 import click
+import msgspec
 
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.output import reserve_stdout
@@ -24,6 +25,7 @@ from airflow_handoff.testing.script import (
 )
 
 if TYPE_CHECKING:
+    from airflow_handoff.operators.lint.table import Finding
     from airflow_handoff.testing.human import FinishedRun, TaskKey
 EXIT_FAILED = 1
 EXIT_NO_ANSWER = 3
@@ -104,6 +106,8 @@ def test(
         except (UnexpectedRequest, AnswerNotAccepted, UnusedAnswers) as error:
             click.echo(f"handoff: {error}", err=True)
             sys.exit(EXIT_NO_ANSWER)
+        finally:
+            reporter.print_findings()
         reporter.print_result(outcome)
     if outcome.state != "success":
         sys.exit(EXIT_FAILED)
@@ -127,6 +131,12 @@ class Reporter:
     def __init__(self, out: TextIO, as_json: bool) -> None:
         self.out = out
         self.as_json = as_json
+        self.findings: list[Finding] = []
+
+    def print_findings(self) -> None:
+        """Print the Dag's findings on stderr, after the logs of its tasks."""
+        for finding in self.findings:
+            click.echo(str(finding), err=True)
 
     def print_line(self, text: str) -> None:
         """Print a line unless the output is JSON."""
@@ -147,6 +157,7 @@ class Reporter:
                     for key, error in run.errors.items()
                 },
                 "asked": [_serialize_request(request) for request in run.asked],
+                "findings": msgspec.to_builtins(self.findings),
             }
             print(json.dumps(document, indent=2, default=str), file=self.out, flush=True)
             return
@@ -188,6 +199,7 @@ def _run_dag(
     require_airflow("handoff test")
     from airflow_handoff._airflow import inprocess
     from airflow_handoff.testing.human import RealClock, VirtualClock, dag_of, run_scripted
+    from airflow_handoff.testing.report import collect_findings
     from airflow_handoff.testing.serving import HttpResponder, serve_inprocess
     from airflow_handoff.testing.terminal import PrintingResponder, PromptingResponder
 
@@ -198,6 +210,7 @@ def _run_dag(
         path = _find_dag_file(dag, dags_folder)
         dag_id = dag
     loaded_dag = dag_of(path, dag_id)
+    reporter.findings = collect_findings(loaded_dag)
     if serve:
         with serve_inprocess(folder, reporter.print_line) as url:
             return run_scripted(

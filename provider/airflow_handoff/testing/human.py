@@ -22,8 +22,10 @@ from airflow_handoff.hitl.state import RequestState
 from airflow_handoff.hitl.tables.review import CHANGES, EXCLUDED, Patch, Review
 from airflow_handoff.hitl.validation import Refused
 from airflow_handoff.hitl.verdict import evaluate_event
+from airflow_handoff.operators.lint.table import Finding
 from airflow_handoff.testing.native import is_sdk_program, load_native_dags
 from airflow_handoff.testing.programs import patch_stub_tasks
+from airflow_handoff.testing.report import collect_findings
 from airflow_handoff.testing.script import (
     DEFAULT_USER,
     AnswerNotAccepted,
@@ -91,6 +93,8 @@ class FinishedRun:
 
     end: dagtest.RunEnd
     asked: list[AskedRequest] = field(default_factory=list)
+    #: What ``handoff check`` reports for the Dag.
+    findings: list[Finding] = field(default_factory=list)
 
     @property
     def state(self) -> str:
@@ -166,6 +170,8 @@ class Human:
 
     def __init__(self) -> None:
         self._script = Script()
+        #: The findings of all Dags that were run, which pytest lists after the tests.
+        self.findings: list[Finding] = []
 
     def will(
         self,
@@ -281,7 +287,11 @@ class Human:
         :raises AnswerNotAccepted: If an answer is invalid or denied.
         """
         responder = Responder(self._script)
-        return run_scripted(dag_of(dag, dag_id), conf, responder, VirtualClock(), instead, started_by)
+        loaded_dag = dag_of(dag, dag_id)
+        findings = collect_findings(loaded_dag)
+        self.findings += findings
+        run = run_scripted(loaded_dag, conf, responder, VirtualClock(), instead, started_by)
+        return replace(run, findings=findings)
 
     def check_all_asked(self) -> None:
         """Assert that every declared answer was used. The fixture calls this after a passing test.

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 # This module must also load under pytest 6, which has no stash.
 _startup_seconds: list[float] = []
+_FINDINGS_SECTION = "handoff findings"
 
 
 @pytest.fixture(scope="session")
@@ -44,12 +45,23 @@ def human(handoff_airflow: str, request: pytest.FixtureRequest) -> Iterator[Huma
     responder = Human()
     failed_before = request.session.testsfailed
     yield responder
+    # Unlike a warning, a section of the report cannot fail the test. It also works with pytest-xdist.
+    request.node.add_report_section("teardown", _FINDINGS_SECTION, "\n".join(map(str, responder.findings)))
     if request.session.testsfailed == failed_before:
         responder.check_all_asked()
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Report Airflow's startup time."""
+    """Report the findings of the Dags that were run, and Airflow's startup time."""
+    findings: set[str] = set()
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            for title, text in getattr(report, "sections", ()):
+                if _FINDINGS_SECTION in title:
+                    findings.update(text.splitlines())
+    if findings:
+        terminalreporter.section(_FINDINGS_SECTION, yellow=True)
+        terminalreporter.write_line("\n".join(sorted(findings)))
     while _startup_seconds:
         seconds = _startup_seconds.pop()
         terminalreporter.write_line(f"handoff: Airflow started in {seconds:.1f} s")

@@ -146,12 +146,12 @@ def infer_rejection_routing(graph: Graph, approval: Node, rules: TaskRules | Non
 def find_tasks_stopped_by_rejection(graph: Graph, approval_id: str) -> frozenset[str]:
     """Return the tasks that do not run after a rejection, although their trigger rules accept skips."""
     approval = graph.nodes[approval_id]
-    on_reject = approval.get_policy_field("on_reject")
+    on_reject = approval.rules.on_reject
     if on_reject == CONTINUE:
         return frozenset()
     rejection = InstanceDecision("success", infer_rejection_routing(graph, approval))
     downstream = [graph.nodes[name] for name in graph.find_relatives(approval_id, upstream=False)]
-    if on_reject == "fail" or approval.arguments.get("fail_on_reject"):
+    if on_reject == "fail" or approval.rules.fail_on_reject:
         failure = {approval_id: trigger_rules.FAILED}
         stopped_ids = trigger_rules.find_stopped_tasks(graph, failure, others=trigger_rules.SUCCESS)
     else:
@@ -176,6 +176,6 @@ def _build_superseded_routing(graph: Graph, approval: Node) -> Routing:
     """Exclude the tasks that would take the skipped request for one that a branch went around."""
     return Routing(
         skipped=find_tasks_stopped_by_rejection(graph, approval.task_id),
-        reject_policy=infer_rejection_routing(graph, approval).reject_policy,
+        reject_policy=approval.rules.reject_policy or "any",
         absent=find_tasks_mapped_over(graph, approval, {approval.task_id}),
     )

@@ -1,13 +1,15 @@
-"""Predict what an answer does to the direct downstream tasks, with the rule that the start check applies."""
+"""Predict what an answer does to the downstream tasks, with the rule that the start check applies."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
+from airflow_handoff.hitl.guards.consequences import Consequences, OpenRequest, is_excluded, is_skip_certain
 from airflow_handoff.hitl.guards.evidence import InstanceDecision, infer_rejection_routing
 from airflow_handoff.hitl.guards.graph import Graph, Node
 from airflow_handoff.hitl.guards.routing import Routing
+from airflow_handoff.hitl.guards.trigger_rules import SUCCESS, apply_trigger_rule
 from airflow_handoff.hitl.policy import BRANCH, CONTINUE
 from airflow_handoff.hitl.question import APPROVE, REJECT
 from airflow_handoff.hitl.state import RequestKind, RequestState
@@ -15,10 +17,6 @@ from airflow_handoff.hitl.task_rules import TaskRules
 
 #: A subclass can route as it likes, and these modules have Handoff's own operators for a single question.
 _KNOWN_MODULES = ("airflow_handoff.operators.hitl", "airflow_handoff.operators.taskflow")
-#: Tasks with these trigger rules do not start because a parent has succeeded.
-_OTHER_TRIGGER_RULES = ("always", "one_failed", "all_failed", "all_skipped")
-#: Tasks with these start although, or because, a parent has failed.
-_FAILURE_TRIGGER_RULES = ("all_done", "one_done", "one_failed", "all_failed")
 
 
 class QuestionKind(NamedTuple):
@@ -87,15 +85,15 @@ def forecast_options(
     ]
     conditional_ids = {child.task_id for child in children if _depends_on_others(node, child, task_states)}
     forecasts = {}
-    for option, decision in _simulate_decisions(graph, node, question).items():
+    for option, decision in simulate_decisions(graph, node, question).items():
         fails = decision.state == "failed"
         continued = []
         skipped = []
         for child in children:
-            if _is_excluded(graph, node, child, decision):
-                if _is_skip_certain(node, child, decision):
+            if is_excluded(graph, node, child, decision):
+                if is_skip_certain(node, child, decision):
                     skipped.append(child.task_id)
-            elif _is_triggered(child, has_parent_failed=fails):
+            elif apply_trigger_rule(child.trigger_rule, [frozenset({str(decision.state)})]) == SUCCESS:
                 continued.append(child.task_id)
         forecasts[option] = Forecast(
             tuple(continued),
@@ -107,10 +105,10 @@ def forecast_options(
     return forecasts
 
 
-def _is_triggered(child: Node, *, has_parent_failed: bool) -> bool:
-    if has_parent_failed:
-        return child.trigger_rule in _FAILURE_TRIGGER_RULES
-    return child.trigger_rule not in _OTHER_TRIGGER_RULES
+def forecast_consequences(run: OpenRequest, question: QuestionKind) -> dict[str, Consequences]:
+    """Extend :func:`forecast_options` to the downstream tasks at any distance."""
+    decisions = simulate_decisions(run.graph, run.node, question)
+    return {option: run.follow_decision(decision) for option, decision in decisions.items()}
 
 
 def _depends_on_others(node: Node, child: Node, task_states: Mapping[str, Collection[str | None]]) -> bool:
@@ -121,19 +119,7 @@ def _depends_on_others(node: Node, child: Node, task_states: Mapping[str, Collec
     )
 
 
-def _is_excluded(graph: Graph, node: Node, child: Node, decision: InstanceDecision) -> bool:
-    """Return whether the child is excluded, or has no instance for a rejected item."""
-    is_absent = decision.routing is not None and child.task_id in decision.routing.absent
-    return is_absent or decision.excludes(graph, node, child)
-
-
-def _is_skip_certain(node: Node, child: Node, decision: InstanceDecision) -> bool:
-    """Return whether one instance can exclude the child. A task that all items share may need more."""
-    is_shared = node.is_mapped and not child.is_mapped
-    return not is_shared or (decision.routing is not None and decision.routing.reject_policy == "any")
-
-
-def _simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict[str, InstanceDecision]:
+def simulate_decisions(graph: Graph, node: Node, question: QuestionKind) -> dict[str, InstanceDecision]:
     """Return the record that each option would leave."""
     options = question.options
     if question.kind not in ("approval", "branch"):

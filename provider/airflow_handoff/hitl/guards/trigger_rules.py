@@ -14,6 +14,8 @@ SKIPPED = frozenset({"skipped"})
 FAILED = frozenset({"failed"})
 UPSTREAM_FAILED = frozenset({"upstream_failed"})
 ANY_STATE = SUCCESS | SKIPPED | FAILED | UPSTREAM_FAILED
+#: The task is waiting for an answer, or for a parent that is.
+PENDING = frozenset({"pending"})
 _FAILURES = FAILED | UPSTREAM_FAILED
 
 #: With these trigger rules, a task may start before all its parents have finished.
@@ -85,6 +87,8 @@ def _apply_to_parents(rule: str, parents: tuple[States, ...]) -> States:
 def _apply_to_states(rule: str, states: States) -> States:
     if rule not in _IS_SATISFIED:
         return ANY_STATE
+    if "pending" in states:
+        return _apply_before_all_finish(rule, states - PENDING)
     if _IS_SATISFIED[rule](states):
         return SUCCESS
     if rule in ("all_failed", "all_skipped", "none_skipped", "one_done", "one_failed"):
@@ -94,3 +98,10 @@ def _apply_to_states(rule: str, states: States) -> States:
     if rule == "all_success" and "skipped" in states:  # The parent that finishes first decides.
         return SKIPPED | UPSTREAM_FAILED
     return UPSTREAM_FAILED
+
+
+def _apply_before_all_finish(rule: str, finished: States) -> States:
+    if rule in START_EARLY:
+        return SUCCESS if _IS_SATISFIED[rule](finished) else PENDING
+    can_still_run = any(_IS_SATISFIED[rule](finished | {state}) for state in ANY_STATE)
+    return PENDING if can_still_run else _apply_to_states(rule, finished)

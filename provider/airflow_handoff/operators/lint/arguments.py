@@ -1,0 +1,160 @@
+"""Checks of the arguments of one request."""
+
+from __future__ import annotations
+
+import inspect
+from dataclasses import fields
+from typing import TYPE_CHECKING
+
+from airflow.sdk import BaseNotifier, BaseOperator
+
+from airflow_handoff._request import conditions
+from airflow_handoff._request.arguments import is_literal
+from airflow_handoff.compat.structure import MappedOperator
+from airflow_handoff.hitl.policy import FIELDS
+from airflow_handoff.operators import effective, spelling
+from airflow_handoff.operators.lint.tasks import (
+    Problems,
+    RequestTask,
+    flatten_values,
+    is_uncalled_task,
+    list_names_in_function,
+)
+from airflow_handoff.suggestions import format_suggestion
+
+if TYPE_CHECKING:
+    from airflow_handoff.operators.lint.dag import CheckedDag
+
+
+def find_lenient_conversation(request: RequestTask) -> Problems:
+    """A ``@task.asking`` does not set ``strict``."""
+    is_unset = request.decorator_name == "@task.asking" and request.arguments.get("strict") is None
+    if is_unset and "strict" not in list_names_in_function(request.task):
+        yield (
+            request.task,
+            f"An answer to {request.task_id} still applies if its question changes afterwards.",
+        )
+
+
+def find_ignored_attributes(request: RequestTask) -> Problems:
+    """A subclass has an attribute such as ``required_approvals = 2``, which is not an argument."""
+    if request.is_standard:
+        return
+    for name in (
+        "required_approvals",
+        "required_rejections",
+        "allow_self_approval",
+        "distinct_from",
+        "groups",
+    ):
+        value = inspect.getattr_static(request.operator_class, name)
+        if not isinstance(request.task, MappedOperator):
+            value = getattr(request.task, name)
+        if request.arguments.get(name) is None and _is_restriction(name, value):
+            class_name = request.operator_class.__name__
+            yield request.task, f"{request.task_id} ignores the attribute {name} = {value!r} of {class_name}."
+
+
+def _is_restriction(name: str, value: object) -> bool:
+    if name == "allow_self_approval":
+        return value is False
+    if name == "groups":
+        return any(hasattr(group, "users") for group in flatten_values(value))
+    return is_literal(value) and bool(value) and value != 1
+
+
+def find_joined_names(request: RequestTask) -> Problems:
+    """Several assignees are in one string, as in ``assigned_users="ada, bob"``."""
+    entries = [*request.list_policy_entries("groups"), *request.list_policy_entries("escalation")]
+    for users in (request.arguments.get("assigned_users"), *(entry["users"] for entry in entries)):
+        for name in users if isinstance(users, (list, tuple, set)) else [users]:
+            # A role, a group or an LDAP name can contain commas.
+            if isinstance(name, str) and "," in name and is_literal(name) and not {":", "="} & set(name):
+                yield request.task, f"{request.task_id} is assigned to the single user {name!r}."
+
+
+def find_silent_reminders(request: RequestTask) -> Problems:
+    """``remind_after`` or ``remind_every`` is set, but no notifier sends reminders."""
+    arguments = request.arguments
+    timers = [name for name in ("remind_after", "remind_every") if arguments.get(name) is not None]
+    timers = [name for name in timers if not isinstance(arguments[name], effective.Expanded)]
+    if timers and not any(map(arguments.get, ("notifiers", "reminder_notifiers", "event_notifiers"))):
+        yield request.task, f"{request.task_id} sets {timers[0]}, but has no notifier to send a reminder."
+
+
+def find_notifier_classes(request: RequestTask) -> Problems:
+    """A notifier is a class instead of an instance, as in ``notifiers=RequestMail``."""
+    notifiers = [value for name, value in request.arguments.items() if name.endswith("notifiers")]
+    notifiers += [
+        getattr(step, "notifiers", None) for step in flatten_values(request.arguments.get("escalation"))
+    ]
+    for notifier in flatten_values(notifiers):
+        if isinstance(notifier, type) and issubclass(notifier, BaseNotifier):
+            yield (
+                request.task,
+                f"{request.task_id} has the class {notifier.__name__} as a notifier, which sends nothing.",
+            )
+
+
+def find_uncalled_arguments(request: RequestTask) -> Problems:
+    """An argument of a request is a task that is never called, as in ``body=describe``."""
+    for name, argument in request.arguments.items():
+        for value in filter(is_uncalled_task, flatten_values(argument) if argument is not None else ()):
+            function_name = value.function.__name__
+            yield request.task, f"{name} of {request.task_id} is the task {function_name}, not its result."
+
+
+def find_invalid_condition(request: RequestTask) -> Problems:
+    """The function in ``approve_if`` has parameters that Handoff cannot fill, or has none."""
+    condition = request.arguments.get("approve_if")
+    if callable(condition) and not is_uncalled_task(condition):
+        has_result = getattr(request.operator_class, "_withholds", False)
+        if conditions.choose_call(condition, has_result=has_result) is None:
+            signature = inspect.signature(condition)
+            yield request.task, f"{request.task_id} will fail, because approve_if takes {signature}."
+
+
+def find_invalid_mapped_arguments(dag: CheckedDag) -> Problems:
+    """A mapped decorated task has an unknown or invalid argument. Airflow checks it only in the run."""
+    for request in dag.requests:
+        if isinstance(request.task, MappedOperator) and request.decorator_name and not request.is_standard:
+            yield from _check_mapped_arguments(request, request.task)
+
+
+def _check_mapped_arguments(request: RequestTask, task: MappedOperator) -> Problems:
+    from airflow_handoff._results.options import ResultOptions  # Workers do not run this check.
+
+    # Airflow adds some attributes of BaseOperator that are not among its arguments.
+    accepted = spelling.list_accepted_arguments(request.operator_class).union(dir(BaseOperator))
+    for name in sorted(task.partial_kwargs.keys() - accepted):
+        suggestion = spelling.suggest_argument(request.operator_class, name)
+        yield task, f"{task.task_id} will fail, because it has no argument {name!r}{suggestion or '.'}"
+    operator_args = {name: value for name, value in request.arguments.items() if value is not None}
+    operator_args.pop("policy", None)  # Its fields are among the arguments.
+    try:
+        request.operator_class._check_arguments(request.operator_class._add_default_arguments(operator_args))
+        if request.decorator_name == "@task.approval":
+            ResultOptions(
+                **{
+                    field.name: operator_args[field.name]
+                    for field in fields(ResultOptions)
+                    if field.name in operator_args
+                }
+            )
+    except ValueError as error:
+        yield task, f"{task.task_id} will fail: {error}"
+
+
+def find_misspelled_defaults(dag: CheckedDag) -> Problems:
+    """A key of ``default_args`` resembles an argument of a request, and no task in the Dag accepts it."""
+    operator_classes = {effective.get_operator_class(task) for task in dag.tasks} if dag.requests else set()
+    accepted = set(FIELDS).union(*map(spelling.list_accepted_arguments, operator_classes))
+    for request in dag.requests:
+        for name in sorted(_list_default_names(request) - accepted):
+            if suggestion := format_suggestion(name, request.arguments, cutoff=0.85):
+                yield request.task, f"{request.task_id} ignores {name!r} in default_args{suggestion}"
+
+
+def _list_default_names(request: RequestTask) -> set[str]:
+    inherited = effective.merge_default_args(request.dag, request.task.task_group, {})
+    return {*inherited, *getattr(request.task, "_default_arg_names", ())}

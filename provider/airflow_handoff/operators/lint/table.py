@@ -1,0 +1,171 @@
+"""The table of findings. ``docs/reference/findings.md`` is generated from it and from docstrings."""
+
+from __future__ import annotations
+
+import functools
+import logging
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from airflow_handoff._request import conditions, dagwarnings
+from airflow_handoff.findings import is_finding_ignored
+from airflow_handoff.operators.lint import arguments, joins, wiring
+from airflow_handoff.operators.lint.tasks import Problems, RequestTask, read_request
+
+if TYPE_CHECKING:
+    from airflow_handoff.compat.structure import Operator
+    from airflow_handoff.operators.lint.dag import CheckedDag
+
+log = logging.getLogger(__name__)
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """A probable mistake in a Dag."""
+
+    name: str
+    file: str
+    dag_id: str
+    task_id: str
+    message: str
+    remedy: str
+
+    def __str__(self) -> str:
+        return f"{self.file}: {self.name}: {self.message} {self.remedy} [{self.dag_id}.{self.task_id}]"
+
+
+class Check(msgspec.Struct, frozen=True):
+    """One kind of finding. Its name never changes.
+
+    :param check_request: Examines one request and its neighbors. A worker calls it too.
+    :param check_dag: Examines the whole Dag.
+    """
+
+    name: str
+    remedy: str
+    check_request: Callable[[RequestTask], Problems] | None = None
+    check_dag: Callable[[CheckedDag], Problems] | None = None
+
+    def build_findings(self, problems: Problems) -> Iterator[Finding]:
+        """Yield a finding for each problem that its task does not silence."""
+        for task, message in problems:
+            if not is_finding_ignored(task, self.name):
+                file = task.dag.fileloc if task.dag else ""
+                yield Finding(self.name, file, task.dag_id, task.task_id, message, self.remedy)
+
+
+def _build_warning_check(name: str) -> Check:
+    """Return the check for a mistake that parsing also warns about."""
+    describe, remedy = dagwarnings.WARNINGS[name]
+
+    @functools.wraps(describe)
+    def check_request(request: RequestTask) -> Problems:
+        # The standard provider skips the items of a mapped approval differently.
+        if name.endswith("-items") and (request.is_standard or not request.task.get_needs_expansion()):
+            return
+        if message := describe(request.task, request.kind, request.arguments):
+            yield request.task, message
+
+    return Check(name, remedy, check_request)
+
+
+CHECKS = (
+    Check(
+        "missing-output",
+        "Pass its output, as in `pay(approve.output)`.",
+        check_dag=wiring.find_missing_outputs,
+    ),
+    Check(
+        "uncalled-approval",
+        "Pass its result, as in `pay(review())`.",
+        check_dag=wiring.find_uncalled_requests,
+    ),
+    Check(
+        "protects-nothing",
+        "Put the tasks that need it downstream, as in `approve >> pay`.",
+        check_dag=wiring.find_idle_approvals,
+    ),
+    Check(
+        "uncorrected-input",
+        "Pass the approval's result, as in `pay(review(amount))`.",
+        wiring.find_uncorrected_inputs,
+    ),
+    Check(
+        "ignored-answer",
+        "Use ApprovalOperator or HITLBranchOperator, or pass its output to that task.",
+        wiring.find_ignored_answers,
+    ),
+    Check(
+        "never-asks",
+        "Compare inside a task that returns a boolean, and pass its result to approve_if.",
+        check_dag=wiring.find_constant_conditions,
+    ),
+    Check(
+        "runs-after-rejection",
+        "Use approve_if instead of a branch, or set ignore_downstream_trigger_rules=True on the approval. "
+        "Give a report the trigger rule all_done.",
+        check_dag=joins.find_joins_after_rejection,
+    ),
+    Check(
+        "runs-before-answer",
+        "Use approve_if instead of a branch, or the trigger rule none_failed_min_one_success.",
+        check_dag=joins.find_early_joins,
+    ),
+    Check(
+        "runs-after-timeout",
+        'Set `on_timeout="fail"` or `on_timeout="reject"`, or use approve_if instead of a branch.',
+        check_dag=joins.find_joins_after_timeout,
+    ),
+    Check(
+        "unchecked-trigger",
+        "Set start_from_trigger=False.",
+        wiring.find_triggered_children,
+        wiring.find_triggered_descendants,
+    ),
+    Check(
+        "asking-not-strict",
+        "Set strict=True to fail instead, or strict=False if that is harmless.",
+        arguments.find_lenient_conversation,
+    ),
+    Check("misspelled-default", "Correct the name.", check_dag=arguments.find_misspelled_defaults),
+    Check(
+        "ignored-attribute",
+        "Pass it as an argument to `super().__init__()`.",
+        arguments.find_ignored_attributes,
+    ),
+    Check(
+        "comma-in-assignee",
+        'Pass a list, as in `assigned_users=["ada", "bob"]`.',
+        arguments.find_joined_names,
+    ),
+    Check("silent-reminder", "Add notifiers or reminder_notifiers.", arguments.find_silent_reminders),
+    Check("notifier-class", "Pass an instance, as in `RequestMail()`.", arguments.find_notifier_classes),
+    Check("uncalled-task", "Call it, as in `body=describe()`.", arguments.find_uncalled_arguments),
+    Check("invalid-condition", conditions.SIGNATURE_REMEDY, arguments.find_invalid_condition),
+    Check(
+        "invalid-argument",
+        "Correct the decorator's arguments.",
+        check_dag=arguments.find_invalid_mapped_arguments,
+    ),
+    *map(_build_warning_check, dagwarnings.WARNINGS),
+)
+
+
+def check_request(request: RequestTask) -> Iterator[Finding]:
+    """Yield the findings that need only a request and its neighbors."""
+    for check in CHECKS:
+        if check.check_request:
+            yield from check.build_findings(check.check_request(request))
+
+
+def log_findings(running_task: Operator) -> None:
+    """Write the findings of a request to its task's log. This never fails the task."""
+    try:
+        # The running operator is a copy with rendered arguments.
+        dag = running_task.get_dag()
+        request = read_request(dag.task_dict[running_task.task_id]) if dag else None
+        for finding in check_request(request) if request else ():
+            log.warning("%s: %s %s", finding.name, finding.message, finding.remedy)
+    except Exception:
+        log.debug("Cannot check task %s.", running_task.task_id, exc_info=True)

@@ -1,0 +1,179 @@
+"""Read the tasks of a parsed Dag, whether they are Handoff's or the standard provider's."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Iterator
+from types import CodeType
+from typing import TYPE_CHECKING, Any, cast
+
+from airflow.sdk import XComArg
+
+from airflow_handoff._request.policy import split_policy
+from airflow_handoff.compat.structure import MappedOperator, list_expand_inputs
+from airflow_handoff.exceptions import InvalidQuestion
+from airflow_handoff.operators import effective
+
+if TYPE_CHECKING:
+    from airflow.sdk import DAG
+
+    from airflow_handoff.compat.structure import Operator
+    from airflow_handoff.hitl.state import RequestKind
+
+#: The task that a finding is about, and one sentence.
+Problems = Iterator[tuple["Operator", str]]
+
+_STANDARD_MODULE = "airflow.providers.standard.operators.hitl"
+_STANDARD_KINDS: dict[str, RequestKind] = {
+    "ApprovalOperator": "approval",
+    "HITLBranchOperator": "branch",
+    "HITLEntryOperator": "entry",
+    "HITLOperator": "hitl",
+}
+_STANDARD_ARGUMENTS = (
+    "assigned_users",
+    "body",
+    "defaults",
+    "fail_on_reject",
+    "ignore_downstream_trigger_rules",
+    "multiple",
+    "notifiers",
+    "options",
+    "options_mapping",
+    "response_timeout",
+    "subject",
+)
+_ROUTING_METHODS = ("execute_complete", "skip", "skip_all_except", "do_branch", "process_trigger_event_error")
+
+
+class RequestTask:
+    """A HITL task with its effective arguments."""
+
+    def __init__(self, task: Operator, kind: RequestKind) -> None:
+        self.task = task
+        self.task_id = task.task_id
+        self.kind = kind
+        self.operator_class: Any = effective.get_operator_class(task)
+        self.is_standard = not hasattr(self.operator_class, "_policy_arguments")
+        self.arguments = effective.read_arguments(task, _STANDARD_ARGUMENTS if self.is_standard else None)
+        if self.is_standard and self.arguments["response_timeout"] is None:  # Its name in older versions.
+            self.arguments["response_timeout"] = task.execution_timeout
+
+    @property
+    def dag(self) -> DAG:
+        """The Dag that contains it."""
+        return cast("DAG", self.task.dag)
+
+    @property
+    def decorator_name(self) -> str | None:
+        """A name such as ``@task.approval``, if it decorates a function."""
+        return self.task.operator_name if hasattr(self.task, "python_callable") else None
+
+    @property
+    def has_custom_routing(self) -> bool:
+        """Whether a subclass acts on the answer itself."""
+        return any(
+            not vars(cls).keys().isdisjoint(_ROUTING_METHODS)
+            for cls in self.operator_class.__mro__
+            if not cls.__module__.startswith(("airflow.", "airflow_handoff."))
+        )
+
+    def is_computed(self, name: str) -> bool:
+        """Return whether its function seems to set an argument, in a ``Question`` or a call of ``ask``."""
+        return name in self._function_names and name not in effective.get_enforced_arguments(self.task)
+
+    @functools.cached_property
+    def _function_names(self) -> set[str]:
+        return list_names_in_function(self.task)
+
+    def read_question_argument(self, name: str) -> Any:
+        """Return an argument, or a placeholder that is not a literal if its function may replace it."""
+        return object() if self.is_computed(name) else self.arguments.get(name)
+
+    def list_policy_entries(self, name: str) -> list[dict[str, Any]]:
+        """Return the fields of each of its ``groups`` or ``escalation`` steps, if they are known."""
+        try:
+            return list(split_policy({name: self.arguments.get(name) or ()}).fields[name])
+        except InvalidQuestion:
+            return []
+
+
+@functools.lru_cache(maxsize=1024)
+def get_request_kind(operator_class: Any) -> RequestKind | None:
+    """Return the kind of request that an operator opens, or ``None`` if it is no HITL operator."""
+    if hasattr(operator_class, "_policy_arguments"):
+        kind: RequestKind = operator_class.kind
+        return kind
+    for cls in operator_class.__mro__:
+        if cls.__module__ == _STANDARD_MODULE and cls.__name__ in _STANDARD_KINDS:
+            return _STANDARD_KINDS[cls.__name__]
+    return None
+
+
+def is_request(task: Operator) -> bool:
+    """Return whether a task is a HITL task of either provider."""
+    return get_request_kind(effective.get_operator_class(task)) is not None
+
+
+def read_request(task: Operator) -> RequestTask | None:
+    """Return a task with its arguments, if it is a HITL task."""
+    kind = get_request_kind(effective.get_operator_class(task))
+    return RequestTask(task, kind) if kind else None
+
+
+def list_inputs(task: Operator, names: tuple[str, ...] | None = None) -> list[Any]:
+    """Return the values that a task expands over, and those in *names*, by default its template fields."""
+    fields = task.template_fields if names is None else names
+    if isinstance(task, MappedOperator):
+        return flatten_values([[task.partial_kwargs.get(name) for name in fields], list_expand_inputs(task)])
+    return flatten_values([getattr(task, name, None) for name in fields])
+
+
+def flatten_values(value: object) -> list[Any]:
+    """Return the values in nested lists and dictionaries, except ``None``."""
+    values = []
+    unvisited = [value]
+    seen_ids = set()
+    while unvisited:
+        item = unvisited.pop()
+        if isinstance(item, effective.Expanded):
+            item = item.candidates
+        if not isinstance(item, (dict, list, tuple, set, frozenset)):
+            values += [] if item is None else [item]
+        elif id(item) not in seen_ids:
+            seen_ids.add(id(item))
+            unvisited += item.values() if isinstance(item, dict) else item
+    return values[::-1]
+
+
+def find_source_ids(values: list[Any]) -> set[str]:
+    """Return the IDs of the tasks whose results are among these values."""
+    return {source.task_id for source, _ in XComArg.iter_xcom_references(values)}
+
+
+def may_read_output(task: Operator, source_id: str) -> bool:
+    """Return whether a task takes an XCom of another as an argument, or seems to pull one."""
+    values = list_inputs(task)
+    if source_id in find_source_ids(values):
+        return True
+    if any(isinstance(value, str) and "xcom" in value and source_id in value for value in values):
+        return True
+    return "xcom_pull" in list_names_in_function(task)
+
+
+def list_names_in_function(task: Operator) -> set[str]:
+    """Return the names, keywords and strings in the code of a task's Python function, if it has one."""
+    function = getattr(task, "python_callable", None)
+    codes = [getattr(inspect.unwrap(function), "__code__", None)] if function else []
+    names: set[str] = set()
+    for code in codes:
+        constants = flatten_values([code.co_names, code.co_consts]) if code else []
+        names.update(constant for constant in constants if isinstance(constant, str))
+        codes += [constant for constant in constants if isinstance(constant, CodeType)]
+    return names
+
+
+def is_uncalled_task(value: Any) -> bool:
+    """Return whether a value is a decorated function, as opposed to the result of calling it."""
+    return getattr(type(value), "_airflow_is_task_decorator", False) is True

@@ -1,0 +1,188 @@
+"""Explain a request of a Dag to its author, as text or as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from typing import Any
+
+from airflow_handoff._request import arguments, assignees, conditions
+from airflow_handoff._text import abbreviate_names
+from airflow_handoff.hitl.approvers import join_with_and
+from airflow_handoff.hitl.guards.consequences import Consequences
+from airflow_handoff.hitl.question import APPROVE, REJECT
+from airflow_handoff.operators.effective import Expanded
+from airflow_handoff.operators.lint.prediction import Prediction
+from airflow_handoff.operators.lint.tasks import RequestTask
+
+_MAX_NAMES = 8
+_UNKNOWN = "depends on the run"
+_SECONDS_BY_UNIT = {"d": 86_400, "h": 3_600, "min": 60}
+
+
+def format_explanation(prediction: Prediction) -> str:
+    """Return a heading, a line for each way in which the request can end, and notes."""
+    request = prediction.request
+    rows = [
+        (
+            option,
+            _describe_outcome(
+                prediction, outcome, is_refusal=request.kind == "approval" and option == REJECT
+            ),
+        )
+        for option, outcome in prediction.options.items()
+    ]
+    rows.append((_label_timeout(request), _describe_timeout(prediction)))
+    width = max(len(label) for label, _ in rows)
+    lines = [f"{request.dag.dag_id}.{request.task_id}: {_describe_approvers(request)}"]
+    lines += [f"  {label:<{width}}  {text}" for label, text in rows]
+    lines += [f"  {note}" for note in _list_notes(prediction)]
+    return "\n".join(lines)
+
+
+def serialize_explanation(prediction: Prediction) -> dict[str, Any]:
+    """Return the same facts as JSON values, with complete lists of tasks."""
+    request = prediction.request
+    timeout = None
+    if prediction.timeout:
+        duration = _read_duration(request)
+        timeout = {
+            "seconds": duration.total_seconds() if duration else None,
+            "defaults": prediction.timeout_options,
+            **prediction.timeout._asdict(),
+        }
+    return {
+        "dag_id": request.dag.dag_id,
+        "task_id": request.task_id,
+        "kind": request.kind,
+        "approvers": _describe_approvers(request),
+        "options": {option: outcome._asdict() for option, outcome in prediction.options.items()},
+        "timeout": timeout,
+        "notes": list(_list_notes(prediction)),
+    }
+
+
+def _describe_approvers(request: RequestTask) -> str:
+    given = request.arguments
+    users = request.read_question_argument("assigned_users")
+    parts = []
+    if isinstance(given.get("groups"), Expanded):
+        return f"who answers {_UNKNOWN}"
+    groups = request.list_policy_entries("groups")
+    if users is not None or not groups:
+        parts.append(_describe_quorum(given.get("required_approvals"), users))
+    parts += [f"{group['name']}: {_describe_quorum(group['required'], group['users'])}" for group in groups]
+    if groups and users is None and isinstance(given.get("required_approvals"), int):
+        parts.append(f"at least {given['required_approvals']} in all")
+    for step in request.list_policy_entries("escalation"):
+        if step["users"] is not None:
+            parts.append(f"later {'only' if step['exclusive'] else 'also'} {_describe_users(step['users'])}")
+    if given.get("allow_self_approval") is False:
+        parts.append("not the requester")
+    if (earlier := given.get("distinct_from")) and arguments.is_literal(earlier):
+        parts.append(f"not the users who answered {join_with_and(arguments.to_string_list(earlier))}")
+    return "; ".join(parts)
+
+
+def _describe_quorum(required: object, users: object) -> str:
+    count = (required or 1) if arguments.is_literal(required) else None
+    if arguments.is_literal(users) and not users:
+        if count is None:
+            return f"any users; how many {_UNKNOWN}"
+        return "any user" if count == 1 else f"any {count} users"
+    if count is None:
+        return f"{_describe_users(users)}; how many {_UNKNOWN}"
+    return f"{count} of {_describe_users(users)}"
+
+
+def _describe_users(users: object) -> str:
+    if not arguments.is_literal(users):
+        return "the users that the run computes"
+    references = assignees.parse_references(users)
+    names = [
+        str(user) if isinstance(user, assignees.AssigneeReference) else user.name or user.id
+        for user in references
+    ]
+    return join_with_and(names) if len(names) <= _MAX_NAMES else _list_names(names)
+
+
+def _describe_outcome(prediction: Prediction, outcome: Consequences, *, is_refusal: bool) -> str:
+    if outcome.state is None:
+        return _UNKNOWN
+    _, running, skipped, stopped, uncertain = outcome
+    still_running: Sequence[str] = ()
+    if is_refusal:
+        after_answer = next(iter(prediction.options.values()))
+        usual_ids = {*after_answer.running, *after_answer.uncertain}
+        still_running = [name for name in running if name in usual_ids]
+        running = tuple(name for name in running if name not in usual_ids)
+    parts = {"failed": ["fails"], "skipped": ["is skipped"]}.get(outcome.state, [])
+    if running:
+        parts.append(f"runs {_list_names(running)}")
+    if skipped:
+        parts.append(f"skips {_list_names(skipped)}")
+    if stopped and outcome.state != "failed":
+        parts.append(f"stops {_list_names(stopped)}")
+    if still_running:
+        parts.append(f"{_list_names(still_running)} still {'runs' if len(still_running) == 1 else 'run'}")
+    if uncertain:
+        parts.append(f"{_UNKNOWN}: {_list_names(uncertain)}")
+    return "; ".join(parts) or "succeeds"
+
+
+def _describe_timeout(prediction: Prediction) -> str:
+    outcome = prediction.timeout
+    if outcome is None:
+        return (
+            "waits until the Dag run times out" if prediction.request.dag.dagrun_timeout else "keeps waiting"
+        )
+    defaults = prediction.timeout_options
+    is_rejection = prediction.request.kind == "approval" and defaults != (APPROVE,)
+    text = _describe_outcome(prediction, outcome, is_refusal=is_rejection or not defaults)
+    return f"chooses {join_with_and(defaults)}; {text}" if defaults else text
+
+
+def _label_timeout(request: RequestTask) -> str:
+    if request.read_question_argument("response_timeout") is None:
+        return "No answer"
+    if (duration := _read_duration(request)) is None:
+        return "No answer in time"
+    seconds = duration.total_seconds()
+    if request.arguments.get("business_hours"):
+        return f"No answer in {seconds / _SECONDS_BY_UNIT['h']:g} business hours"
+    for unit, length in _SECONDS_BY_UNIT.items():
+        if seconds % length == 0:
+            return f"No answer in {seconds / length:g} {unit}"
+    return f"No answer in {seconds:g} s"
+
+
+def _read_duration(request: RequestTask) -> timedelta | None:
+    timeout = request.read_question_argument("response_timeout")
+    return arguments.parse_relative_timeout(timeout) if arguments.is_literal(timeout) else None
+
+
+def _list_notes(prediction: Prediction) -> Iterator[str]:
+    request = prediction.request
+    condition = request.arguments.get("approve_if")
+    if not arguments.is_literal(condition):
+        yield "It does not ask if approve_if is true."
+    elif conditions.parse_condition(condition):
+        yield "It never asks, because approve_if is always true."
+    if not prediction.node.children:
+        yield "It holds back no task."
+        if request.decorator_name and request.decorator_name != "@task.asking":
+            yield "Its function runs before the question, whatever the answer."
+    if prediction.early_tasks:
+        yield f"It does not hold back {_list_names(prediction.early_tasks)}."
+    if prediction.node.is_mapped:
+        yield "It asks for each item, and the lines above are about one item."
+    if callable(request.arguments.get("revise")):
+        yield "Until the last round, a rejection asks again with a revised question."
+    if request.has_custom_routing:
+        yield f"{request.operator_class.__name__} has its own code that acts on the answer."
+    for name in prediction.assumed_branches:
+        yield f"This assumes that {name} picks only the path to {request.task_id}."
+
+
+def _list_names(names: Sequence[str]) -> str:
+    return abbreviate_names(names, _MAX_NAMES)

@@ -1,0 +1,124 @@
+"""Collect the explanations and findings of Dags, for ``handoff check`` and for tests."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from airflow_handoff._airflow import dagfiles
+from airflow_handoff._text import format_count_with_noun
+from airflow_handoff.exceptions import HandoffError
+from airflow_handoff.operators.lint.dag import CheckedDag
+from airflow_handoff.operators.lint.table import CHECKS, Finding
+from airflow_handoff.suggestions import format_suggestion
+from airflow_handoff.testing.explanation import format_explanation, serialize_explanation
+
+if TYPE_CHECKING:
+    from airflow.sdk import DAG
+
+log = logging.getLogger(__name__)
+
+
+class FileError(msgspec.Struct, frozen=True):
+    """Why a file or one of its Dags was not checked."""
+
+    file: str
+    line: int | None
+    message: str
+
+    def __str__(self) -> str:
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        return f"{location}: error: {self.message}"
+
+
+@dataclass
+class Report:
+    """The result of checking some Dags.
+
+    :param requests: The facts of each of the *explanations*, as JSON values.
+    """
+
+    dag_ids: list[str] = field(default_factory=list)
+    explanations: list[str] = field(default_factory=list)
+    requests: list[dict[str, Any]] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+    errors: list[FileError] = field(default_factory=list)
+
+    def add_dag(self, dag: DAG, ignored: Collection[str] = ()) -> None:
+        """Check a Dag, and omit the findings that *ignored* has as ``NAME`` or ``NAME:DAG.TASK``."""
+        file = _shorten_path(dag.fileloc)
+        checked = CheckedDag(dag)
+        self.dag_ids.append(dag.dag_id)
+        findings = checked.list_findings()
+        for finding in findings:
+            if {finding.name, f"{finding.name}:{dag.dag_id}.{finding.task_id}"}.isdisjoint(ignored):
+                self.findings.append(msgspec.structs.replace(finding, file=file))
+        invalid_ids = {finding.task_id for finding in findings if finding.name == "invalid-argument"}
+        for prediction in checked.predictions:
+            if prediction.request.task_id not in invalid_ids:
+                self.explanations.append(format_explanation(prediction))
+                self.requests.append({"file": file, **serialize_explanation(prediction)})
+
+    def format_summary(self) -> str:
+        """Return one line with the counts."""
+        dags = format_count_with_noun(len(self.dag_ids), "Dag")
+        requests = format_count_with_noun(len(self.requests), "request")
+        findings = format_count_with_noun(len(self.findings), "finding") if self.findings else "no findings"
+        errors = f", {format_count_with_noun(len(self.errors), 'error')}" if self.errors else ""
+        return f"Checked {dags} with {requests}: {findings}{errors}."
+
+    def serialize(self) -> dict[str, Any]:
+        """Return the output of ``--json``."""
+        return {
+            "dags": self.dag_ids,
+            "requests": self.requests,
+            "findings": msgspec.to_builtins(self.findings),
+            "errors": msgspec.to_builtins(self.errors),
+        }
+
+
+def check_paths(paths: Sequence[Path], ignored: Collection[str] = ()) -> Report:
+    """Import and check Dag files and folders. An error in one file does not stop the others.
+
+    :raises HandoffError: If *ignored* has an unknown name, or there is no Dag.
+    """
+    names = [check.name for check in CHECKS]
+    for name in (entry.partition(":")[0] for entry in ignored):
+        if name not in names:
+            raise HandoffError(
+                f"There is no finding {name!r}{format_suggestion(name, names, list_choices=True)}"
+            )
+    dags, failures = dagfiles.import_dags(paths)
+    # Only its program can parse a native Dag.
+    failures = [failure for failure in failures if failure.file.suffix in (".py", ".zip")]
+    if not dags and not failures:
+        raise HandoffError(f"No Dag was found in {', '.join(map(str, paths))}.")
+    report = Report(errors=[FileError(_shorten_path(file), line, cause) for file, line, cause in failures])
+    for dag in dags:
+        try:
+            report.add_dag(dag, ignored)
+        except Exception as error:
+            log.exception("Cannot check Dag %s.", dag.dag_id)
+            message = f"Cannot check Dag {dag.dag_id}: {type(error).__name__}: {error}"
+            report.errors.append(FileError(_shorten_path(dag.fileloc), None, message))
+    return report
+
+
+def collect_findings(dag: DAG) -> list[Finding]:
+    """Return the findings of a Dag that a test is about to run. This never fails the test."""
+    report = Report()
+    try:
+        report.add_dag(dag)
+    except Exception:
+        log.warning("Cannot check Dag %s.", dag.dag_id, exc_info=True)
+    return report.findings
+
+
+def _shorten_path(file: str | Path) -> str:
+    path = Path(file)
+    return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)

@@ -1,0 +1,149 @@
+"""``handoff check``: its explanations, its output and its exit codes."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from airflow.providers import standard
+from airflow.sdk import Param, task
+from click.testing import CliRunner
+from tests.unit.code_blocks import ROOT
+from tests.unit.guards.dags import ONE, ask, ask_each, each, parsed, review_each, step
+
+from airflow_handoff.cli import handoff
+from airflow_handoff.decorators import Question
+from airflow_handoff.operators.hitl import ApprovalOperator, HITLEntryOperator
+from airflow_handoff.testing.report import Report, check_paths
+
+GUIDE = (ROOT / "docs/getting-started/checking.md").read_text()
+POLICY = """
+from airflow_handoff.operators.hitl import set_argument
+
+def task_policy(task):
+    if task.task_id == "review":
+        set_argument(task, "fail_on_reject", True)
+"""
+
+
+def read_block(language):
+    return re.search(rf"```{language}\n(.*?)```", GUIDE, re.DOTALL)[1]
+
+
+@pytest.fixture
+def check(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    Path("dags").mkdir()
+    Path("dags/payments.py").write_text(read_block("python"))
+    return lambda *arguments: CliRunner().invoke(handoff, ["check", *arguments])
+
+
+@pytest.mark.compat
+def test_the_output_is_that_of_the_guide(check):
+    result = check("dags")
+    assert re.sub(" Use approve_if .*", " ...", result.stdout) == read_block("text")
+    assert result.exit_code == 1
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "expected"),
+    [
+        ("dags --ignore silent-reminder,runs-after-rejection", 0, "no findings"),
+        ("dags --ignore runs-after-rejection:payments.pay", 0, "no findings"),
+        ("dags dags/payments.py --ignore runs-after-rejection:payments.other", 1, "1 finding"),
+        ("dags --ignore run-after-rejection", 2, "did you mean 'runs-after-rejection'"),
+        ("dags missing.py", 2, "missing.py"),
+        ("empty", 2, "No Dag was found"),
+    ],
+)
+def test_exit_codes(check, arguments, code, expected):
+    Path("empty").mkdir()
+    result = check(*arguments.split())
+    assert (result.exit_code, expected in result.output) == (code, True)
+
+
+def test_an_import_error_does_not_hide_the_other_files(check):
+    for name in ("broken", "ignored"):
+        Path(f"dags/{name}.py").write_text("print('An Airflow Dag')\n1 / 0\n")
+    Path("dags/.airflowignore").write_text("ignored.py\n")
+    result = check("dags", "--json")
+    report = json.loads(result.stdout)
+    assert result.exit_code == 2
+    assert report["errors"] == [
+        {"file": "dags/broken.py", "line": 2, "message": "ZeroDivisionError: division by zero"}
+    ]
+    assert report["requests"][0]["options"]["Reject"]["running"] == ["pay"]
+    assert [finding["task_id"] for finding in report["findings"]] == ["pay"]
+
+
+@pytest.mark.full
+def test_cluster_policies_apply_and_no_database_is_created(check, tmp_path):
+    Path("config").mkdir()
+    Path("config/airflow_local_settings.py").write_text(POLICY)
+    environment = {"PATH": os.environ["PATH"], "PYTHONPATH": "config", "AIRFLOW_HOME": str(tmp_path / "home")}
+    command = [sys.executable, "-m", "airflow_handoff.cli", "check", "dags"]
+    output = subprocess.check_output(command, env=environment, text=True)
+    assert re.search("Reject +fails", output)
+    assert not list(tmp_path.rglob("*.db"))
+
+
+@pytest.mark.slow
+def test_the_examples_have_no_findings(check):
+    standard_example = Path(standard.__file__).parent / "example_dags/example_hitl_operator.py"
+    report = check_paths([ROOT / "example_dags", standard_example])
+    assert {"example_hitl_operator", "expense_approval"} <= set(report.dag_ids)
+    assert report.findings == []
+    assert not [error for error in report.errors if "Cannot check" in error.message]
+
+
+class Recording(ApprovalOperator):
+    def execute_complete(self, context, event):
+        return event
+
+
+def add_threshold():
+    join = step("pay", ONE)
+    task.branch(task_id="choose")(lambda: "ask")() >> [approval := ask(), auto := step("auto")]
+    [approval >> step("prepare"), auto] >> join
+
+
+EXPLANATIONS = [
+    (add_threshold, "Reject skips prepare, pay"),
+    (add_threshold, "assumes that choose picks only the path to ask"),
+    (lambda: ask() >> ask("cfo") >> step("pay"), "Approve runs cfo; depends on the run: pay"),
+    (lambda: ask(on_reject="branch:log") >> [step("pay"), step("log")], "Reject runs log; skips pay"),
+    (lambda: ask(fail_on_reject=True) >> step("alert", "one_failed"), "Reject fails; runs alert"),
+    (lambda: ask(on_reject="{{ params.mode }}") >> step("pay"), "Reject depends on the run"),
+    (lambda: Recording(task_id="ask", subject="Pay?") >> step("pay"), "Reject depends on the run"),
+    (lambda: ask(approve_if=True) >> step("pay"), "It never asks"),
+    (lambda: review_each([1]), "It holds back no task. Its function runs before the question"),
+    (lambda: each("pay", x=review_each([1, 2])), "Approve runs pay Reject skips pay"),
+    (lambda: ask_each(["A", "B"]) >> step("pay"), "Approve depends on the run: pay Reject skips pay"),
+    (
+        lambda: ApprovalOperator.partial(task_id="ask").expand_kwargs(step("items")),
+        "Reject depends on the run",
+    ),
+    (
+        lambda: task.approval(task_id="ask")(lambda: Question(assigned_users="ada"))(),
+        "users that the run computes",
+    ),
+    (
+        lambda: HITLEntryOperator(
+            task_id="ask", subject="Amount?", params={"amount": Param(type="number")}, response_timeout=5400
+        ),
+        "No answer in 90 min fails",
+    ),
+]
+
+
+@pytest.mark.parametrize(("build", "expected"), EXPLANATIONS)
+def test_explanation(build, expected):
+    report = Report()
+    report.add_dag(parsed(build)[0])
+    assert expected in " ".join(report.explanations[0].split())
