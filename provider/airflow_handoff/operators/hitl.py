@@ -436,12 +436,6 @@ class HITLOperator(attributes.BaseHITLOperator):
             return self._execution.replayed_arguments
         enforcement.restore_enforced_arguments(self, context)
         if self._execution.resumed_state is None:
-            for name in overrides.list_ignored_restrictions(self):
-                self.log.warning(
-                    "The attribute %s of this subclass has no effect on who must answer. Pass it to "
-                    "super().__init__(), or call set_argument in a cluster policy.",
-                    name,
-                )
             self._check_attributes()
             self._complete_form(context)
         self.hitl_summary_extra.update(self._describe_routing())

@@ -84,7 +84,7 @@ def build_silent_approval():
 def test_a_finding_is_logged_only_when_the_request_opens(driver, caplog):
     """Resuming does not repeat it."""
     suspended = driver.start(build_silent_approval())
-    assert driver.answer(build_silent_approval(), suspended, "Approve").state == "success"
+    assert driver.answer(build_silent_approval(), "Approve", suspended=suspended).state == "success"
     assert caplog.text.count("silent-reminder: ask sets remind_after") == 1
 
 
@@ -98,7 +98,8 @@ def test_a_broken_check_does_not_fail_the_task(driver, monkeypatch):
 def test_parsing_loads_no_checks_and_the_checks_load_no_guards():
     """A worker imports only the table and its functions."""
     code = (
-        "import sys, airflow_handoff.operators.hitl, airflow_handoff._request.runner; before = {*sys.modules};"
+        "import sys, airflow_handoff.operators.hitl, airflow_handoff._request.runner;"
+        "before = {*sys.modules};"
         "import airflow_handoff.operators.lint.table; print(*{*sys.modules} - before)"
     )
     added = subprocess.check_output([sys.executable, "-c", code], text=True).split()

@@ -12,7 +12,7 @@ from airflow_handoff._request import conditions
 from airflow_handoff._request.arguments import is_literal
 from airflow_handoff.compat.structure import MappedOperator
 from airflow_handoff.hitl.policy import FIELDS
-from airflow_handoff.operators import effective, spelling
+from airflow_handoff.operators import effective, overrides, spelling
 from airflow_handoff.operators.lint.tasks import (
     Problems,
     RequestTask,
@@ -38,29 +38,9 @@ def find_lenient_conversation(request: RequestTask) -> Problems:
 
 def find_ignored_attributes(request: RequestTask) -> Problems:
     """A subclass has an attribute such as ``required_approvals = 2``, which is not an argument."""
-    if request.is_standard:
-        return
-    for name in (
-        "required_approvals",
-        "required_rejections",
-        "allow_self_approval",
-        "distinct_from",
-        "groups",
-    ):
-        value = inspect.getattr_static(request.operator_class, name)
-        if not isinstance(request.task, MappedOperator):
-            value = getattr(request.task, name)
-        if request.arguments.get(name) is None and _is_restriction(name, value):
-            class_name = request.operator_class.__name__
-            yield request.task, f"{request.task_id} ignores the attribute {name} = {value!r} of {class_name}."
-
-
-def _is_restriction(name: str, value: object) -> bool:
-    if name == "allow_self_approval":
-        return value is False
-    if name == "groups":
-        return any(hasattr(group, "users") for group in flatten_values(value))
-    return is_literal(value) and bool(value) and value != 1
+    class_name = request.operator_class.__name__
+    for name in () if request.is_standard else overrides.list_ignored_restrictions(request.instance):
+        yield request.task, f"{request.task_id} ignores the attribute {name} of {class_name}."
 
 
 def find_joined_names(request: RequestTask) -> Problems:

@@ -165,7 +165,11 @@ def log_findings(running_task: Operator) -> None:
         # The running operator is a copy with rendered arguments.
         dag = running_task.get_dag()
         request = read_request(dag.task_dict[running_task.task_id]) if dag else None
-        for finding in check_request(request) if request else ():
+        if request is None:
+            return
+        if request.task.is_mapped:
+            request.instance = running_task
+        for finding in check_request(request):
             log.warning("%s: %s %s", finding.name, finding.message, finding.remedy)
     except Exception:
         log.debug("Cannot check task %s.", running_task.task_id, exc_info=True)

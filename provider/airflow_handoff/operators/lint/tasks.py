@@ -52,6 +52,8 @@ class RequestTask:
 
     def __init__(self, task: Operator, kind: RequestKind) -> None:
         self.task = task
+        #: On a worker, the operator that a mapped task has created. Its constructor may set attributes.
+        self.instance = task
         self.task_id = task.task_id
         self.kind = kind
         self.operator_class: Any = effective.get_operator_class(task)
