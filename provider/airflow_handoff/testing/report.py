@@ -14,7 +14,7 @@ from airflow_handoff._airflow import dagfiles
 from airflow_handoff._text import format_count_with_noun
 from airflow_handoff.exceptions import HandoffError
 from airflow_handoff.operators.lint.dag import CheckedDag
-from airflow_handoff.operators.lint.table import CHECKS, Finding
+from airflow_handoff.operators.lint.table import CHECKS, Finding, check_dag
 from airflow_handoff.suggestions import format_suggestion
 from airflow_handoff.testing.explanation import format_explanation, serialize_explanation
 
@@ -54,7 +54,7 @@ class Report:
         file = _shorten_path(dag.fileloc)
         checked = CheckedDag(dag)
         self.dag_ids.append(dag.dag_id)
-        findings = checked.list_findings()
+        findings = check_dag(checked)
         for finding in findings:
             if {finding.name, f"{finding.name}:{dag.dag_id}.{finding.task_id}"}.isdisjoint(ignored):
                 self.findings.append(msgspec.structs.replace(finding, file=file))

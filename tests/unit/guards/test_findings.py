@@ -13,7 +13,7 @@ from airflow_handoff.findings import ignore_findings
 from airflow_handoff.notifications.smtp import RequestMail
 from airflow_handoff.operators.hitl import ApprovalOperator, ApprovalSummaryOperator, Group, HITLOperator
 from airflow_handoff.operators.lint.dag import CheckedDag
-from airflow_handoff.operators.lint.table import CHECKS
+from airflow_handoff.operators.lint.table import CHECKS, check_dag
 
 HOUR = timedelta(hours=1)
 
@@ -176,7 +176,7 @@ HONEST = {
 
 
 def list_names(build):
-    return [finding.name for finding in CheckedDag(parsed(build)[0]).list_findings()]
+    return [finding.name for finding in check_dag(CheckedDag(parsed(build)[0]))]
 
 
 @pytest.mark.compat
@@ -204,7 +204,7 @@ def test_parsing_warns_only_about_the_four_earlier_findings():
 def test_a_misspelled_default_of_the_dag_is_found_for_a_mapped_task():
     with DAG("payments", default_args={"required_approval": 2}) as dag:
         ask_each(["A"])
-    (finding,) = CheckedDag(dag).list_findings()
+    (finding,) = check_dag(CheckedDag(dag))
     assert "'required_approvals'" in finding.message
 
 

@@ -1,10 +1,10 @@
-"""Check a whole parsed Dag."""
+"""What the checks of a whole Dag read."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from airflow_handoff.operators.lint import prediction, table, tasks
+from airflow_handoff.operators.lint import prediction, tasks
 from airflow_handoff.operators.lint.structure import build_graph
 
 if TYPE_CHECKING:
@@ -23,13 +23,3 @@ class CheckedDag:
         if questions := [request for request in self.requests if request.kind != "callback"]:
             graph = build_graph(dag, self.requests)
             self.predictions = [prediction.Prediction(graph, request) for request in questions]
-
-    def list_findings(self) -> list[table.Finding]:
-        """Return the findings that no task silences."""
-        findings: list[table.Finding] = []
-        for check in table.CHECKS:
-            if check.check_dag:
-                findings += check.build_findings(check.check_dag(self))
-        for request in self.requests:
-            findings += table.check_request(request)
-        return list(dict.fromkeys(findings))

@@ -159,6 +159,17 @@ def check_request(request: RequestTask) -> Iterator[Finding]:
             yield from check.build_findings(check.check_request(request))
 
 
+def check_dag(dag: CheckedDag) -> list[Finding]:
+    """Return all findings of a Dag."""
+    findings: list[Finding] = []
+    for check in CHECKS:
+        if check.check_dag:
+            findings += check.build_findings(check.check_dag(dag))
+    for request in dag.requests:
+        findings += check_request(request)
+    return list(dict.fromkeys(findings))
+
+
 def log_findings(running_task: Operator) -> None:
     """Write the findings of a request to its task's log. This never fails the task."""
     try:
