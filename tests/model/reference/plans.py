@@ -300,9 +300,11 @@ SHAPES = {
     function.__name__.removeprefix("_"): function
     for function in (
         *(_random, _pipeline, _cleanup, _deputy, _branch, _optional, _recording, _teardown, _fan_out),
-        *(_mapped, _output, _product, _subjects, _chain, _some_items, _group, _group_after, _threshold),
+        *(_mapped, _output, _product, _subjects, _chain, _some_items, _group, _group_after),
     )
 }
+#: A long search also has plain branches, whose many variants one short history would not cover.
+_LONG_SHAPES = SHAPES | {"threshold": _threshold}
 #: How often each shape occurs in one round of a long search, if not once.
 _WEIGHTS = {"random": 8, "threshold": 4, "product": 3, "pipeline": 2, "deputy": 2, "teardown": 2, "mapped": 2}
 
@@ -314,9 +316,9 @@ def plans(seed, actions, *, short=False) -> Iterator[Plan]:
     :param short: whether to use each shape equally often, with few actions.
     """
     make = Generator(seed)
-    shapes = [name for name in SHAPES for _ in range(1 if short else _WEIGHTS.get(name, 1))]
+    shapes = list(SHAPES) if short else [name for name in _LONG_SHAPES for _ in range(_WEIGHTS.get(name, 1))]
     for number in itertools.count():
         shape = make.draw(shapes)
-        nodes = tuple(SHAPES[shape](make))
+        nodes = tuple(_LONG_SHAPES[shape](make))
         names = tuple(make.draw(actions) for _ in range(3 if short else 8))
         yield Plan(seed, number, shape, nodes, names, short)
