@@ -66,6 +66,8 @@ def _build_nodes(make, choosers, other_parents, rules, **inside):
 
 
 def _threshold(make):
+    if make.max_lanes > 2 and make.draw((True, *[False] * 5), "per item"):  # Too slow for a short history.
+        return _threshold_per_item(make)
     others = (("auto",), ("auto",), ("auto", "source"), ("choose",))
     return _build_nodes(make, _BRANCHES, others, (_MIN_ONE, _MIN_ONE, "none_failed", "one_success"))
 
@@ -79,7 +81,7 @@ def _short_circuit(make):
     return _build_nodes(make, _SHORT_CIRCUITS, ((), ("source",), ("auto",)), (_MIN_ONE, "none_failed"))
 
 
-SHAPES = {"threshold": _threshold, "threshold_per_item": _threshold_per_item, "short_circuit": _short_circuit}
+SHAPES = {"threshold": _threshold, "short_circuit": _short_circuit}
 
 
 class ConditionModel:

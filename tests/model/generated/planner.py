@@ -48,11 +48,10 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
     :param loops: whether Airflow supports loops.
     """
     unconditional = [name for name in (*_UNCONDITIONAL, *_REPEATED) if loops or name != "loop"]
+    max_lanes = 2 if short else 3
     # Each family has its own generator, so that a change to one keeps the plans of the other.
-    families = [(Generator(seed, max_lanes=2 if short else 3), unconditional)] * (
-        ROUND - len(conditions.SHAPES)
-    )
-    families += [(Generator(seed), list(conditions.SHAPES))] * len(conditions.SHAPES)
+    families = [(Generator(seed, max_lanes), unconditional)] * (ROUND - len(conditions.SHAPES))
+    families += [(Generator(seed, max_lanes), list(conditions.SHAPES))] * len(conditions.SHAPES)
     decks = {
         kind: [name for name, one in actions.items() if one.interferes == kind for _ in range(one.weight)]
         for kind in (False, True)
@@ -62,7 +61,7 @@ def plans(seed, actions, *, short=False, loops=True) -> Iterator[Plan]:
         nodes = {node.name: node for node in (Node("source", "source"), *SHAPES[shape](make))}
         # Interference comes second, so that each history first checks that the approved tasks run.
         if short and shape in conditions.SHAPES:
-            names = [make.draw(conditions.ACTIONS)]
+            names = list(conditions.ACTIONS[:2] if shape == "threshold" else conditions.ACTIONS[2:])
         elif short:
             names = [make.draw(dict.fromkeys(decks[kind])) for kind in (False, True)]
             names.insert(1, make.draw(("mark_task", "clear_tasks")))
