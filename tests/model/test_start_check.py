@@ -180,8 +180,8 @@ def test_branch_around_the_approval_is_not_denied(airflow):
     assert Payments(airflow, build).paid == ["A"]
 
 
-@pytest.mark.parametrize(("uses_branch", "paid"), [(True, ["A"]), (False, [])], ids=["branch", "approve_if"])
-def test_a_branch_around_the_approval_is_a_known_limit_that_approve_if_avoids(airflow, uses_branch, paid):
+@pytest.mark.parametrize("uses_branch", [True, False], ids=["branch", "approve_if"])
+def test_a_mark_does_not_get_past_a_conditional_approval(airflow, uses_branch):
     def build_with_branch():
         choose = task.branch(task_id="choose")(lambda: "ask")()
         payment = pay_any("A")
@@ -190,7 +190,7 @@ def test_a_branch_around_the_approval_is_a_known_limit_that_approve_if_avoids(ai
 
     run = Payments(airflow, build_with_branch if uses_branch else lambda: chain(approve_if=False))
     run.mark("prepare")
-    assert (run.state("ask"), run.paid) == ("pending", paid)
+    assert (run.state("ask"), run.paid) == ("pending", [])
 
 
 def test_join_of_two_pending_approvals_is_denied(airflow):
