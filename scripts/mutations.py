@@ -174,7 +174,7 @@ TESTS = {
         "if routing is None:",
         _TABLES,
     ),
-    "unmatched-items-not-reported": ("if names := find_unmatched_tasks(task):", "if names := []:", _TABLES),
+    "unmatched-items-not-reported": ("(names := find_unmatched_tasks(task))", "(names := [])", _TABLES),
     "reported-task-matches": ('text.escape_markdown(name) in task_list.split(", ")', "False", _TABLES),
     "deleted-xcoms-match": ("not any(records.xcoms for records in instances)", "False", _TABLES),
     # Starting a task
@@ -191,11 +191,11 @@ TESTS = {
         _TABLES,
     ),
     "late-rejection-excludes": (
-        "node is not self.task and node.trigger_rule in _EARLY_TRIGGER_RULES",
+        "node is not self.task and node.trigger_rule in START_EARLY",
         "False",
         _TABLES,
     ),
-    "late-rejection-counts": ("if node.trigger_rule in _EARLY_TRIGGER_RULES:", "if False:", _TABLES),
+    "late-rejection-counts": ("if node.trigger_rule in START_EARLY:", "if False:", _TABLES),
     "teardown-counts": (
         "_NeededParents(required=[], alternatives=setups)",
         "_NeededParents(required=[], alternatives=[])",
@@ -203,7 +203,7 @@ TESTS = {
     ),
     "indirect-setups-ignored": ("if not self._setups:", "if True:", _TABLES),
     "one-index-is-enough": (
-        "all(_has_same_indexes(node, decider, items) for node in downstream_nodes)",
+        "all(has_same_indexes(node, decider, items) for node in downstream_nodes)",
         "True",
         _TABLES,
     ),
@@ -219,7 +219,11 @@ TESTS = {
         _TABLES,
     ),
     "reject-in-row-ignored": ('state == "success" and REJECT in records.chosen', "False", _TABLES),
-    "last-vote-is-the-outcome": ("records.chosen and not has_quorum", "records.chosen", _TABLES),
+    "last-vote-is-the-outcome": (
+        "records.chosen and not node.rules.may_have_quorum",
+        "records.chosen",
+        _TABLES,
+    ),
     "marked-skip-not-recorded": ('if ti.state == "skipped":', "if False:", (*_STARTS, "skipping_a_pending")),
     "subclass-leaves-no-record": (
         "and not self._execution.has_outcome",
